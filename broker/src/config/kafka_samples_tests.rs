@@ -1,7 +1,7 @@
 //! Tests that the broker starts with the settings shipped in Kafka's releases and images.
 
-use super::broker_config::BrokerConfig;
-use super::layers::Layers;
+use super::resolved::broker_config::BrokerConfig;
+use super::sources::layers::Layers;
 use super::{ConfigInput, ConfigSource, Roles};
 
 /// The settings common to all of Kafka's sample files, apart from identity and listeners.

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use super::byte_size::MIN_MEMORY_BYTES;
+use super::values::byte_size::MIN_MEMORY_BYTES;
 
 /// Used if there is no configured or cgroup limit. This is the size of a small container.
 const DEFAULT_MEMORY_BYTES: u64 = 256 << 20;
@@ -192,7 +192,7 @@ pub(crate) fn max_transactional_ids(memory_bytes: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::key_table;
+    use crate::config::keys::key_table;
 
     #[test]
     fn configured_memory_limit_overrides_cgroup_and_default() {

@@ -6,23 +6,22 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use declared::properties;
-use state::cluster::Image;
 
-use super::broker_config::BrokerConfig;
-use super::key::ConfigType;
-use super::layers::Layers;
-use super::peer_security::PeerSecurity;
-use super::roles::{NodeMode, Roles};
-use super::source::{ConfigSource, Origin, Setting, strip_invisible};
-use super::unsupported_keys::{self, Handling};
-use super::{
-    byte_size, cgroup, container_security, environment, indirect_values, initial_topics, key_table, limits,
-    per_listener,
-};
+use super::keys::key::ConfigType;
+use super::keys::unsupported::{self, Handling};
+use super::keys::{key_table, per_listener};
+use super::limits;
+use super::resolved::broker_config::BrokerConfig;
+use super::sources::config_source::ConfigSource;
+use super::sources::layers::Layers;
+use super::sources::listener_settings::known_listener_names;
+use super::sources::roles::NodeMode;
+use super::sources::setting::{Origin, Setting, strip_invisible};
+use super::sources::{cgroup, container_security, environment, indirect_values, initial_topics};
+use super::values::byte_size;
 
 /// The maximum size of a configuration file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -95,7 +94,7 @@ impl ConfigSource {
         let mut raw_settings = loader.collect(input);
         loader.problems.extend(container_security::translate(&mut raw_settings, &mut loader.config));
         loader.take_initial_topics(&mut raw_settings);
-        let listeners = per_listener::known_listener_names(&raw_settings);
+        let listeners = known_listener_names(&raw_settings);
         for (name, setting) in raw_settings {
             match per_listener::canonical(&name, &listeners) {
                 Some(name) => loader.add_listener_setting(&name, setting),
@@ -111,7 +110,7 @@ impl ConfigSource {
             // Run the checks that span several values: listeners, directories and conflicting numbers.
             match loader.build() {
                 Ok(config) => {
-                    let [errors, _] = config.check_security();
+                    let errors = config.check_security().errors;
                     loader.warnings.extend(config.warnings());
                     loader.problems = config.conflicts().into_iter().chain(errors).collect();
                     if config.listeners.iter().all(|listener| listener.security.sasl.is_none()) {
@@ -132,41 +131,10 @@ impl ConfigSource {
         Err(ConfigError { problems })
     }
 
-    /// Returns the effective configuration of broker `node_id`, including the dynamic settings in `image`.
-    ///
-    /// # Errors
-    /// The conflicting settings, one message per line.
-    pub(crate) fn resolve(&self, image: &Image, node_id: i32) -> Result<BrokerConfig, String> {
-        BrokerConfig::build(Layers::new(self, image, node_id)).map_err(|problems| problems.join("\n"))
-    }
-
     /// Returns the static value of a key that is needed before the configuration is built, such as the logging
     /// settings.
     pub(crate) fn startup_value(&self, name: &'static str) -> String {
         Layers::static_config(self).value(name).map(|value| value.to_string()).unwrap_or_default()
-    }
-
-    /// The addresses of the quorum listener, if this node is controller-only.
-    pub(crate) fn controller_only_addresses(&self) -> Option<Vec<SocketAddr>> {
-        if self.running_roles() != Roles::Controller {
-            return None;
-        }
-        let config = self.clone().resolve_identity().ok()?.resolve(&Image::default(), -1).ok()?;
-        config.membership.as_ref()?.listeners().first()?.addresses().ok()
-    }
-
-    /// Returns the addresses and client security settings for a health check. Selects the listener with `port` if
-    /// given, and prefers one without TLS.
-    ///
-    /// # Errors
-    /// If the configuration is invalid, no listener matches, or the listener's host cannot be resolved.
-    pub(crate) fn health_check_listener(&self, port: Option<u16>) -> Result<(Vec<SocketAddr>, PeerSecurity), String> {
-        let config = BrokerConfig::build(Layers::static_config(self)).map_err(|problems| problems.join("; "))?;
-        let listeners = config.listeners.iter().filter(|listener| port.is_none_or(|port| listener.port == port));
-        let without_tls = listeners.clone().find(|listener| listener.security.tls.is_none());
-        let listener = without_tls.or(listeners.clone().next()).ok_or("no matching listener is configured")?;
-        let addresses = listener.addresses().map_err(|error| format!("{listener}: {error}"))?;
-        Ok((addresses, config.health_check_security(listener)))
     }
 }
 
@@ -364,19 +332,18 @@ impl Loader {
             // No listener has this name. That is reported once all listeners are known.
             return;
         }
-        match unsupported_keys::handling(name, value) {
+        match unsupported::handling(name, value) {
             Some(Handling::NoEffect(reason)) => {
                 self.warnings.push(format!("{name} ({origin}) has no effect: {reason}"))
             }
-            Some(Handling::RejectedUnless(accepted, _)) if unsupported_keys::is_accepted(accepted, value) => {}
+            Some(Handling::RejectedUnless(accepted, _)) if unsupported::is_accepted(accepted, value) => {}
             Some(Handling::Rejected(remedy) | Handling::RejectedUnless(_, remedy)) => {
                 let is_sasl = per_listener::listener_key(name).unwrap_or(name).starts_with("sasl.");
                 let (messages, outcome) = match is_sasl {
                     true => (&mut self.unsupported_sasl, "is not applied"),
                     false => (&mut self.problems, "is not supported"),
                 };
-                messages
-                    .push(format!("{name} ({origin}) {outcome}: {remedy}{}", unsupported_keys::typo_suggestion(name)));
+                messages.push(format!("{name} ({origin}) {outcome}: {remedy}{}", unsupported::typo_suggestion(name)));
             }
             // An environment variable may be meant for the tools or a test, but the other sources are read only by the
             // broker.

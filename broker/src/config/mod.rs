@@ -1,96 +1,51 @@
 //! Broker configuration: a table of keys, four sources, and the typed struct that the broker reads.
 //!
-//! `key_table.rs` lists the keys, `load.rs` defines the precedence of the sources, and `broker_config.rs` holds the
-//! result.
+//! Each folder imports only from those before it: `values`, `keys`, `sources`, `security`, `resolved`, `checks`,
+//! `dynamic`. `load.rs` uses them to load the static configuration, and defines the precedence of the sources.
 
-mod accounts;
-mod authz_config;
-mod authz_keys;
-mod broker_config;
-mod broker_keys;
-mod byte_size;
-mod cgroup;
-mod change_rules;
-mod client_metrics_keys;
-mod client_samples;
-mod cluster_keys;
-mod conflicts;
-mod connect_clusters;
-mod connections_per_ip;
-mod container_security;
-mod describe;
-mod environment;
-mod generated_certificates;
-mod group_keys;
-mod http_listener;
-mod indirect_values;
-mod initial_topics;
-#[cfg(test)]
-mod kafka_keys_tests;
+mod checks;
+mod dynamic;
+mod health_check;
 #[cfg(test)]
 mod kafka_samples_tests;
-mod key;
-mod key_table;
-mod layers;
+mod keys;
 mod limits;
-mod listener_security;
-mod listeners;
 mod load;
-mod log_keys;
-mod membership;
-mod network_config;
-mod no_effect_keys;
 mod node_identity;
-mod node_security;
-mod ottla_keys;
-mod peer_security;
-mod per_listener;
-mod quota_windows;
-mod reference;
-mod registry_environment;
-mod registry_keys;
-mod roles;
-mod sasl_keys;
-mod security_checks;
-mod security_config;
-mod security_resolver;
-#[cfg(test)]
-mod security_tests;
-mod source;
-mod ssl_keys;
-mod topic_config;
-mod topic_keys;
-mod transaction_keys;
-mod typed_reader;
-mod unknown_keys;
-mod unsupported_keys;
-mod validate;
+mod resolved;
+mod security;
+mod sources;
+mod values;
 
-pub(crate) use authz_config::{AuthorizerConfig, DelegationTokenConfig};
-pub(crate) use broker_config::BrokerConfig;
-pub(crate) use client_metrics_keys::{describe_client_metrics, validate_client_metrics};
-pub(crate) use connect_clusters::ConnectClusters;
-pub(crate) use describe::{
+pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
+pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_default_broker, describe_new_topic, describe_topic,
 };
-pub(crate) use environment::special_variables;
-pub(crate) use generated_certificates::GeneratedCertificates;
-pub(crate) use group_keys::{describe_group, group_intervals, validate_group_configs};
-pub(crate) use http_listener::{HttpListener, HttpService};
-pub(crate) use initial_topics::{InitialTopic, KEYS as FIRST_TOPICS_KEYS};
+pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
+pub(crate) use dynamic::validate::{
+    BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
+};
+pub(crate) use keys::reference::reference;
+pub(crate) use keys::unsupported::harmless_keys as harmless_key_names;
 pub(crate) use limits::Limits;
-#[cfg(test)]
-pub(crate) use listener_security::ListenerSecurity;
-pub(crate) use listener_security::SaslSettings;
-pub(crate) use listeners::Listener;
 pub use load::{ConfigError, ConfigInput};
-pub(crate) use membership::Membership;
-pub(crate) use peer_security::PeerSecurity;
-pub(crate) use quota_windows::{QuotaWindows, SampleWindows};
-pub(crate) use reference::reference;
-pub(crate) use registry_keys::CorsConfig;
-pub(crate) use roles::{ClusterLayout, Roles};
-pub use source::ConfigSource;
-pub(crate) use topic_config::{SchemaValidation, SubjectNameStrategy, TopicConfig};
-pub(crate) use unsupported_keys::harmless_keys as harmless_key_names;
-pub(crate) use validate::{BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs};
+pub(crate) use node_identity::ClusterLayout;
+pub(crate) use resolved::broker_config::BrokerConfig;
+pub(crate) use resolved::connect_clusters::ConnectClusters;
+pub(crate) use resolved::membership::Membership;
+pub(crate) use resolved::quota_windows::{QuotaWindows, SampleWindows};
+pub(crate) use resolved::topic_config::{SchemaValidation, SubjectNameStrategy, TopicConfig};
+pub(crate) use security::authz::{AuthorizerConfig, DelegationTokenConfig};
+pub(crate) use security::cors::CorsConfig;
+pub(crate) use security::generated_certificates::GeneratedCertificates;
+pub(crate) use security::http_listener::HttpListener;
+pub(crate) use security::peer_security::PeerSecurity;
+pub use sources::config_source::ConfigSource;
+pub(crate) use sources::environment::special_variables;
+pub(crate) use sources::initial_topics::{InitialTopic, KEYS as FIRST_TOPICS_KEYS};
+pub(crate) use sources::roles::Roles;
+pub(crate) use values::http::HttpService;
+#[cfg(test)]
+pub(crate) use values::listener_security::ListenerSecurity;
+pub(crate) use values::listener_security::SaslSettings;
+pub(crate) use values::listeners::Listener;

@@ -9,16 +9,31 @@ use declared::properties;
 use raft::MemberAddress;
 use state::cluster::Image;
 
-use super::broker_config::BrokerConfig;
-use super::listeners::{self, Listener};
-use super::membership::{Membership, UnlistedEndpoint, VOTERS_KEY, parse_node};
-use super::roles::Roles;
-use super::source::{ConfigSource, Origin, Setting};
+use super::resolved::broker_config::BrokerConfig;
+use super::resolved::membership::Membership;
+use super::sources::config_source::{ConfigSource, UnlistedEndpoint};
+use super::sources::controller_list::{VOTERS_KEY, parse_node};
+use super::sources::roles::Roles;
+use super::sources::setting::{Origin, Setting};
+use super::values::listeners::{self, Listener};
 
 /// Holds the host name of the machine, container or pod.
 const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 /// The maximum size of a file that stores ids.
 const MAX_META_FILE_BYTES: u64 = 64 << 10;
+
+/// The node's position in a cluster according to the settings alone, before the data directory is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ClusterLayout {
+    /// A combined node without a list of controllers.
+    Single,
+    /// A combined node whose list names only itself. Broker-only nodes may join it.
+    OnlyVoter,
+    /// A combined node with a list of several controllers.
+    Listed,
+    /// A node with one role, or a combined node whose list names only another node.
+    Dependent,
+}
 
 /// The name and addresses that identify this machine.
 struct Machine<'a> {
@@ -79,7 +94,7 @@ impl ConfigSource {
     }
 
     /// Whether a list with one entry names this node. A malformed entry names no other node. May block on the resolver.
-    pub(super) fn lists_itself(&self, config: &BrokerConfig) -> bool {
+    fn lists_itself(&self, config: &BrokerConfig) -> bool {
         let Some((key, entries)) = self.controller_list() else { return true };
         let Ok(entry) = parse_node(&entries[0], key == VOTERS_KEY) else { return true };
         if entry.node_id.is_some_and(|id| !config.has_node_id || id == config.node_id) {
@@ -103,6 +118,16 @@ impl ConfigSource {
                 is_entry(own) || resolve_host(&entry.host).iter().any(|address| own_addresses.contains(address))
             }
             _ => is_this_machine(),
+        }
+    }
+
+    /// Determines the layout. `config` must be built from these settings. May block on DNS.
+    pub(crate) fn layout(&self, config: &BrokerConfig) -> ClusterLayout {
+        match (self.roles(), self.controller_count()) {
+            (Roles::Combined, 0) => ClusterLayout::Single,
+            (Roles::Combined, 1) if self.lists_itself(config) => ClusterLayout::OnlyVoter,
+            (Roles::Combined, 2..) => ClusterLayout::Listed,
+            _ => ClusterLayout::Dependent,
         }
     }
 }
@@ -256,7 +281,7 @@ fn stored_id(data_dir: &Path) -> Option<i32> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::membership::address;
+    use crate::config::sources::controller_list::address;
     use super::*;
     use crate::config::ConfigInput;
 

@@ -1,0 +1,41 @@
+//! Detects conflicts between settings that are individually valid. Kafka runs the same checks at startup and before it
+//! accepts a dynamic change. Dynamic settings that are already applied are not rechecked, because they must not
+//! prevent startup.
+
+use crate::config::keys::key::Value;
+use crate::config::keys::log::RETENTION_RANGE;
+use crate::config::resolved::broker_config::BrokerConfig;
+
+impl BrokerConfig {
+    /// Returns one message per conflict.
+    pub(in crate::config) fn conflicts(&self) -> Vec<String> {
+        let number = |name| match self.topic_values.get(name) {
+            Some(Value::Integer(number)) => *number,
+            _ => 0,
+        };
+        let mut found = Vec::new();
+        if number("retention.ms") == 0 {
+            let names = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
+            let source = self.layers.source();
+            let origin =
+                names.into_iter().find(|name| source.get(name).is_some()).map(|name| source.name_with_origin(name));
+            let origin = origin.unwrap_or_else(|| names[0].to_owned());
+            found.push(format!("{origin} is 0, which would delete every record: {RETENTION_RANGE}"));
+        }
+        let (min_lag, max_lag) = (number("min.compaction.lag.ms"), number("max.compaction.lag.ms"));
+        if min_lag > max_lag {
+            found.push(format!(
+                "log.cleaner.min.compaction.lag.ms={min_lag} is larger than log.cleaner.max.compaction.lag.ms={max_lag}"
+            ));
+        }
+        if self.max_connections_per_ip.blocks_all() {
+            let message = "max.connections.per.ip can be 0 only if max.connections.per.ip.overrides allows at least one \
+                 host to connect";
+            found.push(message.to_owned());
+        }
+        let unknown = self.max_connections_per_ip.unresolved_names();
+        let unresolved_message = |name| format!("max.connections.per.ip.overrides: cannot resolve host {name}");
+        found.extend(unknown.iter().map(unresolved_message));
+        found
+    }
+}

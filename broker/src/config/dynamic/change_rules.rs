@@ -1,0 +1,181 @@
+//! Validates dynamic config changes beyond each key's range. As in Kafka, thread counts change in bounded steps and
+//! local retention cannot exceed total retention.
+
+use crate::config::keys::key::Value;
+use crate::config::keys::per_listener::listener_key;
+use crate::config::resolved::broker_config::BrokerConfig;
+use crate::config::sources::layers::Layers;
+
+const NETWORK_THREADS: &str = "num.network.threads";
+/// Keys that one change may at most halve or double.
+const THREAD_COUNT_KEYS: &[&str] = &[
+    "background.threads",
+    "num.io.threads",
+    NETWORK_THREADS,
+    "num.recovery.threads.per.data.dir",
+    "num.replica.fetchers",
+    "remote.log.manager.copier.thread.pool.size",
+    "remote.log.manager.expiration.thread.pool.size",
+    "remote.log.manager.follower.thread.pool.size",
+    "remote.log.reader.threads",
+];
+
+/// Each entry is a local retention key, the broker's total retention key, and the topic key that defaults to it.
+const LOCAL_RETENTION_KEYS: &[(&str, &str, &str)] = &[
+    ("log.local.retention.bytes", "log.retention.bytes", "retention.bytes"),
+    ("log.local.retention.ms", "log.retention.ms", "retention.ms"),
+];
+/// Local retention equals total retention.
+const SAME_AS_TOTAL: i64 = -2;
+const UNLIMITED: i64 = -1;
+
+/// Returns one message for each of Kafka's rules that changing from `before` to `after` violates.
+pub(super) fn violations(before: &Layers, after: &BrokerConfig) -> Vec<String> {
+    let (mut found, layers) = (Vec::new(), &after.layers);
+    found.extend(
+        THREAD_COUNT_KEYS
+            .iter()
+            .filter_map(|name| check_thread_count(name, number(before, name), number(layers, name))),
+    );
+    let listener_keys =
+        layers.listener_setting_names().into_iter().filter(|name| listener_key(name) == Some(NETWORK_THREADS));
+    found.extend(listener_keys.filter_map(|name| {
+        let listener_threads = |layers: &Layers| {
+            let own = layers.listener_values(name).into_iter().next().and_then(|(text, _)| text.trim().parse().ok());
+            own.unwrap_or_else(|| number(layers, NETWORK_THREADS))
+        };
+        check_thread_count(name, listener_threads(before), listener_threads(layers))
+    }));
+    found.extend(check_cleaner_threads(number(before, "log.cleaner.threads"), number(layers, "log.cleaner.threads")));
+    found.extend(LOCAL_RETENTION_KEYS.iter().filter_map(|(local, total, topic_key)| {
+        let total_value = match after.topic_values.get(topic_key) {
+            Some(Value::Integer(number)) => *number,
+            _ => UNLIMITED,
+        };
+        let reason = match number(layers, local) {
+            _ if total_value < 0 => return None,
+            SAME_AS_TOTAL => return None,
+            UNLIMITED => format!("Value must not be -1 as {total} value is set as {total_value}."),
+            number if number > total_value => {
+                format!("Value must not be more than {total} property value: {total_value}")
+            }
+            _ => return None,
+        };
+        Some(format!("Invalid value {} for configuration {local}: {reason}", number(layers, local)))
+    }));
+    found
+}
+
+fn number(layers: &Layers, name: &'static str) -> i64 {
+    match layers.value(name) {
+        Some(Value::Integer(number)) => number,
+        _ => 0,
+    }
+}
+
+fn check_thread_count(name: &str, before: i64, after: i64) -> Option<String> {
+    let none = "value should be at least 1".to_owned();
+    let few = format!("value should be at least half the current value {before}");
+    let many = format!("value should not be greater than double the current value {before}");
+    let reason = check_step_size(before, after, [none, few, many])?;
+    Some(format!("Dynamic thread count update validation failed for {name}={after}, {reason}"))
+}
+
+fn check_cleaner_threads(before: i64, after: i64) -> Option<String> {
+    let none = "Log cleaner threads should be at least 1".to_owned();
+    let few = format!("Log cleaner threads cannot be reduced to less than half the current value {before}");
+    let many = format!("Log cleaner threads cannot be increased to more than double the current value {before}");
+    check_step_size(before, after, [none, few, many])
+}
+
+/// Returns `none` if the new count is below 1, `few` if it is less than half the old count, and `many` if it is more
+/// than double.
+fn check_step_size(before: i64, after: i64, [none, few, many]: [String; 3]) -> Option<String> {
+    match after {
+        _ if after == before => None,
+        _ if after < 1 => Some(none),
+        _ if after < before / 2 => Some(few),
+        _ if after > before * 2 => Some(many),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use protocol::ErrorCode;
+    use state::cluster::{ApiError, Command, ConfigAlteration, ConfigChange, ConfigResource, Image};
+
+    use super::*;
+    use crate::config::dynamic::validate::BrokerConfigChange;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    fn overrides(name: &str, value: &str) -> BTreeMap<String, String> {
+        BTreeMap::from([(name.to_owned(), value.to_owned())])
+    }
+
+    /// Sets `after` on a broker whose dynamic config is `before`.
+    fn set(resource: &ConfigResource, before: (&str, &str), after: (&str, &str)) -> Result<(), ApiError> {
+        let set = vec!["log.retention.ms=1000".to_owned()];
+        let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+        let mut image = Image::default();
+        let change = ConfigChange::Replace(overrides(before.0, before.1));
+        let _ = image.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource: resource.clone(), change }]));
+        let config = BrokerConfig::build(Layers::new(&source, &image, 1)).unwrap();
+        let configs = overrides(after.0, after.1);
+        BrokerConfigChange { config: &config, image: &image, resource, configs: &configs }.validate()
+    }
+
+    const NO_OVERRIDE: (&str, &str) = ("log.retention.bytes", "-1");
+
+    /// The expected results are those of Apache Kafka 4.3.1 with default settings.
+    #[test]
+    fn dynamic_thread_connection_and_retention_limits_are_validated() {
+        for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
+            for (name, good, bad) in [
+                ("background.threads", ["5", "20"], ["4", "21"]),
+                ("num.io.threads", ["4", "16"], ["3", "17"]),
+                ("num.network.threads", ["1", "6"], ["0", "7"]),
+                ("listener.name.plaintext.num.network.threads", ["1", "6"], ["0", "7"]),
+                ("num.recovery.threads.per.data.dir", ["1", "4"], ["0", "5"]),
+                ("num.replica.fetchers", ["1", "2"], ["0", "3"]),
+                ("log.cleaner.threads", ["1", "2"], ["0", "3"]),
+                ("remote.log.reader.threads", ["5", "20"], ["4", "21"]),
+                ("max.connections", ["1", "2"], ["0", "-1"]),
+                ("max.connection.creation.rate", ["1", "2"], ["0", "-1"]),
+                ("log.local.retention.ms", ["-2", "1000"], ["-1", "1001"]),
+                ("log.local.retention.bytes", ["-1", "5000000000"], ["-3", "x"]),
+            ] {
+                for value in good {
+                    assert_eq!(set(&resource, NO_OVERRIDE, (name, value)), Ok(()), "{name}={value}");
+                }
+                for value in bad {
+                    let rejection = set(&resource, NO_OVERRIDE, (name, value)).unwrap_err();
+                    assert_eq!(rejection.error, ErrorCode::INVALID_REQUEST, "{name}={value}");
+                }
+            }
+        }
+        let rejection = set(&ConfigResource::Broker(1), NO_OVERRIDE, ("num.io.threads", "100")).unwrap_err();
+        let expected = "Dynamic thread count update validation failed for num.io.threads=100, value should not be greater \
+                        than double the current value 8";
+        assert_eq!(rejection.message, expected);
+    }
+
+    #[test]
+    fn thread_count_step_is_relative_to_the_effective_value() {
+        let resource = ConfigResource::DefaultBroker;
+        assert_eq!(set(&resource, ("num.io.threads", "16"), ("num.io.threads", "32")), Ok(()));
+        assert!(set(&resource, ("num.io.threads", "4"), ("num.io.threads", "9")).is_err());
+        // Removing an override also counts as a change.
+        assert!(set(&resource, ("num.io.threads", "32"), NO_OVERRIDE).is_err());
+    }
+
+    /// Earlier releases accepted `max.connections=0`, which then could not be reverted.
+    #[test]
+    fn stored_max_connections_of_zero_is_ignored() {
+        let closed = overrides("max.connections", "0");
+        let layers = Layers::static_config(&ConfigSource::default()).with_dynamic(&ConfigResource::Broker(1), &closed);
+        assert!(BrokerConfig::build(layers).unwrap().max_connections > 0);
+    }
+}

@@ -1,0 +1,230 @@
+//! The config keys of a group (resource type GROUP), which override the broker's defaults for that group.
+//!
+//! Unlike in Kafka, the intervals are not bounded by broker settings: any positive value is accepted.
+
+use std::collections::BTreeMap;
+
+use protocol::ErrorCode;
+use state::cluster::{ApiError, ConfigResource, Image};
+
+use super::describe::{self, ConfigSynonym, DescribedConfig};
+use crate::config::keys::key::ConfigType::{Boolean, Int, String as Text};
+use crate::config::keys::key::{Check, ConfigKey as Key, ConfigType, Value};
+use crate::config::keys::key_table;
+use crate::config::keys::reasons::{IMMEDIATE_ASSIGNMENT, SHARE, STREAMS};
+use crate::config::resolved::broker_config::BrokerConfig;
+use crate::config::sources::layers::ValueSource;
+
+const SESSION_TIMEOUT_MS: &str = "consumer.session.timeout.ms";
+const HEARTBEAT_INTERVAL_MS: &str = "consumer.heartbeat.interval.ms";
+const SESSION_DOC: &str = "The session timeout for members that use the consumer protocol, in milliseconds.";
+const HEARTBEAT_DOC: &str = "The heartbeat interval for members that use the consumer protocol, in milliseconds.";
+const NO_EFFECT_DOC: &str = "No effect; accepted because tools set it.";
+
+const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, reason: &'static str) -> Key {
+    Key::broker(name, kind, default, NO_EFFECT_DOC).no_effect(reason)
+}
+
+/// The keys, sorted by name.
+static KEYS: &[Key] = &[
+    no_effect("consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
+    Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
+    Key::broker(SESSION_TIMEOUT_MS, Int, "45000", SESSION_DOC).at_least(1),
+    no_effect("share.assignment.interval.ms", Int, "1000", SHARE).at_least(0),
+    no_effect("share.auto.offset.reset", Text, "latest", SHARE)
+        .check(Check::Text(check_offset_reset, "earliest, latest, by_duration:PnDTnHnMn.nS")),
+    no_effect("share.delivery.count.limit", Int, "5", SHARE).at_least(2),
+    no_effect("share.heartbeat.interval.ms", Int, "5000", SHARE).at_least(1),
+    no_effect("share.isolation.level", Text, "read_uncommitted", SHARE)
+        .check(Check::OneOf(&["read_committed", "read_uncommitted"])),
+    no_effect("share.partition.max.record.locks", Int, "2000", SHARE).at_least(100),
+    no_effect("share.record.lock.duration.ms", Int, "30000", SHARE).at_least(1000),
+    no_effect("share.renew.acknowledge.enable", Boolean, "true", SHARE),
+    no_effect("share.session.timeout.ms", Int, "45000", SHARE).at_least(1),
+    no_effect("streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
+    no_effect("streams.heartbeat.interval.ms", Int, "5000", STREAMS).at_least(1),
+    no_effect("streams.initial.rebalance.delay.ms", Int, "3000", STREAMS).at_least(0),
+    no_effect("streams.num.standby.replicas", Int, "0", STREAMS).at_least(0),
+    no_effect("streams.session.timeout.ms", Int, "45000", STREAMS).at_least(1),
+];
+
+/// Keys that have no broker-level default.
+const GROUP_ONLY_KEYS: [&str; 3] =
+    ["share.auto.offset.reset", "share.isolation.level", "share.renew.acknowledge.enable"];
+
+fn check_offset_reset(text: &str) -> Result<(), String> {
+    let is_known = matches!(text, "earliest" | "latest") || text.starts_with("by_duration:P");
+    is_known.then_some(()).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
+}
+
+fn key(name: &str) -> Option<&'static Key> {
+    KEYS.iter().find(|key| key.name == name)
+}
+
+/// Returns why this key has no effect, if it has none.
+pub(super) fn no_effect_reason(name: &str) -> Option<&'static str> {
+    key(name)?.no_effect
+}
+
+/// A group's overrides for members that use the consumer protocol.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct GroupIntervals {
+    pub(crate) session_timeout_ms: Option<i32>,
+    pub(crate) heartbeat_interval_ms: Option<i32>,
+}
+
+impl GroupIntervals {
+    fn from_configs(configs: &BTreeMap<String, String>) -> GroupIntervals {
+        let number = |name: &str| match key(name)?.parse(configs.get(name)?) {
+            Ok(Value::Integer(number)) => i32::try_from(number).ok(),
+            _ => None,
+        };
+        GroupIntervals {
+            session_timeout_ms: number(SESSION_TIMEOUT_MS),
+            heartbeat_interval_ms: number(HEARTBEAT_INTERVAL_MS),
+        }
+    }
+}
+
+/// Returns the intervals that are overridden for a group.
+pub(crate) fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
+    image
+        .configs(&ConfigResource::Group(group_id.to_owned()))
+        .map(|set| GroupIntervals::from_configs(set))
+        .unwrap_or_default()
+}
+
+/// Validates the settings of a group.
+///
+/// # Errors
+/// `INVALID_CONFIG` with Kafka's message.
+pub(crate) fn validate_group_configs(
+    broker: &BrokerConfig,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::INVALID_CONFIG, message);
+    for (name, text) in configs {
+        let key = key(name).ok_or_else(|| invalid(format!("Unknown group config name: {name}")))?;
+        key.parse(text).map_err(invalid)?;
+    }
+    let own = GroupIntervals::from_configs(configs);
+    let heartbeat_ms = own.heartbeat_interval_ms.unwrap_or(broker.group.consumer_heartbeat_interval_ms);
+    let session_ms = own.session_timeout_ms.unwrap_or(broker.group.consumer_session_timeout_ms);
+    if heartbeat_ms >= session_ms {
+        let message =
+            format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} must be less than {SESSION_TIMEOUT_MS}={session_ms}");
+        return Err(invalid(message));
+    }
+    Ok(())
+}
+
+/// Describes all keys of a group with these settings.
+pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
+    let describe = |key: &'static Key| {
+        let own = configs.get(key.name).and_then(|text| key.parse(text).ok());
+        let row = describe::dynamic_only_row(key, own, ValueSource::DynamicGroup);
+        let mut synonyms = inherited(key, broker);
+        let effective = synonyms.first().map(|synonym| (synonym.value.clone(), synonym.source));
+        let (value, source) = match (row.source, effective) {
+            (ValueSource::Default, Some(effective)) => effective,
+            _ => (row.value, row.source),
+        };
+        synonyms.splice(0..0, row.synonyms);
+        DescribedConfig { value, source, is_default: source == ValueSource::Default, synonyms, ..row }
+    };
+    KEYS.iter().map(describe).collect()
+}
+
+/// Returns the values, with their sources, that apply to a group without an override.
+fn inherited(key: &'static Key, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
+    let name = match GROUP_ONLY_KEYS.contains(&key.name) {
+        true => key.name.to_owned(),
+        false => format!("group.{}", key.name),
+    };
+    let synonym = |value, source| ConfigSynonym { name: name.clone().into(), value: Some(value), source };
+    let set: Vec<_> = match key_table::broker_key(&name) {
+        Some(broker_key) => broker.layers.values(broker_key),
+        None => Vec::new(),
+    };
+    match set.is_empty() {
+        true => key.default.map(|default| synonym(default.to_owned(), ValueSource::Default)).into_iter().collect(),
+        false => set.into_iter().map(|(value, source)| synonym(value.to_string(), source)).collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::sources::layers::Layers;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    fn broker(set: &[&str]) -> BrokerConfig {
+        let set = set.iter().map(|text| text.to_string()).collect();
+        let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+        BrokerConfig::build(Layers::static_config(&source)).unwrap()
+    }
+
+    fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+        pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
+    }
+
+    #[test]
+    fn defaults_pass_their_own_check() {
+        for key in KEYS {
+            assert!(key.default.is_some_and(|text| key.parse(text).is_ok()), "{}", key.name);
+        }
+        assert!(KEYS.is_sorted_by_key(|key| key.name));
+        assert_eq!(validate_group_configs(&broker(&[]), &configs(&[])), Ok(()));
+    }
+
+    /// The expected messages are Apache Kafka's.
+    #[test]
+    fn invalid_group_configs_are_rejected() {
+        let broker = broker(&[]);
+        for (name, value, expected) in [
+            ("nope", "1", "Unknown group config name: nope"),
+            ("consumer.session.timeout.ms", "abc", "Not a number of type INT"),
+            ("consumer.session.timeout.ms", "5000", "must be less than"),
+            ("consumer.heartbeat.interval.ms", "45000", "must be less than"),
+            ("share.isolation.level", "foo", "String must be one of: read_committed, read_uncommitted"),
+            ("share.auto.offset.reset", "foo", "earliest"),
+            ("share.renew.acknowledge.enable", "maybe", "Expected value to be either true or false"),
+        ] {
+            let rejection = validate_group_configs(&broker, &configs(&[(name, value)])).unwrap_err();
+            assert_eq!(rejection.error, ErrorCode::INVALID_CONFIG, "{name}={value}");
+            assert!(rejection.message.contains(expected), "{name}={value}: {}", rejection.message);
+        }
+        let good = [("consumer.session.timeout.ms", "50000"), ("share.auto.offset.reset", "by_duration:PT1H")];
+        assert_eq!(validate_group_configs(&broker, &configs(&good)), Ok(()));
+    }
+
+    #[test]
+    fn group_description_includes_broker_defaults() {
+        let set = configs(&[("consumer.session.timeout.ms", "50000")]);
+        let rows = describe_group(&broker(&["group.consumer.heartbeat.interval.ms=4000"]), &set);
+        let shown = |name: &str| {
+            let row = rows.iter().find(|row| row.name == name).unwrap();
+            let synonyms: Vec<_> =
+                row.synonyms.iter().map(|synonym| (&*synonym.name, synonym.value.as_deref(), synonym.source)).collect();
+            (row.value.as_deref(), row.source, synonyms)
+        };
+        let session = "consumer.session.timeout.ms";
+        let broker_key = "group.consumer.session.timeout.ms";
+        let synonyms = vec![
+            (session, Some("50000"), ValueSource::DynamicGroup),
+            (broker_key, Some("45000"), ValueSource::Default),
+        ];
+        assert_eq!(shown(session), (Some("50000"), ValueSource::DynamicGroup, synonyms));
+        let heartbeat = shown("consumer.heartbeat.interval.ms");
+        assert_eq!((heartbeat.0, heartbeat.1, heartbeat.2.len()), (Some("4000"), ValueSource::StaticBroker, 2));
+        let reset = "share.auto.offset.reset";
+        assert_eq!(
+            shown(reset),
+            (Some("latest"), ValueSource::Default, vec![(reset, Some("latest"), ValueSource::Default)])
+        );
+        assert_eq!(
+            shown("share.delivery.count.limit").2,
+            [("group.share.delivery.count.limit", Some("5"), ValueSource::Default)]
+        );
+    }
+}

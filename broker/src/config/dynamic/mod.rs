@@ -1,0 +1,7 @@
+//! Describes and validates the configs that clients read and change through the admin APIs.
+
+pub(super) mod change_rules;
+pub(super) mod client_metrics;
+pub(super) mod describe;
+pub(super) mod group;
+pub(super) mod validate;

@@ -1,0 +1,23 @@
+//! The definitions of all config keys, and the handling of names that are not in the table. `key_table.rs` joins the
+//! lists.
+
+mod authz;
+mod broker;
+mod cluster;
+#[cfg(test)]
+mod kafka_tests;
+pub(super) mod key;
+pub(super) mod key_table;
+pub(super) mod log;
+mod no_effect;
+mod ottla;
+pub(super) mod per_listener;
+pub(super) mod reasons;
+pub(super) mod reference;
+mod registry;
+pub(super) mod sasl;
+pub(super) mod ssl;
+pub(super) mod topic;
+mod transaction;
+pub(super) mod unknown;
+pub(super) mod unsupported;

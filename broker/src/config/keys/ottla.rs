@@ -1,0 +1,250 @@
+//! Ottla's own config keys, under `ottla.`. An unknown key with this prefix is rejected, because it cannot be meant
+//! for another broker and must be a typo.
+
+use super::key::ConfigType::{Boolean, Int, List, Long, Password, String};
+use super::key::{Check, ConfigKey as Key};
+use crate::config::values::byte_size::{check_memory_size, check_volume_share};
+use crate::config::values::{connect, http};
+
+/// The keys, sorted by name.
+pub(crate) static OTTLA_KEYS: &[Key] = &[
+    Key::unset(
+        "ottla.cluster.id",
+        String,
+        "The cluster ID for a new data directory, also read from `CLUSTER_ID`. If it is not set, an ID is generated \
+         and stored. For an existing data directory, it must match the stored ID.",
+    )
+    .check(Check::Text(check_cluster_id, "1 to 64 of A-Z a-z 0-9 _ - + / =")),
+    Key::unset(
+        "ottla.cluster.secret",
+        Password,
+        "The shared secret with which the nodes of a cluster authenticate each other. It can be added by a rolling \
+         restart. Prefer the environment variable `OTTLA_CLUSTER_SECRET`, or a file named by \
+         `OTTLA_CLUSTER_SECRET_FILE`.",
+    ),
+    Key::unset(
+        "ottla.connect.login",
+        Password,
+        "The HTTP Basic credentials, as `name:password`, for clusters in `ottla.connect.urls` that require \
+         authentication.",
+    )
+    .check(Check::Text(connect::check_credentials, "name:password")),
+    Key::broker(
+        "ottla.connect.urls",
+        String,
+        "",
+        "A comma-separated list of Kafka Connect REST URLs, such as `http://connect:8083`. The console can show, \
+         restart and pause their connectors. HTTPS connections trust the CAs in `ssl.truststore.location`, or \
+         otherwise the system's CAs.",
+    )
+    .check(Check::Text(connect::check_urls, "comma-separated http or https URLs")),
+    Key::broker(
+        "ottla.disk.stall.timeout.ms",
+        Long,
+        "5000",
+        "How long a write or flush may take before the disk is considered stalled, in milliseconds. Large flushes get \
+         one extra second per 16 MiB. While its disk is stalled, the broker reports not ready and, in a cluster, \
+         gives up leadership.",
+    )
+    .at_least(100),
+    Key::broker(
+        "ottla.durability",
+        String,
+        "fsync",
+        "Controls when `acks=all` writes are acknowledged. `fsync`: after every in-sync replica has flushed the \
+         records to disk. `kafka`: once they are in every in-sync replica's page cache, as in Kafka, so a power \
+         failure can lose them. Offset commits and metadata changes are always flushed before they are acknowledged.",
+    )
+    .check(Check::OneOf(DURABILITIES))
+    .cluster_wide(),
+    Key::broker(
+        "ottla.http.hosts",
+        List,
+        "",
+        "The host names that browsers may use to reach the console and the Schema Registry, such as a proxy's name. \
+         `*.example.org` and `*` are wildcards. IP addresses, localhost and the names in `advertised.listeners` are \
+         always allowed. This check prevents DNS rebinding.",
+    ),
+    Key::unset(
+        "ottla.http.listener",
+        String,
+        "The `host:port` that serves `/livez`, `/readyz`, `/metrics`, `/version` and the console. An empty host binds \
+         all interfaces, port 0 selects a free port, and `none` disables the listener. `https://host:port` enables \
+         TLS with the certificate of the first TLS listener, one configured by `listener.name.http.ssl.*`, or a \
+         generated one. The default is port 8080 on the host of the first of `listeners`; if that port is in use, the \
+         broker starts without this listener. \
+         On a single node without `listeners`, this listener binds to loopback. It binds to all interfaces \
+         instead if `advertised.listeners` is set and `ottla.users` is not.",
+    )
+    .check(Check::Text(http::check, "host:port, https://host:port, or none")),
+    Key::unset(
+        "ottla.http.login",
+        String,
+        "Which HTTP endpoints require authentication by password or certificate: `none`; `pages` (the console and the \
+         Schema Registry); or `all` (also metrics and `/version`). The default is `pages` if any of `listeners` \
+         authenticates its clients, otherwise `none`.",
+    )
+    .check(Check::OneOf(http::AUTHN_LEVELS)),
+    Key::broker(
+        "ottla.log.format",
+        String,
+        "text",
+        "The format of the log on standard error: `text`, or `json` for one object per line.",
+    )
+    .check(Check::OneOf(&["text", "json"])),
+    Key::broker(
+        "ottla.log.level",
+        String,
+        "info",
+        "The initial log level. To change levels at runtime, use `kafka-configs --entity-type broker-loggers`.",
+    )
+        .check(Check::OneOf(&["error", "warn", "info", "debug", "trace"])),
+    Key::unset(
+        "ottla.log.reserve.bytes",
+        Long,
+        "The free disk space to reserve, in bytes. Below it, produce requests fail with a retriable error so that \
+         deletion, retention, offset commits and metadata changes can continue. The default is 64 MiB, or a sixteenth \
+         of the volume if the volume is smaller than 1 GiB.",
+    )
+    .at_least(0),
+    Key::unset(
+        "ottla.log.retention.total.bytes",
+        String,
+        "The maximum total size of all partitions on this broker: bytes, a size with KiB, MiB or GiB, or a percentage \
+         of the volume such as `80%`. Above it, the oldest segments across all partitions are deleted. Active \
+         segments, internal topics and topics without `delete` in `cleanup.policy` count towards the total but are \
+         not deleted. By default there is no limit. `ottla.log.reserve.bytes` applies regardless, so leave space for \
+         that reserve and for other files on the volume.",
+    )
+    .check(Check::Text(check_volume_share, "bytes, or 1% to 100%"))
+    .cluster_wide(),
+    Key::broker(
+        "ottla.log.scrub.bytes.per.second",
+        Long,
+        "8388608",
+        "The rate at which the scrubber reads segments to detect corrupt records, in bytes per second. 0 disables its \
+         passes.",
+    )
+    .at_least(0),
+    Key::broker(
+        "ottla.log.scrub.interval.ms",
+        Long,
+        "86400000",
+        "The longest pause between two passes of the scrubber, in milliseconds. Below this limit the pause is 50 times as long \
+         as the last pass, and at least 10 seconds.",
+    )
+    .at_least(1),
+    Key::unset(
+        "ottla.mapped.window.bytes",
+        Long,
+        "The maximum bytes of segments that are memory-mapped for reading at one time. The default is an eighth of \
+         the memory limit.",
+    )
+    .at_least(1 << 20)
+    .sized_by_memory(),
+    Key::broker(
+        "ottla.metrics.clients.bytes",
+        Long,
+        "8388608",
+        "The memory for client telemetry exported on `/metrics`, in bytes. When it is full, the series of the least \
+         recently active clients are evicted. The default is 1/32 of the memory limit.",
+    )
+    .at_least(0)
+    .sized_by_memory(),
+    Key::broker(
+        "ottla.metrics.groups.max",
+        Int,
+        "1000",
+        "The maximum number of consumer groups that `/metrics` reports individually, in name order. The remaining \
+         groups are only counted.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::broker(
+        "ottla.metrics.partitions.max",
+        Int,
+        "4000",
+        "Limits the cardinality of `/metrics`. If the broker has more partitions than this, it exports per-topic \
+         instead of per-partition series; if it also has more topics than this, it exports neither. The value also \
+         limits the per-partition series of consumer groups.",
+    )
+    .at_least(0)
+    .cluster_wide(),
+    Key::unset(
+        "ottla.memory.limit",
+        String,
+        "The memory from which the broker's budgets are derived, in bytes or with KiB, MiB or GiB. The default is the \
+         cgroup limit. Without a cgroup limit, buffers are sized for 256MiB and state may grow with the machine's \
+         memory. See docs/limits.md.",
+    )
+    .check(Check::Text(check_memory_size, "at least 16MiB"))
+    .sized_by_memory(),
+    Key::broker(
+        "ottla.oauthbearer.unsecured",
+        Boolean,
+        "false",
+        "Whether to accept unsigned OAUTHBEARER tokens, which lets any client impersonate any user. For development \
+         only; it cannot be combined with `sasl.oauthbearer.jwks.endpoint.url`.",
+    ),
+    Key::broker(
+        "ottla.ready.lines",
+        Boolean,
+        "false",
+        "Whether to print Kafka's startup lines, such as `[KafkaServer id=1] started`, to standard output. \
+         Testcontainers and startup scripts wait for them. The image's startup scripts and `kafka-server-start` \
+         enable this setting.",
+    ),
+    Key::unset(
+        "ottla.registry.listener",
+        String,
+        "The address of the Confluent-compatible Schema Registry, in the same format as `ottla.http.listener`; `none` \
+         disables it. `ottla.http.login` also applies to it. The default is port 8081 on the host of the first of \
+         `listeners`; if that port is in use, the broker starts without this listener. \
+         On a single node without `listeners`, this listener binds to loopback. It binds to all interfaces \
+         instead if `advertised.listeners` is set and `ottla.users` is not.",
+    )
+    .check(Check::Text(http::check, "host:port, https://host:port, or none")),
+    Key::unset(
+        "ottla.tail.cache.bytes",
+        Long,
+        "The size of the cache of recent batches for consumers at the end of a log, in bytes. The default is a \
+         sixteenth of the memory limit.",
+    )
+    .at_least(0)
+    .sized_by_memory(),
+    Key::unset(
+        "ottla.topics.file",
+        String,
+        "A file or directory of topic definitions to apply at startup, before clients are served. It accepts the same \
+         YAML as `ottla topic apply` (Strimzi KafkaTopic resources or Ottla's topic list), up to 1 MiB in total. A \
+         definition that cannot be applied is logged with its line number and does not affect the others.",
+    ),
+    Key::unset(
+        "ottla.users",
+        Password,
+        "A comma-separated list of users, as `name:password`. Setting it secures the broker: clients connect over \
+         SASL_SSL with SCRAM or PLAIN, certificates are generated if no key store is configured, ACLs are enabled, \
+         and these users are super users. Explicit settings override these defaults. Prefer the environment variable \
+         `OTTLA_USERS`.",
+    ),
+    Key::unset(
+        "ottla.users.file",
+        String,
+        "A file of super users in addition to `ottla.users`, with one `name:password` per line. Passwords in this \
+         file may contain commas.",
+    ),
+];
+
+/// The values of `ottla.durability`, which determines what acks=all waits for.
+pub(super) const DURABILITIES: &[&str] = &["fsync", "kafka"];
+
+/// Accepts the characters of Kafka's ids and of standard base64, which some tools use to generate them. The length
+/// limit keeps an id short enough for tabular output.
+fn check_cluster_id(text: &str) -> Result<(), std::string::String> {
+    let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_+/=".contains(&byte);
+    if (1..=64).contains(&text.len()) && text.bytes().all(legal) {
+        Ok(())
+    } else {
+        Err("A cluster ID must be 1 to 64 characters: letters, digits and _-+/=".into())
+    }
+}

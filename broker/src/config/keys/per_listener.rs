@@ -1,0 +1,103 @@
+//! Parses the names of per-listener settings (`listener.name.NAME.KEY`) and per-mechanism settings
+//! (`listener.name.NAME.MECHANISM.KEY`).
+
+use std::collections::BTreeSet;
+
+use security::Mechanism;
+
+use super::key::ConfigKey;
+use super::key_table;
+
+pub(in crate::config) const PREFIX: &str = "listener.name.";
+/// Not implemented, but it appears in existing config files.
+const KERBEROS: &str = "GSSAPI";
+
+/// Returns the key part of a per-listener name such as `listener.name.internal.max.connections`.
+pub(in crate::config) fn listener_key(name: &str) -> Option<&str> {
+    let (listener, key) = name.strip_prefix(PREFIX)?.split_once('.')?;
+    let strip_mechanism = |name: &str| key.get(..name.len())?.eq_ignore_ascii_case(name).then(|| &key[name.len()..]);
+    let key = mechanisms().find_map(|name| strip_mechanism(name)?.strip_prefix('.')).unwrap_or(key);
+    (!listener.is_empty() && !key.is_empty()).then_some(key)
+}
+
+/// Returns the listener part of a per-listener name, in its original case.
+pub(in crate::config) fn listener_name(name: &str) -> Option<&str> {
+    Some(name.strip_prefix(PREFIX)?.split_once('.')?.0)
+}
+
+/// Returns the key of a per-listener name if that key can be set per listener. Other keys always apply to all
+/// listeners.
+pub(in crate::config) fn per_listener_key(name: &str) -> Option<&'static ConfigKey> {
+    listener_key(name).filter(|key| is_per_listener(key)).and_then(key_table::broker_key)
+}
+
+fn is_per_listener(key: &str) -> bool {
+    key.starts_with("ssl.")
+        || key.starts_with("sasl.")
+        || ["connections.max.reauth.ms", "ottla.oauthbearer.unsecured"].contains(&key)
+}
+
+fn mechanisms() -> impl Iterator<Item = &'static str> {
+    Mechanism::ALL.into_iter().map(Mechanism::name).chain([KERBEROS])
+}
+
+/// Normalizes a per-listener name. In environment variables, users often write one underscore where a dash or
+/// underscore needs more, as in `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
+pub(in crate::config) fn canonical(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
+    let rest =
+        name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX)).map(|_| &name[PREFIX.len()..])?;
+    let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
+    let (head, key) = splits.find(|(_, key)| is_per_listener(key) && key_table::broker_key(key).is_some())?;
+    let head = folded(head);
+    listeners.iter().find_map(|listener| match head.strip_prefix(&folded(listener))? {
+        "" => Some(format!("{PREFIX}{listener}.{key}")),
+        rest => {
+            let rest = rest.strip_prefix('.')?;
+            let mechanism = mechanisms().find(|name| folded(name) == rest)?;
+            Some(format!("{PREFIX}{listener}.{}.{key}", mechanism.to_lowercase()))
+        }
+    })
+}
+
+fn folded(name: &str) -> String {
+    name.to_lowercase().replace(['_', '-'], ".")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_is_extracted_after_listener_and_mechanism_prefixes() {
+        for (name, key) in [
+            ("listener.name.internal.max.connections", Some("max.connections")),
+            ("listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config", Some("sasl.jaas.config")),
+            ("listener.name.x.gssapi.sasl.jaas.config", Some("sasl.jaas.config")),
+            ("listener.name.plain.ssl.keystore.location", Some("ssl.keystore.location")),
+            ("listener.name.x", None),
+            ("ssl.keystore.location", None),
+        ] {
+            assert_eq!(listener_key(name), key, "{name}");
+        }
+        assert!(per_listener_key("listener.name.x.ssl.client.auth").is_some());
+        assert!(per_listener_key("listener.name.x.max.connections").is_none());
+    }
+
+    #[test]
+    fn variables_with_too_few_underscores_are_understood() {
+        let listeners = ["sasl_ssl", "secure", "tc-0"].map(str::to_owned).into();
+        let canonical = |name: &str| canonical(name, &listeners);
+        for (name, expected) in [
+            ("listener.name.sasl.ssl.scram.sha.256.sasl.jaas.config", "sasl_ssl.scram-sha-256.sasl.jaas.config"),
+            ("listener.name.sasl.ssl.plain.sasl.jaas.config", "sasl_ssl.plain.sasl.jaas.config"),
+            ("listener.name.SASL_SSL.ssl.client.auth", "sasl_ssl.ssl.client.auth"),
+            ("listener.name.tc.0.sasl.enabled.mechanisms", "tc-0.sasl.enabled.mechanisms"),
+            ("listener.name.secure.scram-sha-256.sasl.jaas.config", "secure.scram-sha-256.sasl.jaas.config"),
+        ] {
+            assert_eq!(canonical(name), Some(format!("listener.name.{expected}")), "{name}");
+        }
+        for name in ["listener.name.other.ssl.client.auth", "listener.name.secure.max.connections", "ssl.client.auth"] {
+            assert_eq!(canonical(name), None, "{name}");
+        }
+    }
+}

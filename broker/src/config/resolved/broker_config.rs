@@ -1,0 +1,434 @@
+//! The effective broker configuration: every key parsed into a typed field and validated against the others.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft::{MultiNodeConfig, QuorumConfig};
+use security::Secret;
+use state::cluster::Image;
+use state::group::GroupConfig;
+use state::liveness::LivenessConfig;
+use state::transaction::TransactionConfig;
+use storage::SharedLimits;
+
+use super::membership::Membership;
+use super::quota_windows::QuotaWindows;
+use super::subsystems::{CleanerConfig, DiskConfig, LeaderRebalanceConfig, TransactionTopicConfig};
+use super::topic_config::{TopicConfig, TopicValues};
+use super::typed_reader::{TypedReader, or_report};
+use crate::config::keys::key::Value;
+use crate::config::keys::key_table;
+use crate::config::limits::Limits;
+use crate::config::security::authz::{AuthorizerConfig, DelegationTokenConfig};
+use crate::config::security::generated_certificates::GeneratedCertificates;
+use crate::config::security::http_listener::HttpListener;
+use crate::config::security::peer_security::PeerSecurity;
+use crate::config::sources::config_source::ConfigSource;
+use crate::config::sources::layers::Layers;
+use crate::config::sources::roles::Roles;
+use crate::config::values::byte_size::VolumeShare;
+use crate::config::values::connections_per_ip::ConnectionsPerIp;
+use crate::config::values::listeners::{self, Listener};
+
+pub(in crate::config) const SELECTOR_KEY: &str = "replica.selector.class";
+/// The only replica selector that ships with Kafka.
+pub(in crate::config) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+
+/// Settings of this broker.
+#[derive(Clone, Debug)]
+pub(crate) struct BrokerConfig {
+    pub(crate) node_id: i32,
+    /// Whether the node id was configured explicitly.
+    pub(in crate::config) has_node_id: bool,
+    /// `None` on a single node.
+    pub(crate) membership: Option<Arc<Membership>>,
+    pub(crate) rack: Option<String>,
+    pub(crate) listeners: Vec<Arc<Listener>>,
+    /// The name of the inter-broker listener. `None` means each broker's first listener.
+    pub(crate) inter_broker_listener: Option<String>,
+    /// The client security settings for connections to other brokers.
+    pub(crate) inter_broker: PeerSecurity,
+    /// `None` if authorization is disabled.
+    pub(crate) authorizer: Option<AuthorizerConfig>,
+    /// SCRAM and PLAIN accounts for every SASL listener, in addition to those in the cluster metadata.
+    pub(crate) users: BTreeMap<String, Secret>,
+    /// The delay before responding to a failed authentication.
+    pub(crate) failed_authentication_delay: Duration,
+    /// `None` if delegation tokens are disabled.
+    pub(crate) tokens: Option<DelegationTokenConfig>,
+    /// Certificates to generate before the listeners' key stores are loaded.
+    pub(crate) certificates: Option<GeneratedCertificates>,
+    /// The listener for health checks and metrics, if enabled.
+    pub(crate) http: Option<HttpListener>,
+    /// The Schema Registry listener, if enabled on this broker.
+    pub(crate) registry: Option<HttpListener>,
+    cluster_id: Option<String>,
+    data_dir: PathBuf,
+    pub(crate) limits: Limits,
+
+    pub(crate) socket_request_max_bytes: usize,
+    /// `None` uses the kernel's default.
+    pub(crate) socket_send_buffer_bytes: Option<u32>,
+    /// `Duration::MAX` disables the idle timeout.
+    pub(crate) connections_max_idle: Duration,
+    pub(crate) max_connections: usize,
+    pub(crate) max_connections_per_ip: ConnectionsPerIp,
+    pub(crate) fetch_max_bytes: usize,
+    pub(crate) fetch_session_slots: usize,
+
+    pub(crate) quota_windows: QuotaWindows,
+
+    pub(crate) auto_create_topics_enable: bool,
+    pub(crate) delete_topic_enable: bool,
+    pub(crate) num_partitions: i32,
+    pub(crate) default_replication_factor: i16,
+    pub(crate) offsets_topic_num_partitions: i32,
+    pub(crate) offsets_topic_replication_factor: i16,
+    pub(crate) offsets_topic_segment_bytes: i32,
+    pub(crate) group: GroupConfig,
+    pub(crate) transactions_topic: TransactionTopicConfig,
+    pub(crate) transaction: TransactionConfig,
+    /// `transaction.partition.verification.enable`.
+    pub(crate) transaction_partition_verification: bool,
+    /// `add.partitions.to.txn.retry.backoff.ms` and `.max.ms`.
+    pub(crate) add_partitions_backoff: (Duration, Duration),
+
+    pub(crate) heartbeat_interval_ms: u64,
+    pub(crate) session_timeout_ms: u64,
+    pub(crate) replica_lag_time_max_ms: u64,
+    pub(crate) replica_fetch_backoff_ms: u64,
+    /// The limit per partition.
+    pub(crate) replica_fetch_max_bytes: i32,
+    pub(crate) replica_fetch_min_bytes: i32,
+    /// The limit across all partitions.
+    pub(crate) replica_fetch_response_max_bytes: i32,
+    pub(crate) replica_fetch_wait_max_ms: i32,
+    /// The outbound replication limit for throttled replicas, in bytes per second.
+    pub(crate) leader_throttle: Option<u64>,
+    /// The inbound replication limit for throttled replicas, in bytes per second.
+    pub(crate) follower_throttle: Option<u64>,
+    /// `replica.selector.class`: whether consumers are redirected to a replica in their own rack.
+    pub(crate) selects_by_rack: bool,
+
+    pub(crate) cleaner: CleanerConfig,
+    pub(crate) log_retention_check_interval: Duration,
+    pub(crate) disk: DiskConfig,
+    /// `ottla.log.retention.total.bytes`, if it is set.
+    pub(crate) log_retention_total: Option<VolumeShare>,
+    /// The maximum numbers of groups and partitions that `/metrics` reports individually.
+    pub(crate) metrics_groups_max: usize,
+    pub(crate) metrics_partitions_max: usize,
+    /// The maximum compressed size of one client telemetry push.
+    pub(crate) telemetry_max_bytes: i32,
+    pub(crate) producer_id_expiration_ms: u64,
+    pub(crate) topic_defaults: TopicConfig,
+    pub(crate) topic_values: TopicValues,
+    /// The raw settings behind the fields above, kept for describing the configuration.
+    pub(crate) layers: Layers,
+}
+
+impl BrokerConfig {
+    /// Builds the typed configuration from the layers of raw settings.
+    ///
+    /// # Errors
+    /// One message per problem that validating single values cannot find: invalid listeners or directories, and
+    /// conflicting numbers.
+    pub(crate) fn build(layers: Layers) -> Result<BrokerConfig, Vec<String>> {
+        let (values, mut problems) = (TypedReader(&layers), Vec::new());
+        let node_id = or_report(values.node_id(), &mut problems);
+        let data_dir = or_report(values.data_dir(), &mut problems);
+        let network = values.network(&data_dir, &mut problems);
+        let limits = values.limits();
+        let group = values.group(&limits);
+        problems.extend(group_config_conflicts(&group).into_iter().map(str::to_owned));
+        let topic_values = TopicConfig::default_values(&layers);
+        let config = BrokerConfig {
+            node_id,
+            has_node_id: values.configured_node_id().is_some(),
+            membership: network.membership.map(Arc::new),
+            rack: values.text("broker.rack"),
+            inter_broker_listener: network.inter_broker_listener,
+            inter_broker: network.security.inter_broker,
+            authorizer: network.security.authorizer,
+            users: network.security.users,
+            failed_authentication_delay: network.security.failed_authentication_delay,
+            tokens: network.security.tokens,
+            certificates: network.security.certificates,
+            http: network.http,
+            registry: network.registry,
+            listeners: network.listeners.into_iter().map(Arc::new).collect(),
+            cluster_id: values.text("ottla.cluster.id"),
+            data_dir,
+            limits: limits.clone(),
+            socket_request_max_bytes: values.size("socket.request.max.bytes"),
+            socket_send_buffer_bytes: u32::try_from(values.integer("socket.send.buffer.bytes")).ok(),
+            connections_max_idle: values.duration("connections.max.idle.ms").unwrap_or(Duration::MAX),
+            max_connections: values.size("max.connections"),
+            max_connections_per_ip: values.connections_per_ip(),
+            fetch_max_bytes: values.size("fetch.max.bytes"),
+            fetch_session_slots: values.size("max.incremental.fetch.session.cache.slots"),
+            quota_windows: values.quota_windows(),
+            auto_create_topics_enable: values.flag("auto.create.topics.enable"),
+            delete_topic_enable: values.flag("delete.topic.enable"),
+            num_partitions: values.int("num.partitions"),
+            default_replication_factor: values.short("default.replication.factor"),
+            offsets_topic_num_partitions: values.int("offsets.topic.num.partitions"),
+            offsets_topic_replication_factor: values.short("offsets.topic.replication.factor"),
+            offsets_topic_segment_bytes: values.segment_bytes("offsets.topic.segment.bytes"),
+            group,
+            transactions_topic: values.transactions_topic(),
+            transaction: values.transaction(&limits),
+            transaction_partition_verification: values.flag("transaction.partition.verification.enable"),
+            add_partitions_backoff: values.add_partitions_backoff(),
+            heartbeat_interval_ms: values.unsigned("broker.heartbeat.interval.ms"),
+            session_timeout_ms: values.unsigned("broker.session.timeout.ms"),
+            replica_lag_time_max_ms: values.unsigned("replica.lag.time.max.ms"),
+            replica_fetch_backoff_ms: values.unsigned("replica.fetch.backoff.ms"),
+            replica_fetch_max_bytes: values.int("replica.fetch.max.bytes"),
+            replica_fetch_min_bytes: values.int("replica.fetch.min.bytes"),
+            replica_fetch_response_max_bytes: values.int("replica.fetch.response.max.bytes"),
+            replica_fetch_wait_max_ms: values.int("replica.fetch.wait.max.ms"),
+            leader_throttle: values.unsigned_if_set("leader.replication.throttled.rate"),
+            follower_throttle: values.unsigned_if_set("follower.replication.throttled.rate"),
+            selects_by_rack: values.text(SELECTOR_KEY).as_deref() == Some(RACK_AWARE_SELECTOR),
+            cleaner: values.cleaner(),
+            log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
+            disk: values.disk(),
+            log_retention_total: values.log_retention_total(),
+            metrics_groups_max: values.size("ottla.metrics.groups.max"),
+            metrics_partitions_max: values.size("ottla.metrics.partitions.max"),
+            telemetry_max_bytes: values.int("telemetry.max.bytes"),
+            producer_id_expiration_ms: values.unsigned("producer.id.expiration.ms"),
+            topic_defaults: TopicConfig::from_values(&topic_values, values.unsigned("producer.id.expiration.ms")),
+            topic_values,
+            layers,
+        };
+        if problems.is_empty() { Ok(config) } else { Err(problems) }
+    }
+
+    /// Checks that `text` is a valid `advertised.listeners` value for the current listeners.
+    ///
+    /// # Errors
+    /// A message that names the entry and the remedy.
+    pub(crate) fn check_advertised(&self, text: &str) -> Result<(), String> {
+        let unadvertised = |listener: &Arc<Listener>| Listener { advertised: None, ..(**listener).clone() };
+        let mut listeners: Vec<_> = self.listeners.iter().map(unadvertised).collect();
+        listeners::advertise(text, &mut listeners, &self.layers.source().controller_listeners())
+    }
+
+    /// Returns the configuration of a topic with these overrides. Overrides that an older release accepted but this
+    /// one rejects are ignored.
+    pub(crate) fn topic_config(&self, overrides: Option<&Arc<BTreeMap<String, String>>>) -> TopicConfig {
+        let Some(overrides) = overrides.filter(|overrides| !overrides.is_empty()) else {
+            return self.topic_defaults.clone();
+        };
+        let mut values = self.topic_values.clone();
+        for (name, text) in overrides.iter() {
+            if let Some(key) = key_table::topic_key(name)
+                && let Ok(value) = key.parse_supported(text)
+            {
+                values.insert(key.name, value);
+            }
+        }
+        TopicConfig::from_values(&values, self.producer_id_expiration_ms)
+    }
+
+    /// Returns the metadata quorum's configuration. `members` is `None` on a single node.
+    pub(crate) fn quorum(&self, members: Option<MultiNodeConfig>) -> QuorumConfig {
+        let min_insync_replicas = match self.topic_values.get("min.insync.replicas") {
+            Some(Value::Integer(number)) => i32::try_from(*number).ok().filter(|_| members.is_some()),
+            _ => None,
+        };
+        let values = TypedReader(&self.layers);
+        QuorumConfig {
+            cluster_id: self.cluster_id.clone(),
+            members,
+            liveness: self.liveness(),
+            min_insync_replicas,
+            unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")
+                == Some(&Value::Boolean(true)),
+            disk_stall_timeout_ms: values.unsigned("ottla.disk.stall.timeout.ms"),
+            vote_timeout_ms: values.unsigned("controller.quorum.election.timeout.ms").max(100),
+            election_backoff_max_ms: values.unsigned("controller.quorum.election.backoff.max.ms"),
+            request_timeout_ms: values.unsigned("controller.quorum.request.timeout.ms").max(200),
+            retry_backoff_ms: values.unsigned("controller.quorum.retry.backoff.ms").max(1),
+            ..QuorumConfig::new(&self.data_dir, self.node_id)
+                .with_fetch_timeout_ms(values.unsigned("controller.quorum.fetch.timeout.ms"))
+        }
+    }
+
+    /// The suspicion timeout applies to a broker whose connections broke but whose host does not refuse new ones. It
+    /// is 1.5 heartbeat intervals, enough to reconnect and send the next heartbeat.
+    fn liveness(&self) -> LivenessConfig {
+        LivenessConfig {
+            heartbeat_interval_ms: self.heartbeat_interval_ms,
+            session_timeout_ms: self.session_timeout_ms,
+            suspicion_timeout_ms: self.heartbeat_interval_ms.saturating_mul(3) / 2,
+        }
+    }
+
+    /// Returns `None` if automatic leader rebalancing is disabled.
+    pub(crate) fn leader_rebalance(&self) -> Option<LeaderRebalanceConfig> {
+        let values = TypedReader(&self.layers);
+        values.flag("auto.leader.rebalance.enable").then(|| LeaderRebalanceConfig {
+            interval: Duration::from_secs(values.unsigned("leader.imbalance.check.interval.seconds")),
+            tolerated_percent: values.size("leader.imbalance.per.broker.percentage"),
+        })
+    }
+
+    /// The roles that this node runs with.
+    pub(crate) fn roles(&self) -> Roles {
+        self.layers.source().running_roles()
+    }
+
+    pub(crate) fn data_dir(&self) -> &PathBuf {
+        &self.data_dir
+    }
+
+    /// Returns the resource limits shared by all logs.
+    pub(crate) fn shared_limits(&self) -> SharedLimits {
+        SharedLimits {
+            tail_cache_bytes: self.limits.tail_cache_bytes,
+            mapped_bytes: usize::try_from(self.limits.mapped_window_bytes).unwrap_or(usize::MAX),
+            decompress_bytes: self.limits.shares.decompress_bytes,
+            ..SharedLimits::default()
+        }
+    }
+
+    pub(crate) fn is_registry_mode_mutable(&self) -> bool {
+        !matches!(self.layers.value("ottla.registry.mode.mutability"), Some(Value::Boolean(false)))
+    }
+
+    /// Returns the default compatibility level.
+    pub(crate) fn schema_compatibility(&self) -> registry::CompatibilityLevel {
+        let level = self.layers.value("schema.compatibility.level").and_then(|level| level.to_string().parse().ok());
+        // The key has a default and was validated, so the fallback is never used.
+        level.unwrap_or(registry::CompatibilityLevel::Backward)
+    }
+
+    /// Returns all HTTP listeners.
+    pub(crate) fn http_listeners(&self) -> impl Iterator<Item = &HttpListener> {
+        self.http.iter().chain(&self.registry)
+    }
+
+    /// Returns the certificates to generate before any listener opens.
+    pub(crate) fn generated_certificates(&self) -> Option<&GeneratedCertificates> {
+        // Prefer the HTTP listeners' certificates, which cover all host names.
+        self.http_listeners().find_map(|http| http.certificates.as_ref()).or(self.certificates.as_ref())
+    }
+}
+
+/// Returns the conflicts between group settings that are individually valid.
+fn group_config_conflicts(group: &GroupConfig) -> Vec<&'static str> {
+    let checks = [
+        (
+            group.min_session_timeout_ms > group.max_session_timeout_ms,
+            "group.min.session.timeout.ms is larger than group.max.session.timeout.ms",
+        ),
+        (group.consumer_assignors.is_empty(), "group.consumer.assignors is empty; set it to uniform,range"),
+        (
+            group.consumer_heartbeat_interval_ms >= group.consumer_session_timeout_ms,
+            "group.consumer.heartbeat.interval.ms must be less than group.consumer.session.timeout.ms",
+        ),
+    ];
+    checks.into_iter().filter_map(|(is_wrong, problem)| is_wrong.then_some(problem)).collect()
+}
+
+impl ConfigSource {
+    /// Returns the effective configuration of broker `node_id`, including the dynamic settings in `image`.
+    ///
+    /// # Errors
+    /// The conflicting settings, one message per line.
+    pub(crate) fn resolve(&self, image: &Image, node_id: i32) -> Result<BrokerConfig, String> {
+        BrokerConfig::build(Layers::new(self, image, node_id)).map_err(|problems| problems.join("\n"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::ConfigInput;
+
+    fn build(set: &[&str], environment: &[(&str, &str)]) -> Result<BrokerConfig, String> {
+        let input = ConfigInput {
+            set: set.iter().map(|text| text.to_string()).collect(),
+            environment: environment.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect(),
+            ..Default::default()
+        };
+        let (source, _) = ConfigSource::load(&input).map_err(|error| error.to_string())?;
+        BrokerConfig::build(Layers::static_config(&source)).map_err(|problems| problems.join("\n"))
+    }
+
+    #[test]
+    fn defaults_listen_on_loopback_and_use_a_relative_data_dir() {
+        let config = build(&[], &[]).unwrap();
+        assert_eq!((config.node_id, config.data_dir().as_path()), (1, std::path::Path::new("ottla-data")));
+        let addresses = config.listeners[0].addresses().unwrap();
+        assert_eq!(addresses, ["127.0.0.1:9092".parse().unwrap(), "[::1]:9092".parse().unwrap()]);
+        assert_eq!(config.connections_max_idle, Duration::from_secs(600));
+        assert_eq!(config.group.initial_rebalance_delay_ms, 0);
+        assert_eq!(config.suspicious_settings(), [""; 0]);
+    }
+
+    #[test]
+    fn broker_id_and_node_id_must_agree() {
+        assert_eq!(build(&["broker.id=7"], &[]).unwrap().node_id, 7);
+        assert_eq!(build(&["broker.id=7", "node.id=7"], &[]).unwrap().node_id, 7);
+        assert_eq!(build(&["broker.id=7", "node.id=-1"], &[]).unwrap().node_id, 7);
+        assert_eq!(build(&["broker.id=-1", "node.id=-1"], &[]).unwrap().node_id, 1);
+        assert!(build(&["broker.id=7", "node.id=8"], &[]).unwrap_err().contains("contradict"));
+    }
+
+    #[test]
+    fn every_default_can_be_set_explicitly() {
+        // Setting this key to false explicitly requires an authorizer.
+        let keys = key_table::broker_keys().filter(|key| key.name != "allow.everyone.if.no.acl.found");
+        let all: Vec<String> = keys.filter_map(|key| Some(format!("{}={}", key.name, key.default?))).collect();
+        let all: Vec<&str> = all.iter().map(String::as_str).collect();
+        build(&all, &[]).unwrap();
+    }
+
+    #[test]
+    fn multiple_log_dirs_are_rejected() {
+        assert_eq!(build(&["log.dirs=/a"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
+        assert_eq!(build(&["log.dirs=/a,/a,"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
+        assert!(build(&["log.dirs=/a,/b"], &[]).unwrap_err().contains("2 directories"));
+    }
+
+    #[test]
+    fn advertised_listener_from_the_environment_binds_all_interfaces() {
+        let config = build(&[], &[("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:19092")]).unwrap();
+        let listener = &config.listeners[0];
+        assert_eq!(listener.addresses().unwrap()[0], "0.0.0.0:19092".parse().unwrap());
+        assert_eq!(listener.advertised, Some(("kafka".into(), 19092)));
+    }
+
+    #[test]
+    fn loopback_inter_broker_address_in_a_multi_host_cluster_warns() {
+        let suspicious_settings = |nodes: &str, advertised: &str| {
+            let nodes = format!("controller.quorum.voters={nodes}");
+            let advertised = format!("advertised.listeners={advertised}");
+            let listeners = "listeners=PLAINTEXT://:9092,HOST://:19092,CONTROLLER://:9093";
+            let map = "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,HOST:PLAINTEXT,CONTROLLER:PLAINTEXT";
+            let fixed = ["node.id=1", "controller.listener.names=CONTROLLER", listeners, map];
+            let config = build(&[&fixed[..], &[nodes.as_str(), advertised.as_str()]].concat(), &[]).unwrap();
+            config
+                .suspicious_settings()
+                .into_iter()
+                .filter(|warning| warning.contains("replication cannot work"))
+                .count()
+        };
+        let (remote, local) = ("1@kafka-1:9093,2@kafka-2:9093", "1@localhost:9093,2@localhost:9094");
+        assert_eq!(suspicious_settings(remote, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);
+        assert_eq!(suspicious_settings(remote, "PLAINTEXT://kafka-1:9092,HOST://localhost:19092"), 0);
+        assert_eq!(suspicious_settings(local, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 0);
+    }
+
+    #[test]
+    fn advertising_localhost_on_a_wildcard_listener_warns() {
+        let config = build(&["listeners=PLAINTEXT://:9092", "advertised.listeners=PLAINTEXT://localhost:9092"], &[]);
+        assert!(config.unwrap().suspicious_settings()[0].contains("on other machines"));
+    }
+}

@@ -1,0 +1,252 @@
+//! Resolves all network settings: the listeners for clients, brokers, controllers and HTTP, and the security of
+//! outbound connections.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use security::Secret;
+
+use super::membership::Membership;
+use super::typed_reader::{TypedReader, or_report};
+use crate::config::security::generated_certificates::GeneratedCertificates;
+use crate::config::security::http_listener::{HttpListener, UnresolvedHttpListener};
+use crate::config::security::peer_security::PeerSecurity;
+use crate::config::security::resolver::SecurityResolver;
+use crate::config::security::security_config::{SecurityConfig, UnresolvedListeners};
+use crate::config::sources::controller_list::DEFAULT_CONTROLLER_LISTENER;
+use crate::config::sources::layers::{Layers, ValueSource};
+use crate::config::sources::roles::Roles;
+use crate::config::sources::setting::Origin;
+use crate::config::values::http::{HEALTH_SERVICE, HttpAddress, HttpAuthnLevel, HttpService, REGISTRY_SERVICE};
+use crate::config::values::list::split_list;
+use crate::config::values::listeners::{self, Listener};
+
+/// The resolved listener and security settings.
+#[derive(Default)]
+pub(super) struct NetworkConfig {
+    pub(in crate::config) listeners: Vec<Listener>,
+    pub(in crate::config) inter_broker_listener: Option<String>,
+    pub(in crate::config) membership: Option<Membership>,
+    pub(in crate::config) http: Option<HttpListener>,
+    pub(in crate::config) registry: Option<HttpListener>,
+    pub(in crate::config) security: SecurityConfig,
+}
+
+/// Returns the security protocol of each listener name (`listener.security.protocol.map`).
+///
+/// # Errors
+/// A message that names the entry.
+pub(in crate::config) fn protocols(layers: &Layers) -> Result<BTreeMap<String, String>, String> {
+    let (map, source) = ("listener.security.protocol.map", layers.source());
+    let text = layers.value(map).map(|value| value.to_string()).unwrap_or_default();
+    let mut protocols =
+        listeners::parse_protocols(&text).map_err(|problem| format!("{}: {problem}", source.name_with_origin(map)))?;
+    if source.get(map).is_none() {
+        listeners::add_controllers(&mut protocols, &source.controller_names());
+    }
+    Ok(protocols)
+}
+
+impl TypedReader<'_> {
+    /// Reads all listener and security settings. Errors are added to `problems`, each with its remedy.
+    pub(super) fn network(&self, data_dir: &Path, problems: &mut Vec<String>) -> NetworkConfig {
+        let before = problems.len();
+        let (mut listeners, mut controller_listeners) = or_report(self.listeners(), problems);
+        let inter_broker_listener = or_report(self.inter_broker_listener(&listeners), problems);
+        let to_secure = UnresolvedListeners {
+            clients: &mut listeners,
+            controllers: &mut controller_listeners,
+            inter_broker: inter_broker_listener.as_deref(),
+        };
+        let security = SecurityConfig::read(self.0, to_secure, data_dir, problems);
+        let is_secured = problems.len() == before;
+        let membership = or_report(self.membership(controller_listeners, is_secured), problems);
+        let http = if self.0.source().running_roles() == Roles::Controller {
+            let quorum_listener = membership.as_ref().and_then(|membership| membership.listeners().into_iter().next());
+            [or_report(self.http(HEALTH_SERVICE, quorum_listener.as_ref()), problems), None]
+        } else {
+            [HEALTH_SERVICE, REGISTRY_SERVICE].map(|service| or_report(self.http(service, listeners.first()), problems))
+        };
+        let http_listeners = http.iter().flatten().map(|unresolved| &*unresolved.listener.listener);
+        let generated = GeneratedCertificates::for_listeners(data_dir, listeners.iter().chain(http_listeners));
+        let secure = |unresolved: UnresolvedHttpListener| {
+            unresolved.resolve_security(
+                &SecurityResolver { layers: self.0, certificates: None },
+                generated.clone(),
+                &listeners,
+            )
+        };
+        // Skip this if the Kafka listeners had errors, which would be reported twice.
+        let [http, registry] =
+            http.map(|unresolved| or_report(unresolved.filter(|_| is_secured).map(secure).transpose(), problems));
+        NetworkConfig { listeners, inter_broker_listener, membership, http, registry, security }
+    }
+
+    /// Returns the client listeners and the controller listeners.
+    fn listeners(&self) -> Result<(Vec<Listener>, Vec<Listener>), String> {
+        let source = self.0.source();
+        let controllers = source.controller_listeners();
+        let is_client_listener = |listener: &Listener| !listeners::contains_name(&controllers, &listener.name);
+        let with_origin =
+            |name: &'static str| move |problem: String| format!("{}: {problem}", source.name_with_origin(name));
+        let advertised = source.get("advertised.listeners").filter(|setting| !setting.value.trim().is_empty());
+        let text = match (source.get("listeners"), advertised) {
+            (None, Some(setting)) => match setting.origin {
+                Origin::Environment(_) => listeners::listeners_for(&setting.value),
+                _ if source.accounts.enables_secure_defaults => listeners::listeners_for(&setting.value),
+                _ => "PLAINTEXT://:9092".into(),
+            },
+            (None, None) => source.default_listeners().into(),
+            _ => self.text("listeners").unwrap_or_default(),
+        };
+        // A single node does not open controller listeners.
+        let unopened = if source.nodes()?.is_empty() { &controllers[..] } else { &[] };
+        let found =
+            listeners::parse_listeners(&text, &protocols(self.0)?, unopened).map_err(with_origin("listeners"))?;
+        if source.running_roles() == Roles::Controller {
+            return self.controller_only_listeners(found, &controllers).map(|found| (Vec::new(), found));
+        }
+        if !found.iter().any(is_client_listener) {
+            return Err(with_origin("listeners")(listeners::NO_CLIENT_LISTENER.to_owned()));
+        }
+        let mut outcome = Ok(());
+        for (advertised, source) in self.0.values_by_name("advertised.listeners") {
+            let mut advertising = found.clone();
+            outcome = listeners::advertise(&advertised.to_string(), &mut advertising, &controllers);
+            if outcome.is_ok() {
+                return Ok(advertising.into_iter().partition(is_client_listener));
+            }
+            if source == ValueSource::StaticBroker {
+                break;
+            }
+            // A dynamic value that was set for different listeners is ignored, because it must not prevent startup.
+            outcome = Ok(());
+        }
+        outcome.map_err(with_origin("advertised.listeners"))?;
+        Ok(found.into_iter().partition(is_client_listener))
+    }
+
+    /// A controller-only node serves no clients. Compose files often share the listener settings of the brokers with it.
+    fn controller_only_listeners(&self, mut found: Vec<Listener>, names: &[String]) -> Result<Vec<Listener>, String> {
+        const KEY: &str = "advertised.listeners";
+        let source = self.0.source();
+        found.retain(|listener| listeners::contains_name(names, &listener.name));
+        let advertised = source.get(KEY).map_or("", |setting| &setting.value);
+        listeners::advertise(advertised, &mut found, &listeners::names(advertised))
+            .map_err(|problem| format!("{}: {problem}", source.name_with_origin(KEY)))?;
+        Ok(found)
+    }
+
+    /// Returns the name of the inter-broker listener. Always `None` on a single node.
+    fn inter_broker_listener(&self, listeners: &[Listener]) -> Result<Option<String>, String> {
+        const KEY: &str = "inter.broker.listener.name";
+        const PROTOCOL: &str = "security.inter.broker.protocol";
+        const DEFAULT: &str = "PLAINTEXT";
+        let source = self.0.source();
+        if listeners.is_empty() || source.nodes().is_ok_and(|nodes| nodes.is_empty()) {
+            return Ok(None);
+        }
+        let find = |name: &str| listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name));
+        let protocol = source.get(PROTOCOL).map(|setting| &*setting.value).filter(|protocol| !protocol.is_empty());
+        let Some(name) = self.text(KEY).filter(|name| !name.is_empty()) else {
+            let name = protocol.unwrap_or(DEFAULT);
+            return match find(name) {
+                Some(_) => Ok(Some(name.to_owned())),
+                None if name == DEFAULT => Ok(None),
+                None => Err(format!(
+                    "{}: no listener is named {name}; set {KEY} to the inter-broker listener",
+                    source.name_with_origin(PROTOCOL)
+                )),
+            };
+        };
+        let Some(listener) = find(&name) else {
+            let names: Vec<&str> = listeners.iter().map(|listener| &*listener.name).collect();
+            let names = names.join(", ");
+            return Err(format!(
+                "{}: {name} is not the name of a client listener; the client listeners are {names}",
+                source.name_with_origin(KEY)
+            ));
+        };
+        match protocol.filter(|protocol| *protocol != listener.security.protocol.name()) {
+            Some(protocol) => Err(format!(
+                "{} is {protocol}, but listener {name}, selected by {KEY}, uses {}; remove the first setting",
+                source.name_with_origin(PROTOCOL),
+                listener.security.protocol.name()
+            )),
+            None => Ok(Some(name.to_uppercase())),
+        }
+    }
+
+    fn membership(&self, listeners: Vec<Listener>, is_secured: bool) -> Result<Option<Membership>, String> {
+        let source = self.0.source();
+        let nodes = source.nodes().unwrap_or_default();
+        if nodes.is_empty() {
+            // Errors in the controller list were already reported by `listeners`.
+            return Ok(None);
+        }
+        let (interval, session) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
+        if self.unsigned(interval) == 0 || self.unsigned(interval).saturating_mul(2) > self.unsigned(session) {
+            return Err(format!(
+                "{} must be at least 1, and at most half of {session}",
+                source.name_with_origin(interval)
+            ));
+        }
+        let secret = self.text("ottla.cluster.secret").filter(|secret| !secret.is_empty()).map(Secret::new);
+        let (own, hostname) = (source.own_node.clone(), source.hostname.clone());
+        let (default_listener, unlisted, security) =
+            (self.default_quorum_listener()?, source.unlisted.clone(), PeerSecurity::default());
+        let mut membership = Membership {
+            nodes,
+            own_node: own,
+            listeners,
+            default_listener,
+            unlisted,
+            hostname,
+            secret,
+            password: None,
+            requires_certificates: false,
+            security,
+        };
+        if is_secured {
+            membership.secure(self.0)?;
+        }
+        Ok(Some(membership))
+    }
+
+    /// The quorum listener if `listeners` has none. As in Kafka, a broker-only node takes the security protocol of the
+    /// controllers from `controller.listener.names` and the protocol map.
+    fn default_quorum_listener(&self) -> Result<Listener, String> {
+        let source = self.0.source();
+        let names = source.controller_names();
+        let name = names.first().map_or(DEFAULT_CONTROLLER_LISTENER.to_owned(), |name| name.to_uppercase());
+        let protocols = protocols(self.0)?;
+        if source.running_roles() != Roles::Broker || !protocols.contains_key(&name) {
+            return Ok(Listener::new(DEFAULT_CONTROLLER_LISTENER, "", 0));
+        }
+        Ok(listeners::parse_listeners(&format!("{name}://:0"), &protocols, &[])?.remove(0))
+    }
+
+    /// Returns the address of an HTTP service. The default is its usual port on the host of the first listener.
+    fn http(&self, service: HttpService, kafka: Option<&Listener>) -> Result<Option<UnresolvedHttpListener>, String> {
+        let source = self.0.source();
+        let (setting, authn_level) = (self.text(service.key), self.text("ottla.http.login"));
+        // `ottla.users` opens the Kafka listener to other machines, but the HTTP listeners stay on loopback by
+        // default.
+        let stays_on_loopback =
+            source.accounts.enables_secure_defaults && source.is_standalone() && source.get("listeners").is_none();
+        let loopback =
+            kafka.filter(|_| stays_on_loopback).map(|kafka| Listener::new(service.listener, "localhost", kafka.port));
+        let address = match &setting {
+            Some(text) => HttpAddress::parse(text)
+                .map_err(|problem| format!("{}: {problem}", source.name_with_origin(service.key)))?,
+            None => loopback.as_ref().or(kafka).map(|kafka| HttpAddress::default_for(kafka, service.default_port)),
+        };
+        let hosts = self.text("ottla.http.hosts").map(|text| split_list(&text)).unwrap_or_default();
+        let unresolved = |address: HttpAddress| UnresolvedHttpListener {
+            listener: HttpListener::unauthenticated(service, &address, setting.is_some()).with_hosts(hosts),
+            authn_level: authn_level.as_deref().and_then(HttpAuthnLevel::parse),
+            address,
+        };
+        Ok(address.map(unresolved))
+    }
+}

@@ -1,0 +1,46 @@
+//! The groups of settings that `BrokerConfig` hands to individual subsystems.
+
+use std::time::Duration;
+
+/// Log cleaner (compaction) settings.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CleanerConfig {
+    pub(crate) enable: bool,
+    /// The pause between checks for a log to compact.
+    pub(crate) backoff: Duration,
+    /// The memory for the key-to-offset map of the log being compacted.
+    pub(crate) map_bytes: usize,
+    /// The limit on combined read and write I/O; at least 1.
+    pub(crate) bytes_per_second: f64,
+}
+
+/// Settings for monitoring the disk's free space, latency and data integrity.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DiskConfig {
+    /// `ottla.log.reserve.bytes`; `None` derives it from the size of the volume.
+    pub(crate) reserve_bytes: Option<u64>,
+    /// `ottla.disk.stall.timeout.ms`.
+    pub(crate) stall_timeout: Duration,
+    /// `ottla.log.scrub.bytes.per.second`; 0 disables scrubbing.
+    pub(crate) scrub_bytes_per_second: u64,
+    /// `ottla.log.scrub.interval.ms`.
+    pub(crate) scrub_interval: Duration,
+}
+
+/// Settings for automatic preferred leader election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct LeaderRebalanceConfig {
+    /// The time between imbalance checks.
+    pub(crate) interval: Duration,
+    /// The percentage of a broker's preferred partitions that other brokers may lead.
+    pub(crate) tolerated_percent: usize,
+}
+
+/// The settings with which `__transaction_state` is created.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TransactionTopicConfig {
+    pub(crate) partitions: i32,
+    pub(crate) replication_factor: i16,
+    pub(crate) segment_bytes: i32,
+    pub(crate) min_isr: i32,
+}

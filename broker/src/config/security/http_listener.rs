@@ -1,0 +1,233 @@
+//! HTTP listeners and their security settings, which by default follow the Kafka client listeners.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use security::{Mechanism, PrincipalRules, Secret, TlsSettings};
+use state::cluster::SecurityProtocol::{Plaintext, SaslPlaintext, SaslSsl, Ssl};
+
+use super::cors::CorsConfig;
+use super::generated_certificates::GeneratedCertificates;
+use super::resolver::{SecurityResolver, has_keystore};
+use crate::config::keys::ssl::{CLIENT_AUTH_KEY, TRUSTSTORE_KEYS};
+use crate::config::sources::listener_settings::ListenerSettings;
+use crate::config::values::http::{HttpAddress, HttpAuthnLevel, HttpService, REGISTRY_SERVICE};
+use crate::config::values::listener_security::{ListenerSecurity, SaslSettings};
+use crate::config::values::listeners::Listener;
+
+/// The address and security settings of an HTTP listener.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct HttpListener {
+    pub(crate) service: HttpService,
+    /// Clients must authenticate if this listener has SASL settings.
+    pub(crate) listener: Arc<Listener>,
+    /// Whether the listener was configured explicitly. If so, the broker must not start without it.
+    pub(crate) is_explicit: bool,
+    authn_level: HttpAuthnLevel,
+    /// Host names that browsers may use, in addition to the advertised ones.
+    pub(crate) hosts: Vec<String>,
+    pub(crate) cors: CorsConfig,
+    /// Client certificates are trusted only on behalf of loopback-only Kafka listeners, so remote clients cannot use them.
+    pub(crate) has_loopback_only_certificates: bool,
+    /// Certificates to generate before the listener opens, if no key store is configured.
+    pub(in crate::config) certificates: Option<GeneratedCertificates>,
+}
+
+impl fmt::Display for HttpListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Listener { host, port, .. } = &*self.listener;
+        match host.contains(':') {
+            true => write!(f, "[{host}]:{port}"),
+            false => write!(f, "{host}:{port}"),
+        }
+    }
+}
+
+impl HttpListener {
+    /// Whether the listener's pages require authentication.
+    pub(crate) fn pages_require_authn(&self) -> bool {
+        self.authn_level >= HttpAuthnLevel::Pages
+    }
+
+    /// Whether metrics require authentication.
+    pub(crate) fn metrics_require_authn(&self) -> bool {
+        self.authn_level >= HttpAuthnLevel::All
+    }
+
+    /// Creates a listener without authentication.
+    pub(in crate::config) fn unauthenticated(
+        service: HttpService,
+        address: &HttpAddress,
+        is_explicit: bool,
+    ) -> HttpListener {
+        let listener = Arc::new(Listener::new(service.listener, &address.host, address.port));
+        HttpListener {
+            service,
+            listener,
+            is_explicit,
+            authn_level: HttpAuthnLevel::Disabled,
+            hosts: Vec::new(),
+            cors: CorsConfig::default(),
+            has_loopback_only_certificates: false,
+            certificates: None,
+        }
+    }
+
+    /// Sets the additional host names that browsers may use.
+    pub(in crate::config) fn with_hosts(self, hosts: Vec<String>) -> HttpListener {
+        HttpListener { hosts, ..self }
+    }
+}
+
+/// An HTTP listener whose security settings are not yet resolved.
+pub(in crate::config) struct UnresolvedHttpListener {
+    pub(in crate::config) listener: HttpListener,
+    pub(in crate::config) address: HttpAddress,
+    /// The authentication level, if configured explicitly.
+    pub(in crate::config) authn_level: Option<HttpAuthnLevel>,
+}
+
+impl UnresolvedHttpListener {
+    /// Resolves the security settings. `generated` provides generated certificates if there is no key store, and `kafka`
+    /// lists the Kafka client listeners.
+    ///
+    /// # Errors
+    /// A message that names the missing key.
+    pub(in crate::config) fn resolve_security(
+        self,
+        defaults: &SecurityResolver<'_>,
+        generated: GeneratedCertificates,
+        kafka: &[Listener],
+    ) -> Result<HttpListener, String> {
+        let UnresolvedHttpListener { mut listener, address, authn_level } = self;
+        let mut mtls_listeners: Vec<&Listener> =
+            kafka.iter().filter(|candidate| defaults.uses_client_certificates(candidate)).collect();
+        let authenticates =
+            |candidate: &Listener| candidate.security.sasl.is_some() || mtls_listeners.contains(&candidate);
+        let default_level =
+            if kafka.iter().any(authenticates) { HttpAuthnLevel::Pages } else { HttpAuthnLevel::Disabled };
+        listener.authn_level = authn_level.unwrap_or(default_level);
+        let mut security = ListenerSecurity::default();
+        if listener.authn_level != HttpAuthnLevel::Disabled {
+            security.sasl = Some(SaslSettings::for_http(kafka.iter()));
+        }
+        if listener.service == REGISTRY_SERVICE {
+            listener.cors = CorsConfig::read(defaults.layers);
+            listener.hosts.extend(defaults.layers.list("ottla.registry.hosts"));
+        }
+        if address.has_tls {
+            // A loopback-only listener's CA must not authenticate remote clients.
+            let is_reachable = |candidate: &&Listener| !candidate.is_loopback_only();
+            let has_reachable = mtls_listeners.iter().any(is_reachable);
+            mtls_listeners.retain(|candidate| !has_reachable || is_reachable(candidate));
+            let own = ListenerSettings::new(defaults.layers, &listener.listener.name);
+            let with_tls = kafka.iter().filter(|candidate| candidate.security.tls.is_some());
+            let others = mtls_listeners.iter().copied().chain(with_tls);
+            let keystore_source =
+                others.map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name)).find(has_keystore);
+            let store = keystore_source.as_ref().filter(|_| !has_keystore(&own)).unwrap_or(&own);
+            let with_generated = SecurityResolver { layers: defaults.layers, certificates: Some(&generated) };
+            // Use the Kafka listener's trust store so that clients get the same principal there, wherever the server
+            // certificate comes from.
+            let trust_sources =
+                || mtls_listeners.iter().map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name));
+            let trust_source = trust_sources()
+                .find(|candidate| truststore_settings(candidate) == truststore_settings(store))
+                .or_else(|| trust_sources().next());
+            let trust_source = trust_source
+                .as_ref()
+                .filter(|_| TRUSTSTORE_KEYS.iter().all(|key| own.get_prefixed(None, key).is_none()))
+                .unwrap_or(store);
+            let has_own_trust =
+                TRUSTSTORE_KEYS.iter().chain(&[CLIENT_AUTH_KEY]).any(|key| own.get_prefixed(None, key).is_some());
+            listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
+            let tls = TlsSettings::for_server(&|key| match own.get_prefixed(None, key) {
+                // Client certificates are optional: probes have none, and browsers may have one.
+                None if key == CLIENT_AUTH_KEY => (!mtls_listeners.is_empty()).then(|| "requested".to_owned()),
+                None if key.starts_with("ssl.truststore.") => with_generated.tls_setting(trust_source, key),
+                None => with_generated.tls_setting(store, key),
+                configured => configured,
+            });
+            security.tls = Some(tls.map_err(|problem| format!("listener {}: {problem}", listener.listener.name))?);
+            let rules = own
+                .get_prefixed(None, "ssl.principal.mapping.rules")
+                .or_else(|| trust_source.get("ssl.principal.mapping.rules"));
+            security.principal_rules =
+                rules.map(|rules| PrincipalRules::parse(&rules)).transpose()?.unwrap_or_default();
+            listener.certificates = (!has_keystore(store)).then_some(generated);
+        }
+        security.protocol = match (security.tls.is_some(), security.sasl.is_some()) {
+            (false, false) => Plaintext,
+            (false, true) => SaslPlaintext,
+            (true, false) => Ssl,
+            (true, true) => SaslSsl,
+        };
+        Arc::make_mut(&mut listener.listener).security = Arc::new(security);
+        Ok(listener)
+    }
+}
+
+impl SecurityResolver<'_> {
+    /// Whether the listener authenticates clients by certificate.
+    fn uses_client_certificates(&self, listener: &Listener) -> bool {
+        let client_auth = ListenerSettings::new(self.layers, &listener.name).get(CLIENT_AUTH_KEY);
+        listener.security.protocol == Ssl && client_auth.is_some_and(|client_auth| client_auth != "none")
+    }
+}
+
+/// Returns the listener's trust store settings.
+fn truststore_settings(listener: &ListenerSettings<'_>) -> [Option<String>; 2] {
+    TRUSTSTORE_KEYS.map(|key| listener.get(key))
+}
+
+impl SaslSettings {
+    /// The settings for HTTP Basic authentication: PLAIN, with the accounts that the listeners in `kafka` define.
+    pub(crate) fn for_http<'a>(kafka: impl Iterator<Item = &'a Listener>) -> SaslSettings {
+        let mut plain_users: BTreeMap<String, Secret> = BTreeMap::new();
+        let all = kafka.filter_map(|listener| listener.security.sasl.as_ref()).flat_map(|sasl| &sasl.plain_users);
+        for (name, password) in all {
+            plain_users.entry(name.clone()).or_insert_with(|| password.clone());
+        }
+        SaslSettings { mechanisms: vec![Mechanism::Plain], plain_users, ..SaslSettings::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::resolved::broker_config::BrokerConfig;
+    use crate::config::sources::layers::Layers;
+    use crate::config::{ConfigInput, ConfigSource};
+
+    fn load(settings: &[&str]) -> (BrokerConfig, Vec<String>) {
+        let stores = ["ssl.keystore.location=/own.pem", "ssl.truststore.location=/ca.pem"];
+        let set = stores.iter().chain(settings).map(|text| (*text).to_owned()).collect();
+        let (source, warnings) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
+        (BrokerConfig::build(Layers::static_config(&source)).unwrap(), warnings)
+    }
+
+    #[test]
+    fn cleartext_http_passwords_with_tls_clients_warn_with_a_remedy() {
+        let warnings = |settings: &[&str]| {
+            let (_, mut warnings) = load(&[settings, &["ottla.users=a:b"]].concat());
+            warnings.retain(|warning| warning.contains("clear text"));
+            warnings
+        };
+        let exposed = warnings(&["listeners=SASL_SSL://:9092"]);
+        assert_eq!(exposed.len(), 2, "{exposed:?}");
+        assert!(exposed[0].contains("ottla.http.listener=https://:8080"), "{exposed:?}");
+        assert!(exposed[1].contains("ottla.registry.listener=https://:8081"), "{exposed:?}");
+        let remedies = ["ottla.http.listener=https://:8080", "ottla.registry.listener=localhost:8081"];
+        assert_eq!(warnings(&["listeners=SASL_SSL://:9092", remedies[0], remedies[1]]), [""; 0]);
+        assert_eq!(warnings(&["listeners=SASL_SSL://127.0.0.1:9092"]), [""; 0]);
+    }
+
+    #[test]
+    fn certificates_of_a_loopback_only_listener_stay_local() {
+        let is_local = |listeners: &str| {
+            let (config, _) = load(&[listeners, "ssl.client.auth=required", "ottla.http.listener=https://:8080"]);
+            config.http.unwrap().has_loopback_only_certificates
+        };
+        assert!(is_local("listeners=SSL://127.0.0.1:9092") && !is_local("listeners=SSL://:9092"));
+    }
+}

@@ -1,0 +1,29 @@
+//! Accounts defined in the configuration: `ottla.users` and the users of Bitnami's image. They can authenticate on
+//! every SASL listener.
+
+use std::collections::BTreeMap;
+
+use security::Secret;
+
+/// A user name and password.
+pub(in crate::config) type Account = (String, Secret);
+
+/// The configured client accounts, and the accounts that nodes authenticate with.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Accounts {
+    /// Passwords by user name, for password-based mechanisms.
+    pub(in crate::config) users: BTreeMap<String, Secret>,
+    /// Whether the users come from `ottla.users`, which also turns on secure defaults unless they are overridden.
+    pub(in crate::config) enables_secure_defaults: bool,
+    /// The account for inter-broker authentication, if no JAAS config provides one.
+    pub(in crate::config) inter_broker: Option<Account>,
+    /// The account for controller authentication, if no JAAS config provides one.
+    pub(in crate::config) controllers: Option<Account>,
+}
+
+impl Accounts {
+    /// Whether at least one user or controller account exists.
+    pub(in crate::config) fn has_any(&self) -> bool {
+        !self.users.is_empty() || self.controllers.is_some()
+    }
+}

@@ -1,0 +1,66 @@
+//! The static configuration: the settings that remain after all sources are merged and validated. `load.rs` loads it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use raft::MemberAddress;
+use security::JaasModule;
+
+use super::accounts::Accounts;
+use super::initial_topics::InitialTopic;
+use super::roles::NodeMode;
+use super::setting::Setting;
+
+/// The static settings, which never change while the broker runs. Dynamic settings are in the cluster metadata, and
+/// [`ConfigSource::resolve`] combines the two.
+#[derive(Clone, Debug, Default)]
+pub struct ConfigSource {
+    /// Settings of known keys, each with a valid value.
+    pub(in crate::config) settings: BTreeMap<&'static str, Setting>,
+    /// Settings under `listener.name.`. Only the security keys take effect; other keys always apply to all listeners.
+    pub(in crate::config) listener_settings: BTreeMap<String, Setting>,
+    pub(in crate::config) mode: NodeMode,
+    /// This node's entry in the controller list, and its machine's host name. Both are empty on a single node.
+    pub(in crate::config) own_node: Option<MemberAddress>,
+    pub(in crate::config) hostname: String,
+    /// The quorum listener of a member that is not in the controller list.
+    pub(in crate::config) unlisted: Option<UnlistedEndpoint>,
+    /// The accounts defined in the configuration.
+    pub(in crate::config) accounts: Accounts,
+    /// The entries of the JAAS file.
+    pub(in crate::config) jaas_entries: Arc<BTreeMap<String, Vec<JaasModule>>>,
+    /// Unknown names. They appear in DescribeConfigs and have no other effect.
+    pub(in crate::config) unknown_keys: BTreeSet<String>,
+    /// The topics listed in `create.topics`.
+    pub(crate) initial_topics: Vec<InitialTopic>,
+    /// The cgroup memory limit, if any.
+    pub(crate) cgroup_bytes: Option<u64>,
+    /// Whether this member authenticates other nodes only by address. Set at startup, for DescribeConfigs.
+    pub(crate) checks_node_addresses: bool,
+}
+
+impl ConfigSource {
+    pub(crate) fn get(&self, name: &str) -> Option<&Setting> {
+        self.settings.get(name)
+    }
+
+    /// Formats `name` for a message, with its origin if it is set.
+    pub(crate) fn name_with_origin(&self, name: &str) -> String {
+        match self.get(name) {
+            Some(setting) => format!("{name} ({})", setting.origin),
+            None => name.into(),
+        }
+    }
+}
+
+/// The quorum listener of a member that is not in the list and has no controller listener. The leader sends the metadata log
+/// to its members, so unlike a Kafka broker, such a node must accept connections from the controllers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnlistedEndpoint {
+    /// The host to bind; empty for all addresses.
+    pub(in crate::config) bind_host: String,
+    /// The port to try first; 0 for any.
+    pub(in crate::config) port: u16,
+    /// The host by which the controllers reach this node.
+    pub(in crate::config) advertised_host: String,
+}

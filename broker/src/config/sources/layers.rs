@@ -1,0 +1,164 @@
+//! Resolves a key's values in order of precedence, each with its source (KIP-226).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use state::cluster::{ConfigResource, Image};
+
+use super::config_source::ConfigSource;
+use crate::config::keys::key::{ConfigKey, UpdateMode, Value};
+use crate::config::keys::key_table;
+use crate::config::keys::per_listener::listener_key;
+use crate::config::limits;
+use crate::config::values::byte_size::parse_size;
+use crate::config::values::list::split_list;
+
+/// The source of a value, numbered as in DescribeConfigs and ordered from highest precedence to lowest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[repr(i8)]
+pub(crate) enum ValueSource {
+    DynamicTopic = 1,
+    DynamicBroker = 2,
+    DynamicDefaultBroker = 3,
+    StaticBroker = 4,
+    Default = 5,
+    DynamicClientMetrics = 7,
+    DynamicGroup = 8,
+}
+
+/// All settings that apply to one broker.
+#[derive(Clone)]
+pub(crate) struct Layers {
+    /// Dynamic settings of this broker.
+    node: BTreeMap<String, String>,
+    /// Dynamic cluster-wide defaults.
+    cluster: BTreeMap<String, String>,
+    static_config: ConfigSource,
+    /// Defaults that depend on the machine and the number of nodes.
+    derived: BTreeMap<&'static str, String>,
+}
+
+impl fmt::Debug for Layers {
+    /// Omits the values, because some are secrets.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Layers").finish_non_exhaustive()
+    }
+}
+
+impl Layers {
+    /// Returns layers with only the static configuration.
+    pub(crate) fn static_config(source: &ConfigSource) -> Layers {
+        let configured = source.get("ottla.memory.limit").and_then(|setting| parse_size(&setting.value));
+        let mut derived = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
+        derived.extend(source.cluster_defaults());
+        Layers { node: BTreeMap::new(), cluster: BTreeMap::new(), static_config: source.clone(), derived }
+    }
+
+    /// Returns the static configuration plus the dynamic settings in `image` for broker `node_id`.
+    pub(crate) fn new(source: &ConfigSource, image: &Image, node_id: i32) -> Layers {
+        let dynamic = |resource| image.configs(&resource).map(|configs| (**configs).clone()).unwrap_or_default();
+        Layers {
+            node: dynamic(ConfigResource::Broker(node_id)),
+            cluster: dynamic(ConfigResource::DefaultBroker),
+            ..Layers::static_config(source)
+        }
+    }
+
+    /// Replaces the dynamic settings of `resource` with `configs`.
+    pub(in crate::config) fn with_dynamic(
+        mut self,
+        resource: &ConfigResource,
+        configs: &BTreeMap<String, String>,
+    ) -> Layers {
+        match resource {
+            ConfigResource::DefaultBroker => self.cluster.clone_from(configs),
+            _ => self.node.clone_from(configs),
+        }
+        self
+    }
+
+    pub(crate) fn source(&self) -> &ConfigSource {
+        &self.static_config
+    }
+
+    /// Returns the names of all dynamic settings and of unknown static settings, by source, in order of precedence.
+    pub(in crate::config) fn names(&self) -> [(BTreeSet<&str>, ValueSource); 3] {
+        [
+            (self.node.keys().map(String::as_str).collect(), ValueSource::DynamicBroker),
+            (self.cluster.keys().map(String::as_str).collect(), ValueSource::DynamicDefaultBroker),
+            (self.static_config.unknown_keys.iter().map(String::as_str).collect(), ValueSource::StaticBroker),
+        ]
+    }
+
+    /// Returns the names of all per-listener settings.
+    pub(in crate::config) fn listener_setting_names(&self) -> BTreeSet<&str> {
+        let dynamic = self.node.keys().chain(self.cluster.keys()).filter(|name| listener_key(name).is_some());
+        dynamic.chain(self.static_config.listener_settings.keys()).map(String::as_str).collect()
+    }
+
+    /// Returns all values of a per-listener setting, in order of precedence.
+    pub(in crate::config) fn listener_values(&self, name: &str) -> Vec<(String, ValueSource)> {
+        let layers = [
+            (self.node.get(name), ValueSource::DynamicBroker),
+            (self.cluster.get(name), ValueSource::DynamicDefaultBroker),
+            (self.static_config.listener_settings.get(name).map(|setting| &setting.value), ValueSource::StaticBroker),
+        ];
+        layers.into_iter().filter_map(|(text, source)| Some((text?.clone(), source))).collect()
+    }
+
+    /// Returns all values set for `key` under its own name, the effective one first.
+    pub(crate) fn values(&self, key: &'static ConfigKey) -> Vec<(Value, ValueSource)> {
+        // The metadata may hold values that an older release accepted. Values that are now invalid are ignored.
+        let dynamic = |map: &BTreeMap<String, String>| match key.update {
+            UpdateMode::ClusterWide => map.get(key.name).and_then(|text| key.parse_dynamic(text).ok()),
+            UpdateMode::PerBroker | UpdateMode::ReadOnly | UpdateMode::Topic => None,
+        };
+        let static_value = || self.static_config.get(key.name).and_then(|setting| key.parse(&setting.value).ok());
+        let default = || {
+            let derived = self.derived.get(key.name).map(String::as_str);
+            derived.or(key.default).and_then(|text| key.parse(text).ok())
+        };
+        let own = match key.update {
+            UpdateMode::PerBroker => self.node.get(key.name).and_then(|text| key.parse_supported(text).ok()),
+            _ => dynamic(&self.node),
+        };
+        let layers = [
+            (own, ValueSource::DynamicBroker),
+            (dynamic(&self.cluster), ValueSource::DynamicDefaultBroker),
+            (static_value(), ValueSource::StaticBroker),
+            (default(), ValueSource::Default),
+        ];
+        layers.into_iter().filter_map(|(value, source)| Some((value?, source))).collect()
+    }
+
+    /// Like `values`, but looks the key up by name.
+    pub(crate) fn values_by_name(&self, name: &'static str) -> Vec<(Value, ValueSource)> {
+        key_table::broker_key(name).map(|key| self.values(key)).unwrap_or_default()
+    }
+
+    /// Returns the effective value, or `None` where Kafka has null.
+    pub(crate) fn value(&self, name: &'static str) -> Option<Value> {
+        let key = key_table::broker_key(name).expect("the key is in the table of broker keys");
+        self.values(key).into_iter().next().map(|(value, _)| value)
+    }
+
+    /// Returns the items of the effective value, or none if the key is unset.
+    pub(in crate::config) fn list(&self, name: &'static str) -> Vec<String> {
+        self.value(name).map(|value| split_list(&value.to_string())).unwrap_or_default()
+    }
+
+    /// Returns this broker's default for a topic key.
+    pub(crate) fn topic_default(&self, key: &'static ConfigKey) -> Value {
+        let mut synonyms = key.synonyms.iter().filter_map(|synonym| {
+            let value = self.value(synonym.broker_key)?;
+            Some(match value {
+                Value::Integer(number) if number > 0 => Value::Integer(number.saturating_mul(synonym.factor)),
+                // Any negative broker retention means unlimited, which is -1 for a topic.
+                Value::Integer(number) if number < -1 && key.name == "retention.ms" => Value::Integer(-1),
+                other => other,
+            })
+        });
+        let default = || key.default.and_then(|text| key.parse(text).ok());
+        synonyms.next().or_else(default).expect("every topic key has a valid default")
+    }
+}
