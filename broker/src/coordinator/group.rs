@@ -189,6 +189,6 @@ fn log_rebalance(event: &RebalanceEvent) {
 
 /// Compiles a subscription's topic pattern.
 fn compile_topic_matcher(pattern: &str) -> Result<TopicMatcher, String> {
-    let pattern = Pattern::new(pattern)?;
+    let pattern = Pattern::new(pattern).map_err(|error| error.to_string())?;
     Ok(Box::new(move |name| pattern.matches(name)))
 }

@@ -5,7 +5,7 @@
 use protocol::ErrorCode;
 use protocol::messages::ListTransactionsRequest;
 use protocol::messages::list_transactions::*;
-use re2::Pattern;
+use re2::{Pattern, PatternError};
 use state::acl::{Operation, Resource};
 use state::transaction::{ListRequest, TransactionRequest, TransactionResponse};
 
@@ -60,6 +60,6 @@ pub(crate) async fn handle(
 }
 
 /// Compiles a pattern that must match the whole id. A null or empty pattern matches everything.
-fn pattern(text: Option<&str>) -> Result<Option<Pattern>, String> {
+fn pattern(text: Option<&str>) -> Result<Option<Pattern>, PatternError> {
     text.filter(|text| !text.is_empty()).map(Pattern::new).transpose()
 }

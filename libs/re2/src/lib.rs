@@ -10,6 +10,8 @@ mod char_set;
 mod named_classes;
 mod translate;
 
+use std::fmt;
+
 use regex_lite::{Regex, RegexBuilder};
 
 /// Limits the compiled size of a pattern, because clients supply patterns.
@@ -19,12 +21,35 @@ const MAX_PATTERN_BYTES: usize = 64 << 10;
 /// The maximum nesting depth of groups. RE2 has no limit, but parsing takes a stack frame per level.
 const MAX_NESTING: u32 = 250;
 
-const TOO_LARGE: &str = "expression too large";
-
-/// Whether an error of [`Pattern::with_size_limit`] says that a higher limit might be enough.
-pub fn is_too_large(error: &str) -> bool {
-    error == TOO_LARGE || error.contains("size limit")
+/// Why a pattern does not compile. Each variant holds the message for the user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PatternError {
+    /// The pattern exceeds a size limit, so a higher limit might be enough.
+    TooLarge(String),
+    /// The pattern is malformed or nested too deeply.
+    Invalid(String),
 }
+
+impl PatternError {
+    fn too_large() -> PatternError {
+        PatternError::TooLarge("expression too large".to_owned())
+    }
+
+    fn from_engine(error: regex_lite::Error) -> PatternError {
+        // `regex-lite` has no error kinds, so its message is the only way to recognize the size limit.
+        let message = error.to_string();
+        if message.contains("size limit") { PatternError::TooLarge(message) } else { PatternError::Invalid(message) }
+    }
+}
+
+impl fmt::Display for PatternError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (PatternError::TooLarge(message) | PatternError::Invalid(message)) = self;
+        f.write_str(message)
+    }
+}
+
+impl std::error::Error for PatternError {}
 
 /// A pattern that must match the entire text.
 #[derive(Clone, Debug)]
@@ -32,21 +57,21 @@ pub struct Pattern(Regex);
 
 impl Pattern {
     /// Compiles a pattern with the default size limit.
-    pub fn new(pattern: &str) -> Result<Pattern, String> {
+    pub fn new(pattern: &str) -> Result<Pattern, PatternError> {
         Pattern::with_size_limit(pattern, MAX_COMPILED_BYTES)
     }
 
     /// Compiles a pattern whose compiled size may be at most `max_bytes`. Matching time is proportional to that size.
-    pub fn with_size_limit(pattern: &str, max_bytes: usize) -> Result<Pattern, String> {
+    pub fn with_size_limit(pattern: &str, max_bytes: usize) -> Result<Pattern, PatternError> {
         if pattern.len() > MAX_PATTERN_BYTES {
-            return Err(TOO_LARGE.to_owned());
+            return Err(PatternError::too_large());
         }
         let max_bytes = max_bytes.min(MAX_COMPILED_BYTES);
         // A class such as `\pL` expands to kilobytes. The text of a range is less than three times its compiled size.
         let translated = translate::translate(pattern, 3 * max_bytes + 4 * pattern.len())?;
         let whole =
             RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(max_bytes).nest_limit(MAX_NESTING).build();
-        whole.map(Pattern).map_err(|error| error.to_string())
+        whole.map(Pattern).map_err(PatternError::from_engine)
     }
 
     /// Whether the whole text matches.

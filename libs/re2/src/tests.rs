@@ -106,7 +106,11 @@ fn invalid_patterns_are_rejected_with_re2j_messages() {
         (r"a\", "trailing backslash at end of expression"),
     ];
     for (pattern, expected) in expressions {
-        assert_eq!(Pattern::new(pattern).map(|_| ()), Err(expected.to_owned()), "{pattern}");
+        assert_eq!(
+            Pattern::new(pattern).map(|_| ()).map_err(|error| error.to_string()),
+            Err(expected.to_owned()),
+            "{pattern}"
+        );
     }
 }
 

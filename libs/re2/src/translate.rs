@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::PatternError;
 use super::char_set::CharSet;
 use super::named_classes;
 
@@ -73,7 +74,7 @@ struct Translator<'a> {
 ///
 /// # Errors
 /// The pattern is invalid, or the translation is longer than `max_bytes`.
-pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, SyntaxError> {
+pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, PatternError> {
     let mut translator = Translator {
         rest: pattern,
         out: String::with_capacity(pattern.len()),
@@ -84,13 +85,14 @@ pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, Synta
         follows_repetition: false,
         has_name_end: true,
     };
+    let invalid = |message: SyntaxError| PatternError::Invalid(message.to_owned());
     while let Some(next) = translator.take() {
-        translator.follows_repetition = translator.token(next)?;
+        translator.follows_repetition = translator.token(next).map_err(invalid)?;
         if translator.out.len() > max_bytes {
-            return Err(super::TOO_LARGE);
+            return Err(PatternError::too_large());
         }
     }
-    if translator.groups.is_empty() { Ok(translator.out) } else { Err(MISSING_PAREN) }
+    if translator.groups.is_empty() { Ok(translator.out) } else { Err(invalid(MISSING_PAREN)) }
 }
 
 impl<'a> Translator<'a> {

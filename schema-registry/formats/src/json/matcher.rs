@@ -24,7 +24,7 @@ impl CompiledPattern {
         let whole = format!("(?s:.*)(?:{pattern})(?s:.*)");
         for size_bytes in SIZE_LIMITS {
             match re2::Pattern::with_size_limit(&whole, size_bytes) {
-                Err(error) if re2::is_too_large(&error) => {}
+                Err(re2::PatternError::TooLarge(_)) => {}
                 result => return CompiledPattern { regex: result.ok(), size_bytes },
             }
         }
