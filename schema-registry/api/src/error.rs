@@ -1,22 +1,14 @@
 //! REST API errors, with the codes and messages that clients expect.
 
-use crate::http::Response;
-
 /// The error code for a write rejected by the memory limit. Confluent Schema Registry has no equivalent.
 pub(crate) const OVER_MEMORY_LIMIT: u32 = 42290;
 
 /// An error response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Error {
-    status: u16,
-    code: u32,
+    pub(crate) status: u16,
+    pub(crate) code: u32,
     message: String,
-}
-
-impl From<Error> for Response {
-    fn from(error: Error) -> Response {
-        Response::error(error.status, error.code, &error.message)
-    }
 }
 
 impl Error {

@@ -101,6 +101,12 @@ pub struct Response {
     pub body: String,
 }
 
+impl From<Error> for Response {
+    fn from(error: Error) -> Response {
+        Response::error(error.status, error.code, error.message())
+    }
+}
+
 impl Response {
     /// A 200 response with a JSON body.
     pub(crate) fn json(body: String) -> Response {

@@ -31,6 +31,7 @@ mod scope;
 mod store;
 mod subject;
 mod submission;
+mod tag_changes;
 mod tags;
 mod version;
 mod version_response;

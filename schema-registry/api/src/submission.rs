@@ -13,7 +13,7 @@ use crate::metadata::Metadata;
 use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse, resolve_reference};
 use crate::store::Version;
-use crate::tags::TagChanges;
+use crate::tag_changes::TagChanges;
 
 /// The maximum number of JSON values in a request body. The schema counts as one; each reference, tag, property and
 /// rule adds a few.

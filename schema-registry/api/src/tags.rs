@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use schemas::document::Value;
-use schemas::{Entity, SchemaError, Strictness, TaggedEntity};
+use schemas::{SchemaError, Strictness, TaggedEntity};
 
 use crate::error::Error;
 use crate::http::{Request, Response};
@@ -14,40 +13,10 @@ use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse};
 use crate::store::Version;
 use crate::submission::{Submission, parse_body};
+use crate::tag_changes::TagChanges;
 use crate::version::VersionId;
 use crate::version_response::VersionView;
 use crate::{Outcome, Registry};
-
-/// The tags that a request adds and removes.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct TagChanges {
-    add: Vec<TaggedEntity>,
-    remove: Vec<TaggedEntity>,
-}
-
-impl TagChanges {
-    pub(crate) fn read(fields: Fields<'_>, added: &str, removed: &str) -> Result<TagChanges, Error> {
-        let read = |name| fields.list(name)?.iter().map(read_tagged).collect::<Result<_, _>>();
-        Ok(TagChanges { add: read(added)?, remove: read(removed)? })
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.add.is_empty() && self.remove.is_empty()
-    }
-}
-
-fn read_tagged(value: &Value) -> Result<TaggedEntity, Error> {
-    let fields = Fields::from_value(value, "a change of tags")?;
-    let entity = fields.object("schemaEntity")?.ok_or_else(|| Error::bad_request("schemaEntity is missing"))?;
-    let path = entity.text("entityPath")?.ok_or_else(|| Error::bad_request("entityPath is missing"))?;
-    let unknown = || Error::bad_request("entityType must be sr_record or sr_field");
-    let entity = match entity.text("entityType")? {
-        Some(name) => Entity::from_name(&name).ok_or_else(unknown)?,
-        None => Entity::Field,
-    };
-    let tags = fields.list("tags")?.iter().map(|tag| text(tag, "a tag")).collect::<Result<_, _>>()?;
-    Ok(TaggedEntity { entity, path, tags })
-}
 
 fn json(tagged: &TaggedEntity) -> String {
     let entity =

@@ -1,7 +1,6 @@
 //! Confluent's wire format, which identifies a record's schema in a payload prefix or in a header.
 
-use std::fmt;
-
+pub use crate::schema_id::SchemaId;
 use crate::{Budget, LogicalScope, Schema, SchemaError, SchemaKind};
 
 /// The magic byte that precedes a 4-byte schema ID and the payload.
@@ -13,30 +12,6 @@ const HEADER_MAGIC: u8 = 1;
 pub const KEY_HEADER: &str = "__key_schema_id";
 /// The header that holds the value's schema GUID.
 pub const VALUE_HEADER: &str = "__value_schema_id";
-
-/// Identifies a schema in the registry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum SchemaId {
-    /// A numeric ID from the payload prefix.
-    Number(u32),
-    /// A GUID from a header.
-    Guid([u8; 16]),
-}
-
-/// Formats a decimal number or a hyphenated UUID.
-impl fmt::Display for SchemaId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SchemaId::Number(number) => number.fmt(f),
-            SchemaId::Guid(guid) => {
-                for (at, byte) in guid.iter().enumerate() {
-                    write!(f, "{}{byte:02x}", if matches!(at, 4 | 6 | 8 | 10) { "-" } else { "" })?;
-                }
-                Ok(())
-            }
-        }
-    }
-}
 
 /// A payload and the ID of its schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

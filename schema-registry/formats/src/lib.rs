@@ -10,6 +10,7 @@ pub mod framing;
 mod java_order;
 pub mod json;
 pub mod protobuf;
+mod schema_id;
 mod tags;
 
 use std::fmt;

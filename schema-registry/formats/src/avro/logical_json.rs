@@ -10,7 +10,7 @@ use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 use super::types::{TypeId, TypeKind, Types};
 use super::{decimal, logical};
 use crate::document::Value;
-use crate::framing::SchemaId;
+use crate::schema_id::SchemaId;
 
 const DAY_SECONDS: i64 = 86_400;
 const DURATION_PARTS: [&str; 3] = ["months", "days", "milliseconds"];

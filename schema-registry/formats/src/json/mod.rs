@@ -10,7 +10,6 @@ mod documents;
 mod draft2020;
 mod draft7;
 mod fingerprint;
-mod heap_size;
 mod location;
 mod matcher;
 mod model;

@@ -1,9 +1,10 @@
 //! The in-memory form of a JSON Schema, mirroring that of Confluent's library. Compatibility results depend on this
 //! form, not on the text.
 
+mod heap_size;
+
 use std::collections::HashMap;
 
-use super::heap_size;
 use super::pattern::Pattern;
 use crate::document::Value;
 use crate::{Budget, allocation_bytes};

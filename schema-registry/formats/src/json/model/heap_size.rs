@@ -1,6 +1,6 @@
 //! Computes the memory use and the children of model nodes.
 
-use super::model::{Annotations, NameMap, Node, NodeId, ObjectRule, Rule, UnprocessedKeyword};
+use super::{Annotations, NameMap, Node, NodeId, ObjectRule, Rule, UnprocessedKeyword};
 use crate::allocation_bytes;
 use crate::document::{Value, items_heap_bytes};
 
