@@ -22,6 +22,14 @@ use crate::{Outcome, Registry};
 /// All clients treat versions and IDs as signed 32-bit integers.
 const NUMBER_MAX: u32 = i32::MAX.cast_unsigned();
 
+/// The query options of a registration.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct RegisterOptions {
+    normalize: bool,
+    /// Skips the compatibility check.
+    force: bool,
+}
+
 impl Registry {
     /// `POST /subjects/{subject}/versions`
     pub(crate) fn register(
@@ -53,7 +61,8 @@ impl Registry {
         if !tags.is_empty() {
             self.change_tags(subject, &mut submission, &tags)?;
         }
-        let (found, plan) = self.register_new(subject, submission, normalize, query.is_true("force"))?;
+        let options = RegisterOptions { normalize, force: query.is_true("force") };
+        let (found, plan) = self.register_new(subject, submission, options)?;
         let response = response(&found)?;
         Ok(plan.into_outcome(&self.store, response))
     }
@@ -98,9 +107,9 @@ impl Registry {
         &self,
         subject: &str,
         mut submission: Submission,
-        normalize: bool,
-        force: bool,
+        options: RegisterOptions,
     ) -> Result<(VersionView, WritePlan), Error> {
+        let RegisterOptions { normalize, force } = options;
         self.check_mode(subject, &submission)?;
         let is_import_or_forward = self.effective_mode(subject).is_import_or_forward();
         let versions = self.store.versions(subject);

@@ -9,6 +9,7 @@ use crate::http::{Request, Response};
 use crate::json::{Fields, ObjectBuilder, string_array, text};
 use crate::metadata::{CONFLUENT_VERSION, Metadata};
 use crate::query::Query;
+use crate::register::RegisterOptions;
 use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse};
 use crate::store::Version;
@@ -100,7 +101,7 @@ impl Registry {
         };
         submission.check_attachments()?;
         self.change_tags(subject, &mut submission, &changes)?;
-        let (found, plan) = self.register_new(subject, submission, false, false)?;
+        let (found, plan) = self.register_new(subject, submission, RegisterOptions::default())?;
         Ok(plan.into_outcome(&self.store, Response::json(found.registration_json(&found.definition.text, request))))
     }
 

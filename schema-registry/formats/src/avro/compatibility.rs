@@ -351,9 +351,7 @@ impl<'a> Checker<'a> {
                 }
                 steps
             }
-            (TypeKind::Record(record), TypeKind::Record(written)) => {
-                self.fields((reader, record), (writer, written))?
-            }
+            (TypeKind::Record(record), TypeKind::Record(written)) => self.fields(reader, record, writer, written)?,
             (TypeKind::Union(_), TypeKind::Union(branches)) => {
                 let compare = |&writer| Step::Compare { reader, writer, segment: PathSegment::Root };
                 return Ok((Combinator::EachBranch, branches.iter().map(compare).collect()));
@@ -378,8 +376,10 @@ impl<'a> Checker<'a> {
 
     fn fields(
         &self,
-        (reader, record): (TypeId, &Record),
-        (writer, written): (TypeId, &Record),
+        reader: TypeId,
+        record: &Record,
+        writer: TypeId,
+        written: &Record,
     ) -> Result<Vec<Step>, CompareError> {
         let mut steps = name_steps(&record.named, &written.named);
         for (at, field) in record.fields.iter().enumerate() {

@@ -32,7 +32,7 @@ pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec
 }
 
 fn ambiguous(types: &Types, record: TypeId, at: usize) -> Difference {
-    let field = describe_field(types, (record, at));
+    let field = describe_field(types, record, at);
     Difference {
         error_type: "AMBIGUOUS_FIELD",
         description: format!("The {field} in the %s schema matches several fields in the %s schema"),
@@ -125,7 +125,7 @@ impl MismatchFormatter<'_> {
     /// The advice is neutral, because this code does not know which of the two schemas is the new one.
     fn advice(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
-        let field = mismatch.field.map_or("schema".to_owned(), |field| describe_field(self.reader, field));
+        let field = mismatch.field.map_or("schema".to_owned(), |(record, at)| describe_field(self.reader, record, at));
         match &mismatch.kind {
             MismatchKind::Name => {
                 let (old, new) = (writer.full_name(), reader.full_name());
@@ -178,7 +178,7 @@ impl MismatchFormatter<'_> {
     }
 }
 
-fn describe_field(types: &Types, (record, at): (TypeId, usize)) -> String {
+fn describe_field(types: &Types, record: TypeId, at: usize) -> String {
     match &types[record].shape {
         TypeKind::Record(record_type) => match record_type.fields.get(at) {
             Some(field) => format!("field \"{}\" of {}", field.name, record_type.named.name.full()),

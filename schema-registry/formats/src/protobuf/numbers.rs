@@ -71,7 +71,8 @@ fn normalize_fraction(text: &str) -> Option<String> {
     if is_double && (!suffix.is_empty() || decimal(&format!("{double:e}")).as_ref() == Some(&exact)) {
         return Some(format_double(double));
     }
-    format_decimal(exact)
+    let (digits, power) = exact;
+    format_decimal(digits, power)
 }
 
 fn format_double(number: f64) -> String {
@@ -102,7 +103,7 @@ fn decimal(text: &str) -> Option<(String, i64)> {
 }
 
 /// Formats a decimal, rounding half to even at three places.
-fn format_decimal((mut digits, power): (String, i64)) -> Option<String> {
+fn format_decimal(mut digits: String, power: i64) -> Option<String> {
     if power.unsigned_abs() > DIGITS_MAX {
         return None;
     }

@@ -17,25 +17,46 @@ impl Comparison<'_> {
     ) {
         let unevaluated =
             |at: NodeRef| self.node(at).unprocessed_schema("unevaluatedItems").map(|id| NodeRef { id, ..at });
-        let unevaluated = (unevaluated(pair.0), unevaluated(pair.1));
+        let (old_unevaluated, new_unevaluated) = (unevaluated(pair.0), unevaluated(pair.1));
         let all = |side: &SidedRule<'_, ArrayRule>| side.rule.items.map(|id| side.node_ref(id));
         self.compare(all(&old), all(&new), &mut findings.child("items"));
-        self.compare_tuple_items(&old, &new, unevaluated, findings);
+        self.compare_tuple_items(&old, &new, old_unevaluated, new_unevaluated, findings);
         self.compare_additional_items(&old, &new, &mut findings.child("additionalItems"));
-        let kinds = (IncompatibilityKind::UnevaluatedItemsRemoved, IncompatibilityKind::UnevaluatedItemsNarrowed);
-        self.compare_unevaluated(unevaluated, kinds, &mut findings.child("unevaluatedItems"));
-        let names = ("maxItems", IncompatibilityKind::MaxItemsAdded, IncompatibilityKind::MaxItemsDecreased);
-        compare_upper_limit(old.rule.max_items, new.rule.max_items, names, findings);
-        let names = ("minItems", IncompatibilityKind::MinItemsAdded, IncompatibilityKind::MinItemsIncreased);
-        compare_lower_limit(old.rule.min_items, new.rule.min_items, names, findings);
+        let (removed, narrowed) =
+            (IncompatibilityKind::UnevaluatedItemsRemoved, IncompatibilityKind::UnevaluatedItemsNarrowed);
+        self.compare_unevaluated(
+            old_unevaluated,
+            new_unevaluated,
+            removed,
+            narrowed,
+            &mut findings.child("unevaluatedItems"),
+        );
+        let (added, decreased) = (IncompatibilityKind::MaxItemsAdded, IncompatibilityKind::MaxItemsDecreased);
+        compare_upper_limit(old.rule.max_items, new.rule.max_items, "maxItems", added, decreased, findings);
+        let (added, increased) = (IncompatibilityKind::MinItemsAdded, IncompatibilityKind::MinItemsIncreased);
+        compare_lower_limit(old.rule.min_items, new.rule.min_items, "minItems", added, increased, findings);
         if !old.rule.has_unique_items && new.rule.has_unique_items {
             findings.report_at("uniqueItems", IncompatibilityKind::UniqueItemsAdded);
         }
         let (old, new) = (self.node(pair.0), self.node(pair.1));
-        let names = ("maxContains", IncompatibilityKind::MaxContainsAdded, IncompatibilityKind::MaxContainsDecreased);
-        compare_upper_limit(unprocessed_number(old, names.0), unprocessed_number(new, names.0), names, findings);
-        let names = ("minContains", IncompatibilityKind::MinContainsAdded, IncompatibilityKind::MinContainsIncreased);
-        compare_lower_limit(unprocessed_number(old, names.0), unprocessed_number(new, names.0), names, findings);
+        let (added, decreased) = (IncompatibilityKind::MaxContainsAdded, IncompatibilityKind::MaxContainsDecreased);
+        compare_upper_limit(
+            unprocessed_number(old, "maxContains"),
+            unprocessed_number(new, "maxContains"),
+            "maxContains",
+            added,
+            decreased,
+            findings,
+        );
+        let (added, increased) = (IncompatibilityKind::MinContainsAdded, IncompatibilityKind::MinContainsIncreased);
+        compare_lower_limit(
+            unprocessed_number(old, "minContains"),
+            unprocessed_number(new, "minContains"),
+            "minContains",
+            added,
+            increased,
+            findings,
+        );
     }
 
     /// Compares the positional (tuple) item schemas.
@@ -43,7 +64,8 @@ impl Comparison<'_> {
         &mut self,
         old: &SidedRule<'_, ArrayRule>,
         new: &SidedRule<'_, ArrayRule>,
-        (old_unevaluated, new_unevaluated): (Option<NodeRef>, Option<NodeRef>),
+        old_unevaluated: Option<NodeRef>,
+        new_unevaluated: Option<NodeRef>,
         findings: &mut FindingSink<'_>,
     ) {
         let first = |side: &SidedRule<'_, ArrayRule>| {

@@ -13,7 +13,9 @@ use crate::json::number::Decimal;
 pub(super) fn compare_upper_limit(
     old: Option<i32>,
     new: Option<i32>,
-    (keyword, added, decreased): (&str, IncompatibilityKind, IncompatibilityKind),
+    keyword: &str,
+    added: IncompatibilityKind,
+    decreased: IncompatibilityKind,
     findings: &mut FindingSink<'_>,
 ) {
     match (old, new) {
@@ -27,7 +29,9 @@ pub(super) fn compare_upper_limit(
 pub(super) fn compare_lower_limit(
     old: Option<i32>,
     new: Option<i32>,
-    (keyword, added, increased): (&str, IncompatibilityKind, IncompatibilityKind),
+    keyword: &str,
+    added: IncompatibilityKind,
+    increased: IncompatibilityKind,
     findings: &mut FindingSink<'_>,
 ) {
     match (old, new) {
@@ -38,10 +42,10 @@ pub(super) fn compare_lower_limit(
 }
 
 pub(super) fn compare_strings(old: &StringRule, new: &StringRule, findings: &mut FindingSink<'_>) {
-    let names = ("maxLength", IncompatibilityKind::MaxLengthAdded, IncompatibilityKind::MaxLengthDecreased);
-    compare_upper_limit(old.max_length, new.max_length, names, findings);
-    let names = ("minLength", IncompatibilityKind::MinLengthAdded, IncompatibilityKind::MinLengthIncreased);
-    compare_lower_limit(old.min_length, new.min_length, names, findings);
+    let (added, decreased) = (IncompatibilityKind::MaxLengthAdded, IncompatibilityKind::MaxLengthDecreased);
+    compare_upper_limit(old.max_length, new.max_length, "maxLength", added, decreased, findings);
+    let (added, increased) = (IncompatibilityKind::MinLengthAdded, IncompatibilityKind::MinLengthIncreased);
+    compare_lower_limit(old.min_length, new.min_length, "minLength", added, increased, findings);
     match (&old.pattern, &new.pattern) {
         (None, Some(_)) => findings.report_at("pattern", IncompatibilityKind::PatternAdded),
         (Some(old), Some(new)) if old.text != new.text => {

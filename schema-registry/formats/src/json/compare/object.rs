@@ -34,17 +34,20 @@ impl Comparison<'_> {
         self.compare_properties(&objects, &mut findings.child("properties"));
         self.compare_dependencies(&objects, &mut findings.child("dependencies"));
         self.compare_additional(&objects, &mut findings.child("additionalProperties"));
-        let kinds =
+        let (removed, narrowed) =
             (IncompatibilityKind::UnevaluatedPropertiesRemoved, IncompatibilityKind::UnevaluatedPropertiesNarrowed);
-        let unevaluated = (objects.old_unevaluated, objects.new_unevaluated);
-        self.compare_unevaluated(unevaluated, kinds, &mut findings.child("unevaluatedProperties"));
+        self.compare_unevaluated(
+            old_unevaluated,
+            new_unevaluated,
+            removed,
+            narrowed,
+            &mut findings.child("unevaluatedProperties"),
+        );
         let (old, new) = (objects.old.rule, objects.new.rule);
-        let names =
-            ("maxProperties", IncompatibilityKind::MaxPropertiesAdded, IncompatibilityKind::MaxPropertiesDecreased);
-        compare_upper_limit(old.max_properties, new.max_properties, names, findings);
-        let names =
-            ("minProperties", IncompatibilityKind::MinPropertiesAdded, IncompatibilityKind::MinPropertiesIncreased);
-        compare_lower_limit(old.min_properties, new.min_properties, names, findings);
+        let (added, decreased) = (IncompatibilityKind::MaxPropertiesAdded, IncompatibilityKind::MaxPropertiesDecreased);
+        compare_upper_limit(old.max_properties, new.max_properties, "maxProperties", added, decreased, findings);
+        let (added, increased) = (IncompatibilityKind::MinPropertiesAdded, IncompatibilityKind::MinPropertiesIncreased);
+        compare_lower_limit(old.min_properties, new.min_properties, "minProperties", added, increased, findings);
     }
 
     fn compare_properties(&mut self, objects: &ObjectPair<'_>, findings: &mut FindingSink<'_>) {
@@ -60,7 +63,7 @@ impl Comparison<'_> {
             match (old_schema, new_schema) {
                 (Some(old_schema), None) => self.compare_removed(objects, name, old_schema, &mut findings),
                 (None, Some(new_schema)) => {
-                    self.compare_added(objects, name, (new_schema, required.contains(name)), &mut findings);
+                    self.compare_added(objects, name, new_schema, required.contains(name), &mut findings);
                 }
                 (old_schema, new_schema) => self.compare(old_schema, new_schema, &mut findings),
             }
@@ -95,7 +98,8 @@ impl Comparison<'_> {
         &mut self,
         objects: &ObjectPair<'_>,
         name: &str,
-        (schema, is_required): (NodeRef, bool),
+        schema: NodeRef,
+        is_required: bool,
         findings: &mut FindingSink<'_>,
     ) {
         let old = &objects.old;
@@ -204,8 +208,10 @@ impl Comparison<'_> {
     /// Compares `unevaluatedProperties` or `unevaluatedItems`.
     pub(super) fn compare_unevaluated(
         &mut self,
-        (old, new): (Option<NodeRef>, Option<NodeRef>),
-        (removed, narrowed): (IncompatibilityKind, IncompatibilityKind),
+        old: Option<NodeRef>,
+        new: Option<NodeRef>,
+        removed: IncompatibilityKind,
+        narrowed: IncompatibilityKind,
         findings: &mut FindingSink<'_>,
     ) {
         let Some(new) = new else { return };

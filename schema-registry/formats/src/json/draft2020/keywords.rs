@@ -18,7 +18,7 @@ use crate::json::pattern::Pattern;
 pub(super) const CONTAINER_KEYWORDS: [&str; 6] =
     ["$defs", "allOf", "anyOf", "oneOf", "properties", "patternProperties"];
 
-const KNOWN_KEYWORDS: [&str; 45] = [
+const KNOWN_KEYWORDS: [&str; 48] = [
     "$id",
     "$anchor",
     "$dynamicRef",
@@ -64,12 +64,14 @@ const KNOWN_KEYWORDS: [&str; 45] = [
     "maxItems",
     "minProperties",
     "maxProperties",
+    "propertyNames",
+    "pattern",
+    "format",
 ];
-const MORE_KNOWN_KEYWORDS: [&str; 3] = ["propertyNames", "pattern", "format"];
 
 /// Whether Confluent's library interprets a keyword. It keeps other keywords unprocessed.
 pub(super) fn is_known(keyword: &str) -> bool {
-    KNOWN_KEYWORDS.contains(&keyword) || MORE_KNOWN_KEYWORDS.contains(&keyword) || CONTAINER_KEYWORDS.contains(&keyword)
+    KNOWN_KEYWORDS.contains(&keyword) || CONTAINER_KEYWORDS.contains(&keyword)
 }
 
 /// A schema object being parsed.

@@ -40,6 +40,15 @@ const FORMATS: [(&str, Draft); 13] = [
     ("relative-json-pointer", Draft::Seven),
 ];
 
+/// The `type` that accompanies a schema's numeric keywords.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NumberType {
+    /// The keywords constrain numbers, and values of other types are accepted.
+    Unspecified,
+    Number,
+    Integer,
+}
+
 /// A schema object being parsed.
 struct ObjectParser<'a, 'r> {
     parser: &'r mut Parser<'a>,
@@ -170,7 +179,7 @@ impl<'a> ObjectParser<'a, '_> {
             rules.push(self.object(false)?);
         }
         if self.has_unconsumed(NUMBER_KEYWORDS) {
-            rules.push(self.number(false, false)?);
+            rules.push(self.number(NumberType::Unspecified)?);
         }
         if self.has_unconsumed(STRING_KEYWORDS) {
             rules.push(self.string(false)?);
@@ -202,8 +211,8 @@ impl<'a> ObjectParser<'a, '_> {
     fn rule_for_type(&mut self, name: &str) -> Result<Rule, SchemaError> {
         match name {
             "string" => self.string(true),
-            "integer" => self.number(true, true),
-            "number" => self.number(true, false),
+            "integer" => self.number(NumberType::Integer),
+            "number" => self.number(NumberType::Number),
             "boolean" => Ok(Rule::Boolean),
             "null" => Ok(Rule::Null),
             "array" => self.array(true),
@@ -226,12 +235,12 @@ impl<'a> ObjectParser<'a, '_> {
         })))
     }
 
-    fn number(&mut self, requires_type: bool, is_integer: bool) -> Result<Rule, SchemaError> {
+    fn number(&mut self, declared: NumberType) -> Result<Rule, SchemaError> {
         self.consumed.extend(NUMBER_KEYWORDS);
         let number = |location: &Location<'_>, value: &Value| location.number(value).map(str::to_owned);
         let mut rule = NumberRule {
-            requires_type,
-            is_integer,
+            requires_type: declared != NumberType::Unspecified,
+            is_integer: declared == NumberType::Integer,
             minimum: self.read("minimum", number)?,
             maximum: self.read("maximum", number)?,
             multiple_of: self.read("multipleOf", |location, value| location.divisor(value).map(str::to_owned))?,

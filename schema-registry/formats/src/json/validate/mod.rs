@@ -191,7 +191,7 @@ impl Validator<'_> {
         let Value::Array(items) = value else {
             return ensure(!rule.requires_type, location, || "expected an array".to_owned(), value);
         };
-        check_count(items.len(), (rule.min_items, rule.max_items), "items", location, value)?;
+        check_count(items.len(), rule.min_items, rule.max_items, "items", location, value)?;
         self.steps += items.len() / 4;
         let mut contained = 0;
         for (at, item) in items.iter().enumerate() {
@@ -226,7 +226,7 @@ impl Validator<'_> {
         let Value::Object(members) = value else {
             return ensure(!rule.requires_type, location, || "expected an object".to_owned(), value);
         };
-        check_count(members.len(), (rule.min_properties, rule.max_properties), "properties", location, value)?;
+        check_count(members.len(), rule.min_properties, rule.max_properties, "properties", location, value)?;
         self.steps +=
             (members.len() + rule.required.len() + rule.dependencies.len() + rule.schema_dependencies.len()) / 4;
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
@@ -291,7 +291,8 @@ fn scalar_bytes(value: &Value) -> usize {
 
 fn check_count(
     count: usize,
-    (min, max): (Option<i32>, Option<i32>),
+    min: Option<i32>,
+    max: Option<i32>,
     description: &str,
     location: &Location<'_>,
     value: &Value,
