@@ -281,9 +281,9 @@ fn stored_id(data_dir: &Path) -> Option<i32> {
 
 #[cfg(test)]
 mod tests {
-    use crate::config::sources::controller_list::address;
     use super::*;
     use crate::config::ConfigInput;
+    use crate::config::sources::controller_list::address;
 
     fn membership(list: &str) -> Membership {
         let key = if list.contains('@') { "voters" } else { "bootstrap.servers" };

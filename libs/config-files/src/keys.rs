@@ -1,9 +1,6 @@
 //! Checks the keys of a map. A misspelt or misplaced key would otherwise be a setting that is silently not applied.
 
-use crate::yaml::{Node, Value};
-
-/// An error: the line number and a one-sentence message.
-pub(crate) type LineError = (usize, String);
+use crate::yaml::{LineError, Node, Value};
 
 /// The section in which each key of a Strimzi resource belongs, used to explain wrongly indented keys.
 pub(crate) type KeySections = &'static [(&'static str, &'static [&'static str])];
@@ -35,14 +32,14 @@ pub(crate) fn entries(node: &Node) -> Result<&[(String, Node)], LineError> {
     match &node.value {
         Value::Null => Ok(&[]),
         Value::Map(entries) => Ok(entries),
-        Value::Text(_) | Value::List(_) => Err((node.line, "expected a map of settings".into())),
+        Value::Text(_) | Value::List(_) => Err(LineError::new(node.line, "expected a map of settings".into())),
     }
 }
 
 /// Checks that `node` is a map with no other keys than `known`.
 pub(crate) fn check(node: &Node, known: &[&str], sections: KeySections) -> Result<(), LineError> {
     match entries(node)?.iter().find(|(key, _)| !known.contains(&key.as_str())) {
-        Some((key, value)) => Err((value.key_line, unknown_key_message(key, known, sections))),
+        Some((key, value)) => Err(LineError::new(value.key_line, unknown_key_message(key, known, sections))),
         None => Ok(()),
     }
 }

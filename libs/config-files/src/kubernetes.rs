@@ -1,7 +1,7 @@
 //! The parts that all Kubernetes objects share: kind, metadata, status and lists.
 
-use crate::keys::{self, KeySections, LineError, nearest};
-use crate::yaml::{Node, Value, get, scalar};
+use crate::keys::{self, KeySections, nearest};
+use crate::yaml::{LineError, Node, Value, get, scalar};
 
 const STRIMZI_GROUP: &str = "kafka.strimzi.io";
 /// How deep lists of objects may be nested.
@@ -56,16 +56,22 @@ impl Resource {
         keys::check(node, &OBJECT_KEYS, self.sections)?;
         let line_of = |key| get(node, key).map_or(node.line, |value| value.key_line);
         match kind {
-            None => return Err((node.line, "the object has no kind".into())),
+            None => return Err(LineError::new(node.line, "the object has no kind".into())),
             Some(kind) if kind != self.kind => {
-                return Err((line_of("kind"), format!("unknown kind {kind}; did you mean {}?", self.kind)));
+                return Err(LineError::new(
+                    line_of("kind"),
+                    format!("unknown kind {kind}; did you mean {}?", self.kind),
+                ));
             }
             Some(_) => {}
         }
         if group != STRIMZI_GROUP || !self.versions.contains(&version) {
             let known: Vec<_> = self.versions.iter().map(|version| format!("{STRIMZI_GROUP}/{version}")).collect();
             let problem = api_version.map_or("is missing".into(), |text| format!("{text} is not supported"));
-            return Err((line_of("apiVersion"), format!("apiVersion {problem}; expected {}", known.join(" or "))));
+            return Err(LineError::new(
+                line_of("apiVersion"),
+                format!("apiVersion {problem}; expected {}", known.join(" or ")),
+            ));
         }
         if let Some(metadata) = get(node, "metadata") {
             self.check_metadata(metadata)?;
@@ -79,7 +85,10 @@ impl Resource {
         for (part, map) in ["labels", "annotations"].into_iter().filter_map(|part| Some((part, get(metadata, part)?))) {
             let is_nested = |(_, value): &&(String, Node)| matches!(value.value, Value::Map(_) | Value::List(_));
             if let Some((key, value)) = keys::entries(map)?.iter().find(is_nested) {
-                return Err((value.key_line, format!("{key}: {part} must be strings; check its indentation")));
+                return Err(LineError::new(
+                    value.key_line,
+                    format!("{key}: {part} must be strings; check its indentation"),
+                ));
             }
         }
         Ok(())
@@ -90,7 +99,10 @@ impl Resource {
         for (key, value) in keys::entries(status)? {
             let section = self.sections.iter().find(|(_, keys)| keys.contains(&key.as_str()));
             if let Some((section, _)) = section.filter(|_| key != "topicName") {
-                return Err((value.key_line, format!("{key}: unknown key in status; it belongs {section}")));
+                return Err(LineError::new(
+                    value.key_line,
+                    format!("{key}: unknown key in status; it belongs {section}"),
+                ));
             }
         }
         Ok(())
@@ -105,11 +117,13 @@ impl Resource {
             keys::check(node, &LIST_KEYS, self.sections)?;
         }
         match get(node, "items").map(|items| &items.value) {
-            Some(Value::List(_)) if depth == LIST_DEPTH_MAX => Err((node.line, "lists are nested too deeply".into())),
+            Some(Value::List(_)) if depth == LIST_DEPTH_MAX => {
+                Err(LineError::new(node.line, "lists are nested too deeply".into()))
+            }
             Some(Value::List(items)) => Ok(Some(items)),
             _ if !may_hold_this_kind => Ok(None),
             None | Some(Value::Null) => Ok(Some(&[])),
-            Some(_) => Err((node.line, "items: expected a list".into())),
+            Some(_) => Err(LineError::new(node.line, "items: expected a list".into())),
         }
     }
 }

@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::keys::{self, LineError, nearest};
+use crate::keys::{self, nearest};
 use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
 use crate::values;
-use crate::yaml::{self, Node, Value, get, scalar, text_of};
+use crate::yaml::{self, LineError, Node, Value, get, scalar, text_of};
 
 const KAFKA_TOPIC: Resource = Resource {
     kind: "KafkaTopic",
@@ -205,12 +205,10 @@ impl Reader<'_> {
             if let Some(suggestion) =
                 nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|suggestion| suggestion != key)
             {
-                return vec![
-                    self.error(
-                        &description,
-                        (value.key_line, format!("{key}: unknown key; did you mean {suggestion}?")),
-                    ),
-                ];
+                return vec![self.error(
+                    &description,
+                    LineError::new(value.key_line, format!("{key}: unknown key; did you mean {suggestion}?")),
+                )];
             }
         }
         let empty = Node::new(node.line, Value::Map(Vec::new()));
@@ -292,7 +290,7 @@ impl Reader<'_> {
             if is_number || (normalize_key(name) == "config" && matches!(topic, ParsedTopic::Invalid { .. })) {
                 let reason =
                     format!("{name}: expected a topic with partitions, replicas and config; check its indentation");
-                return vec![self.error("the list", (node.key_line, reason))];
+                return vec![self.error("the list", LineError::new(node.key_line, reason))];
             }
             found.push(topic);
         }
@@ -318,7 +316,9 @@ impl Reader<'_> {
     }
 
     fn topic(&self, spec: &Node, name: &str, name_key: &str) -> Result<DeclaredTopic, LineError> {
-        let Value::Map(entries) = &spec.value else { return Err((spec.line, "expected a map of settings".into())) };
+        let Value::Map(entries) = &spec.value else {
+            return Err(LineError::new(spec.line, "expected a map of settings".into()));
+        };
         let mut topic = DeclaredTopic {
             name: name.into(),
             location: self.location_of(spec),
@@ -329,7 +329,7 @@ impl Reader<'_> {
         let known = [name_key, "partitions", "replicas", "config"];
         let mut seen = BTreeSet::new();
         for (key, node) in entries {
-            let problem = |reason: String| (node.key_line, format!("{key}: {reason}"));
+            let problem = |reason: String| LineError::new(node.key_line, format!("{key}: {reason}"));
             let canonical_key = if name_key == "name" { normalize_key(key) } else { key };
             if !known.contains(&canonical_key) {
                 let sections = if name_key == "name" { &[] } else { KAFKA_TOPIC.sections };
@@ -338,7 +338,7 @@ impl Reader<'_> {
                     canonical if canonical != key => format!("{key}: unknown key; did you mean {canonical}?"),
                     _ => keys::unknown_key_message(key, &known, sections),
                 };
-                return Err((node.key_line, reason));
+                return Err(LineError::new(node.key_line, reason));
             }
             if node.value != Value::Null && !seen.insert(canonical_key) {
                 return Err(problem(format!("{canonical_key} is already set under another spelling")));
@@ -361,12 +361,13 @@ impl Reader<'_> {
         }
         topic.name = topic.name.trim().into();
         if topic.name.is_empty() {
-            return Err((spec.line, "the name is missing".into()));
+            return Err(LineError::new(spec.line, "the name is missing".into()));
         }
         Ok(topic)
     }
 
-    fn error(&self, description: &str, (line, reason): LineError) -> ParsedTopic {
+    fn error(&self, description: &str, error: LineError) -> ParsedTopic {
+        let LineError { line, reason } = error;
         ParsedTopic::Invalid {
             description: description.into(),
             location: SourceLocation { file: self.file.into(), line },
@@ -392,7 +393,7 @@ impl Reader<'_> {
 fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineError> {
     let mut config = BTreeMap::new();
     for (key, node) in settings {
-        let problem = |reason: &str| (node.key_line, format!("{key}: {reason}"));
+        let problem = |reason: &str| LineError::new(node.key_line, format!("{key}: {reason}"));
         if NATIVE_KEYS.contains(&normalize_key(key)) {
             return Err(problem("not a topic setting; it belongs at the same level as config, check its indentation"));
         }
@@ -413,7 +414,7 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineE
 
 /// Builds the error for a key that is not allowed beside `topics`.
 fn unknown_list_key(key: &str, node: &Node) -> LineError {
-    (
+    LineError::new(
         node.key_line,
         keys::unknown_key_message(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]),
     )

@@ -5,11 +5,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::keys::{self, LineError};
+use crate::keys;
 use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
 use crate::topics::SourceLocation;
-use crate::yaml::{self, Node, Value, get, scalar, text_of};
+use crate::yaml::{self, LineError, Node, Value, get, scalar, text_of};
 
 const KAFKA_USER: Resource = Resource {
     kind: "KafkaUser",
@@ -156,7 +156,7 @@ impl Reader<'_> {
             Ok(None) => KAFKA_USER.matches(node).and_then(|is_user| is_user.then(|| self.user(node)).transpose()),
             Err(error) => Err(error),
         };
-        found.extend(user.map_err(|(line, reason)| (self.location_of(line), reason)).transpose());
+        found.extend(user.map_err(|LineError { line, reason }| (self.location_of(line), reason)).transpose());
     }
 
     fn user(&self, node: &Node) -> Result<DeclaredUser, LineError> {
@@ -213,7 +213,7 @@ impl Reader<'_> {
             return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
         // The key itself is not quoted: a line that lost its indentation may hold a password.
-        keys::check(secret, &SECRET_KEYS, &[]).map_err(|(line, _)| {
+        keys::check(secret, &SECRET_KEYS, &[]).map_err(|LineError { line, .. }| {
             problem(
                 node,
                 &format!("the Secret {name} has an unknown key on line {line} (expected {})", SECRET_KEYS.join(", ")),
@@ -305,14 +305,14 @@ fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>,
 fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     match get(node, key) {
         Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
-            Err((value.key_line, format!("{key}: expected a single value")))
+            Err(LineError::new(value.key_line, format!("{key}: expected a single value")))
         }
         value => Ok(value.and_then(text_of)),
     }
 }
 
 fn problem(node: &Node, reason: &str) -> LineError {
-    (node.line, reason.into())
+    LineError::new(node.line, reason.into())
 }
 
 #[cfg(test)]

@@ -44,19 +44,26 @@ pub(crate) enum Value {
     Map(Vec<(String, Node)>),
 }
 
-/// A parse error.
+/// A problem in a document, with its syntax or its content.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct YamlError {
+pub(crate) struct LineError {
     /// 1-based.
     pub(crate) line: usize,
+    /// A one-sentence message.
     pub(crate) reason: String,
+}
+
+impl LineError {
+    pub(crate) fn new(line: usize, reason: String) -> LineError {
+        LineError { line, reason }
+    }
 }
 
 /// Parses the documents of a file.
 ///
 /// # Errors
 /// The text is not valid YAML, a map has a duplicate key, or the depth or node limit is exceeded.
-pub(crate) fn documents(text: &str) -> Result<Vec<Node>, YamlError> {
+pub(crate) fn documents(text: &str) -> Result<Vec<Node>, LineError> {
     // Concatenated files have byte-order marks in the middle.
     let text = &text.replace("\n\u{feff}", "\n");
     // JSON escapes may be UTF-16 surrogate pairs, which YAML does not allow. Retry with the pairs joined.
@@ -79,7 +86,7 @@ pub(crate) fn text_of(node: &Node) -> Option<&str> {
     }
 }
 
-fn read(text: &str) -> Result<Vec<Node>, YamlError> {
+fn read(text: &str) -> Result<Vec<Node>, LineError> {
     let mut builder = Builder::default();
     for event in Parser::new_from_str(text) {
         match event {
@@ -118,8 +125,8 @@ fn join_surrogate_pairs(text: &str) -> Option<String> {
     (done > 0).then_some(joined)
 }
 
-fn yaml_error(line: usize, reason: impl Into<String>) -> YamlError {
-    YamlError { line, reason: reason.into() }
+fn yaml_error(line: usize, reason: impl Into<String>) -> LineError {
+    LineError { line, reason: reason.into() }
 }
 
 #[derive(Default)]
@@ -143,7 +150,7 @@ struct OpenNode {
 
 impl OpenNode {
     /// Finishes the node and applies its merge key. If several merged maps have the same key, the first wins.
-    fn finish(mut self) -> Result<Node, YamlError> {
+    fn finish(mut self) -> Result<Node, LineError> {
         let Value::Map(entries) = &mut self.node.value else { return Ok(self.node) };
         let Some(index) = entries.iter().position(|(key, _)| key == MERGE) else { return Ok(self.node) };
         let (_, merged) = entries.remove(index);
@@ -159,7 +166,7 @@ impl OpenNode {
 }
 
 impl Builder {
-    fn handle_event(&mut self, event: Event<'_>, span: Span) -> Result<(), YamlError> {
+    fn handle_event(&mut self, event: Event<'_>, span: Span) -> Result<(), LineError> {
         let line = span.start.line();
         match event {
             Event::Scalar(text, style, anchor, tag) => {
@@ -196,7 +203,7 @@ impl Builder {
         }
     }
 
-    fn open_node(&mut self, node: Node, anchor: usize) -> Result<(), YamlError> {
+    fn open_node(&mut self, node: Node, anchor: usize) -> Result<(), LineError> {
         self.count_nodes(1, node.line)?;
         if self.open.len() == DEPTH_MAX {
             return Err(yaml_error(node.line, format!("lists and maps are nested more than {DEPTH_MAX} levels deep")));
@@ -205,7 +212,7 @@ impl Builder {
         Ok(())
     }
 
-    fn count_nodes(&mut self, nodes: usize, line: usize) -> Result<(), YamlError> {
+    fn count_nodes(&mut self, nodes: usize, line: usize) -> Result<(), LineError> {
         self.nodes += nodes;
         let is_too_much = self.nodes > NODES_MAX;
         if is_too_much {
@@ -216,7 +223,7 @@ impl Builder {
     }
 
     /// Adds a complete node to its parent, or as a new document.
-    fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), YamlError> {
+    fn add(&mut self, mut node: Node, anchor: usize) -> Result<(), LineError> {
         if anchor != 0 {
             node.is_anchored = true;
             self.anchors.insert(anchor, node.clone());
