@@ -52,31 +52,21 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
     }
     for ((topic, index), partition, start) in advanced {
         let result = &mut topics[topic].partitions[index];
-        match timeout_at(deadline, await_low_watermark(&context, &partition, start)).await {
+        let deleted = partition.await_low_watermark(start, || live_followers(&context, &partition));
+        match timeout_at(deadline, deleted).await.unwrap_or(Err(ErrorCode::REQUEST_TIMED_OUT)) {
             Ok(low_watermark) => result.low_watermark = low_watermark,
-            Err(_) => (result.error_code, result.low_watermark) = (ErrorCode::REQUEST_TIMED_OUT, -1),
+            Err(code) => (result.error_code, result.low_watermark) = (code, -1),
         }
     }
     DeleteRecordsResponse { topics, ..Default::default() }
 }
 
-/// Waits until every live replica's log starts at or after `start`. Returns the low watermark.
-async fn await_low_watermark(context: &Context, partition: &Arc<Partition>, start: i64) -> i64 {
-    loop {
-        let image = context.broker.image();
-        let (topic_id, index) = partition.key();
-        let state = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-        let replicas = state.into_iter().flat_map(|state| &state.replicas);
-        let is_live_follower = |id: &&i32| **id != context.broker.node_id() && image.is_alive(**id);
-        let followers: Vec<i32> = replicas.filter(is_live_follower).copied().collect();
-        // Nothing to wait for if there are no followers or leadership has moved.
-        let Some(start_changes) = partition.low_watermark_changed() else { return start };
-        let changed = start_changes.notified();
-        match partition.low_watermark(&followers) {
-            Some(low_watermark) if low_watermark < start => changed.await,
-            low_watermark => return low_watermark.unwrap_or(start),
-        }
-    }
+fn live_followers(context: &Context, partition: &Partition) -> Vec<i32> {
+    let image = context.broker.image();
+    let (topic_id, index) = partition.key();
+    let state = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
+    let replicas = state.into_iter().flat_map(|state| state.replicas.iter().copied());
+    replicas.filter(|id| *id != context.broker.node_id() && image.is_alive(*id)).collect()
 }
 
 /// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.

@@ -275,6 +275,27 @@ async fn deposed_leader_fails_waiters_and_truncates_unreplicated_records() {
     (1..=BROKERS).for_each(|id| assert_eq!(brokers.values(id), expected, "broker {id}"));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn record_deletion_succeeds_only_if_the_followers_delete_before_leadership_moves() {
+    let mut brokers = TestCluster::start(&[KAFKA_DURABILITY]);
+    for value in ["a", "b"] {
+        assert_eq!(append_and_replicate(&mut brokers, 1, value).await, Ok(()));
+    }
+    let leader = brokers.partition(1);
+    assert_eq!(leader.delete_records(1).unwrap(), 1);
+    brokers.replicate_until_converged().await;
+    brokers.replicate_until_converged().await;
+    assert_eq!(timeout(DEADLINE, leader.await_low_watermark(1, || vec![2, 3])).await.unwrap(), Ok(1));
+
+    assert_eq!(leader.delete_records(2).unwrap(), 2);
+    let mut deleted = std::pin::pin!(leader.await_low_watermark(2, || vec![2, 3]));
+    assert!(timeout(std::time::Duration::ZERO, &mut deleted).await.is_err(), "the followers still have the record");
+    let old_leader = brokers.nodes[&1].incarnation;
+    brokers.apply(&Command::FenceBroker(old_leader));
+    assert_eq!(timeout(DEADLINE, deleted).await.unwrap(), Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+    assert_eq!(brokers.partition(2).log_start_offset(), 1, "the new leader never saw the deletion");
+}
+
 async fn append_and_replicate(brokers: &mut TestCluster, leader: i32, value: &str) -> DurabilityResult {
     let committed = brokers.append(leader, value).await.unwrap();
     brokers.replicate_until_converged().await;

@@ -12,7 +12,6 @@ use state::replica::{
     TruncationGuard, check_leader_epoch,
 };
 use storage::StorageError;
-use tokio::sync::Notify;
 
 use super::append::LeaderAppend;
 use super::leader_state::{CommitWaiter, CompletedWaiter, LeaderState, NewlyReadable};
@@ -149,6 +148,7 @@ impl Partition {
         drop(role);
         if let Role::Leader(mut leader_state) = old {
             complete_waiters(leader_state.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+            leader_state.log_start_changed().notify_waiters();
         }
         if was_leader && !is_leader {
             self.durability_waiters.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER);
@@ -160,8 +160,11 @@ impl Partition {
 
     /// Clears the role of a removed partition, which stops fetching for it.
     pub(super) fn clear_role(&self) {
-        *lock(&self.role) = Role::Unassigned;
+        let old = std::mem::replace(&mut *lock(&self.role), Role::Unassigned);
         self.is_leader.store(false, Ordering::Release);
+        if let Role::Leader(leader_state) = old {
+            leader_state.log_start_changed().notify_waiters();
+        }
     }
 
     /// Fails all commit waiters with `error`.
@@ -340,15 +343,28 @@ impl Partition {
         Ok(start)
     }
 
-    /// The lowest log start offset among the leader and `followers`. `None` unless this broker leads a replicated
-    /// partition.
-    pub(crate) fn low_watermark(self: &Arc<Self>, followers: &[i32]) -> Option<i64> {
-        self.update_leader_state(|leader_state, _| leader_state.low_watermark(followers))
-    }
-
-    /// Notified whenever [`Partition::low_watermark`] may have changed.
-    pub(crate) fn low_watermark_changed(self: &Arc<Self>) -> Option<Arc<Notify>> {
-        self.update_leader_state(|leader_state, _| leader_state.log_start_changed())
+    /// Waits until the logs of the leader and of `live_followers` all start at or after `start`, and returns the lowest
+    /// start offset among them.
+    ///
+    /// # Errors
+    /// `NOT_LEADER_OR_FOLLOWER` if leadership moves first, because the new leader may still have the deleted records.
+    pub(crate) async fn await_low_watermark(
+        &self,
+        start: i64,
+        live_followers: impl Fn() -> Vec<i32>,
+    ) -> Result<i64, ErrorCode> {
+        loop {
+            let followers = live_followers();
+            let changed = match &*lock(&self.role) {
+                Role::SoleReplica => return Ok(start),
+                Role::Leader(leader_state) => match leader_state.low_watermark(&followers) {
+                    low_watermark if low_watermark >= start => return Ok(low_watermark),
+                    _ => leader_state.log_start_changed().notified_owned(),
+                },
+                Role::Follower { .. } | Role::Unassigned => return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER),
+            };
+            changed.await;
+        }
     }
 }
 
