@@ -6,6 +6,7 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 use protocol::records::Batch;
 use registry::{MemoryLimits, Outcome, Registry, Request, Response};
+use storage::spill::DecompressError;
 use tracing::warn;
 
 use super::SchemaRegistry;
@@ -50,7 +51,8 @@ impl SchemaRegistry {
     /// committed record, so the budget must apply before the append. Tombstones are always accepted.
     ///
     /// # Errors
-    /// `POLICY_VIOLATION` if the records would exceed the state budget.
+    /// `POLICY_VIOLATION` if the records would exceed the state budget, or another error if their size cannot be
+    /// determined.
     pub(crate) async fn admit_direct_write(&self, batch: &Bytes) -> Result<(), AppendFailure> {
         let memory = Arc::clone(self.cluster.memory());
         if !memory.is_limited() {
@@ -60,8 +62,8 @@ impl SchemaRegistry {
         let schemas = self.schemas().await.ok_or(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))?;
         let batch = batch.clone();
         let growth_bytes = crate::panics::spawn_blocking(move || growth_bytes(&batch, &memory)).await;
-        // The append rejects a batch that cannot be read, and reports the precise cause.
-        if growth_bytes.flatten().is_none_or(|bytes| bytes <= schemas.0.account.headroom().new_bytes) {
+        let growth_bytes = growth_bytes.ok_or(AppendFailure::code(ErrorCode::UNKNOWN_SERVER_ERROR))??;
+        if growth_bytes <= schemas.0.account.headroom().new_bytes {
             return Ok(());
         }
         schemas.0.account.log_rejection();
@@ -70,10 +72,38 @@ impl SchemaRegistry {
     }
 }
 
-/// Estimates how much the registry grows when it loads a batch.
-fn growth_bytes(batch: &[u8], memory: &Memory) -> Option<usize> {
-    let records = memory.decompress(&Batch::parse(batch).ok()?).ok()?;
+/// Estimates how much the registry grows when it loads a batch. An invalid batch counts as empty, because the append
+/// rejects it and reports the precise cause.
+fn growth_bytes(batch: &[u8], memory: &Memory) -> Result<usize, AppendFailure> {
+    let Ok(batch) = Batch::parse(batch) else { return Ok(0) };
+    let records = match memory.decompress(&batch) {
+        Ok(records) => records,
+        Err(DecompressError::Batch(_)) => return Ok(0),
+        Err(error @ DecompressError::Spill(_)) => {
+            return Err(AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, error.to_string()));
+        }
+    };
     let sizes =
         records.iter().filter_map(Result::ok).filter_map(|record| Some(record.key?.len() + record.value?.len()));
-    Some(sizes.map(|bytes| bytes + RECORD_OVERHEAD_BYTES).sum())
+    Ok(sizes.map(|bytes| bytes + RECORD_OVERHEAD_BYTES).sum())
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::records::{BatchBuilder, Codec};
+
+    use super::*;
+
+    #[test]
+    fn batch_that_cannot_be_spilled_is_rejected_instead_of_counted_as_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut batch = BatchBuilder::new(0).codec(Codec::Zstd, None);
+        batch.append(1, Some(b"k"), Some(&[3; 100_000]), &[]);
+        let batch = batch.build();
+        let growth = |spill_dir: &std::path::Path| {
+            growth_bytes(&batch, &Memory::for_tests(1000, spill_dir)).map_err(|error| error.code)
+        };
+        assert_eq!(growth(dir.path()), Ok(100_001 + RECORD_OVERHEAD_BYTES));
+        assert_eq!(growth(&dir.path().join("missing")), Err(ErrorCode::KAFKA_STORAGE_ERROR));
+    }
 }
