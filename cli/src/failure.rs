@@ -117,7 +117,7 @@ impl Failure {
     /// Returns the remedy, if one is known.
     pub(crate) fn remedy(&self) -> Option<&'static str> {
         match self {
-            Failure::Client(ClientError::NoBroker { reason }) if is_connection_closed(reason) => Some(
+            Failure::Client(error @ ClientError::NoBroker { .. }) if error.is_connection_closed() => Some(
                 "the listener may require TLS or SASL; run `ottla doctor` to check, and pass the client settings \
                  with --command-config",
             ),
@@ -129,7 +129,7 @@ impl Failure {
                 "start that broker, or correct its advertised.listeners if it is running; `ottla doctor` shows \
                  which applies",
             ),
-            Failure::Client(ClientError::NoAnswer { reason, .. }) if reason.contains("timed out") => {
+            Failure::Client(error) if error.is_timeout() => {
                 Some("run `ottla doctor` to check the brokers and the controller quorum, and check the broker log")
             }
             Failure::Client(ClientError::NoAnswer { .. }) => {
@@ -147,12 +147,6 @@ impl Failure {
             }
         }
     }
-}
-
-/// Returns whether the reason of a [`ClientError::NoBroker`] is that the broker accepted the connection and closed it.
-/// That variant keeps only the text of the last broker's error.
-pub(crate) fn is_connection_closed(reason: &str) -> bool {
-    reason.contains("it closed the connection")
 }
 
 /// Returns the remedy for a SASL authentication failure, by matching the error messages of Kafka's brokers.

@@ -14,6 +14,7 @@ use security::ClientSecurity;
 use tokio::time::timeout;
 
 use crate::ClientError;
+use crate::error::CONNECTION_CLOSED;
 use crate::socket::{RESPONSE_TIMEOUT, Socket, socket_error};
 use crate::versions::Versions;
 
@@ -203,7 +204,7 @@ impl RoundTrip for ConnectionSetup<'_> {
                     ClientError::Io { source, .. } if source.kind() == io::ErrorKind::InvalidData => {
                         no_response("the response is not in the Kafka protocol")
                     }
-                    ClientError::Io { .. } => no_response("it closed the connection; check the broker log"),
+                    ClientError::Io { .. } => no_response(CONNECTION_CLOSED),
                     other => other,
                 });
             }

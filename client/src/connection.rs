@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::ClientError;
 use crate::authn::{self, ConnectionSetup, RoundTrip};
+use crate::error::CONNECTION_CLOSED;
 use crate::socket::{RESPONSE_TIMEOUT, Socket, SocketReader, SocketWriter, socket_error};
 use crate::versions::Versions;
 
@@ -169,8 +170,7 @@ impl Connection {
             self.close();
             return Err(self.send_half.no_response("the request timed out"));
         };
-        let body =
-            response.map_err(|_| self.send_half.no_response("it closed the connection; check the broker log"))?;
+        let body = response.map_err(|_| self.send_half.no_response(CONNECTION_CLOSED))?;
         authn::decode::<R>(&self.send_half.address, version, body)
     }
 
@@ -275,8 +275,7 @@ impl RoundTrip for ReauthTransport<'_> {
         let max_wait = max_wait.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
         let response = timeout(RESPONSE_TIMEOUT.saturating_add(max_wait), receiver).await;
         let response = response.map_err(|_| self.send_half.no_response("the request timed out"))?;
-        let body =
-            response.map_err(|_| self.send_half.no_response("it closed the connection; check the broker log"))?;
+        let body = response.map_err(|_| self.send_half.no_response(CONNECTION_CLOSED))?;
         authn::decode::<R>(&self.send_half.address, version, body)
     }
 }

@@ -7,6 +7,9 @@ use protocol::wire::DecodeError;
 
 use crate::TopicPartition;
 
+/// A reason for [`ClientError::NoAnswer`]. That variant is released with a text field, so only this crate interprets it.
+pub(crate) const CONNECTION_CLOSED: &str = "it closed the connection; check the broker log";
+
 /// The reason that a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
@@ -136,6 +139,21 @@ impl ClientError {
     /// Whether this is a TLS or SASL failure, which trying another broker will not fix.
     pub fn is_authentication_error(&self) -> bool {
         matches!(self, ClientError::Tls { .. } | ClientError::Login { .. })
+    }
+
+    /// Whether the broker accepted the connection and then closed it. After trying several brokers, this describes the
+    /// last one.
+    pub fn is_connection_closed(&self) -> bool {
+        match self {
+            ClientError::NoAnswer { reason, .. } => *reason == CONNECTION_CLOSED,
+            ClientError::NoBroker { reason } => reason.contains(CONNECTION_CLOSED),
+            _ => false,
+        }
+    }
+
+    /// Whether connecting, the TLS handshake or a request timed out.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, ClientError::NoAnswer { reason, .. } if reason.ends_with("timed out"))
     }
 
     /// Whether a retry may succeed, possibly at another broker.

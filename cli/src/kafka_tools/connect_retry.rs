@@ -6,7 +6,6 @@ use std::time::Duration;
 use client::ClientError;
 use tokio::time::{Instant, sleep};
 
-use crate::failure::is_connection_closed;
 use crate::properties::Properties;
 
 /// The default of Kafka's `default.api.timeout.ms`.
@@ -36,11 +35,11 @@ impl ConnectRetry {
         let mut is_waiting = false;
         loop {
             match connect().await {
-                Err(ClientError::NoBroker { reason })
+                Err(ref error @ ClientError::NoBroker { ref reason })
                     if Instant::now() < end && (is_waiting || any_address_resolves(bootstrap).await) =>
                 {
                     if !is_waiting {
-                        let hint = if is_connection_closed(&reason) { CONNECTION_CLOSED_HINT } else { "" };
+                        let hint = if error.is_connection_closed() { CONNECTION_CLOSED_HINT } else { "" };
                         eprintln!("waiting for a broker: {reason}{hint}");
                     }
                     is_waiting = true;
