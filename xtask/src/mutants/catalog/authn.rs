@@ -4,7 +4,7 @@ use super::Mutant;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "asked-before-the-login",
+        name: "request-served-before-authentication",
         file: "broker/src/dispatch.rs",
         find: "if is_authn_api { SessionValidity::Valid } else { session.validity() }",
         replace: "if is_authn_api || !session.has_authenticated() { SessionValidity::Valid } else { session.validity() }",
@@ -14,7 +14,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "requests are served without authentication",
     },
     Mutant {
-        name: "renewed-as-somebody-else",
+        name: "reauthentication-changes-principal",
         file: "broker/src/authn/sasl_session.rs",
         find: "if *before != principal {",
         replace: "if before.is_token_authenticated != principal.is_token_authenticated {",
@@ -24,7 +24,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "re-authentication switches a connection to another principal",
     },
     Mutant {
-        name: "revoked-user-stays",
+        name: "deleted-user-stays-connected",
         file: "broker/src/authn/sasl_session.rs",
         find: "Some(identity) if identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
         replace: "Some(identity) if !identity.is_stored && !self.is_still_stored(identity) => SessionValidity::Revoked,",
@@ -34,7 +34,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a deleted user can keep reading",
     },
     Mutant {
-        name: "certificates-at-first-sight",
+        name: "partial-certificate-renewal-applied",
         file: "broker/src/authn/certificates.rs",
         find: "        } else if !std::mem::replace(&mut last_check.is_handled, true) {",
         replace: "        }\n        if !std::mem::replace(&mut last_check.is_handled, true) {",

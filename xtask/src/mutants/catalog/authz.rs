@@ -6,7 +6,7 @@ const INDEX_TEST: &str = "the_index_decides_as_a_loop_over_all_rules";
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "only-one-prefix-counts",
+        name: "only-one-acl-prefix-matched",
         file: "state/src/authorizer.rs",
         find: "let found = lengths.filter_map(",
         replace: "let found = lengths.take(1).filter_map(",
@@ -26,17 +26,17 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "denying Write also denies Describe on a readable topic",
     },
     Mutant {
-        name: "removed-rule-in-force",
-        file: "broker/src/access/mod.rs",
+        name: "deleted-acl-still-applied",
+        file: "broker/src/authz/mod.rs",
         find: "old.image.has_acls_of(image)",
         replace: "old.image.acl_count() >= image.acl_count()",
         package: "broker",
         target: "lib",
         test: "authz::tests::acl_changes_apply_immediately",
-        consequence: "who was locked out goes on reading",
+        consequence: "a client whose permission was revoked keeps reading",
     },
     Mutant {
-        name: "broker-by-its-name",
+        name: "broker-identified-by-name",
         file: "broker/src/authz/mod.rs",
         find: "if caller.principal.is_broker {",
         replace: "if caller.principal.name() == crate::principal::BROKER {",
@@ -46,7 +46,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a user can impersonate a broker by name",
     },
     Mutant {
-        name: "existence-before-rights",
+        name: "existence-checked-before-authorization",
         file: "broker/src/handlers/authorization.rs",
         find: "if id.is_zero() && !name.is_empty() {",
         replace: "if id.is_zero() && self.broker.image().topic(name).is_some() {",
@@ -56,7 +56,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "names of topics can be guessed",
     },
     Mutant {
-        name: "replica-by-its-word",
+        name: "replica-fetch-not-authorized",
         file: "broker/src/handlers/fetch.rs",
         find: "Some(_) if !context.authorize(Operation::ClusterAction, Resource::CLUSTER)",
         replace: "Some(_) if context.version < FIRST_REPLICA_STATE_VERSION && !context.authorize(Operation::ClusterAction, Resource::CLUSTER)",
@@ -66,14 +66,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "any client can read any topic by fetching as a replica",
     },
     Mutant {
-        name: "session-keeps-its-rights",
+        name: "fetch-session-not-reauthorized",
         file: "broker/src/handlers/fetch.rs",
         find: "_ => authorization::authorize_read(&self.context, &target.topic),",
         replace: "_ if self.plan.session_id > 0 => Ok(()),\n                _ => authorization::authorize_read(&self.context, &target.topic),",
         package: "broker",
         target: "lib",
         test: "dispatch::tests::permissions::revoking_read_permission_applies_to_an_open_fetch_session",
-        consequence: "who was locked out goes on reading",
+        consequence: "a client whose permission was revoked keeps reading",
     },
     Mutant {
         name: "transaction-without-id",
@@ -86,7 +86,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "any client can write into another producer's transaction",
     },
     Mutant {
-        name: "token-that-ran-out-stays",
+        name: "expired-token-not-removable",
         file: "broker/src/handlers/delegation_tokens.rs",
         find: "if request.expiry_time_period_ms >= 0 {\n            if token.is_expired(now) {",
         replace: "if request.expiry_time_period_ms >= 0 || token.is_expired(now) {\n            if token.is_expired(now) {",

@@ -24,7 +24,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a retry is acknowledged before the original batch is durable",
     },
     Mutant {
-        name: "failed-flush-told-as-success",
+        name: "failed-flush-acknowledged",
         file: "broker/src/partition/mod.rs",
         find: "self.fail_waiters(ErrorCode::KAFKA_STORAGE_ERROR);",
         replace: "self.durability_waiters.resolve(i64::MAX);",
@@ -44,7 +44,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a full disk has no space left for the writes that would free it",
     },
     Mutant {
-        name: "commit-answered-at-once",
+        name: "offset-commit-acknowledged-before-flush",
         file: "broker/src/coordinator/runtime.rs",
         find: "SendWhen::Now => drop(sender.send(reply.response)),",
         replace: "SendWhen::Now | SendWhen::Committed => drop(sender.send(reply.response)),",
@@ -54,7 +54,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "an acknowledged offset commit is lost",
     },
     Mutant {
-        name: "members-die-with-the-disk",
+        name: "disk-stall-expires-members",
         file: "broker/src/coordinator/runtime.rs",
         find: "self.machine.expire(self.machine_clock.machine_time(now))",
         replace: "self.machine.expire(now)",
@@ -74,7 +74,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "groups lose their offsets after a restart",
     },
     Mutant {
-        name: "damage-loaded",
+        name: "corrupt-offset-record-loaded",
         file: "broker/src/coordinator/loading.rs",
         find: "if !batch.is_crc_valid() {",
         replace: "if !batch.is_crc_valid() && false {",
@@ -94,7 +94,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the data of a lost fetch response is never resent",
     },
     Mutant {
-        name: "ready-answers-overtake",
+        name: "responses-reordered",
         file: "broker/src/server/response_queue.rs",
         find: "QueuedResponse::Ready(response) if self.queue.is_empty() && !self.out.is_broken =>",
         replace: "QueuedResponse::Ready(response) if !self.out.is_broken =>",
@@ -104,7 +104,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "responses are reordered, so a client misreads them or disconnects",
     },
     Mutant {
-        name: "security-accepted",
+        name: "security-setting-ignored",
         file: "broker/src/config/keys/unsupported.rs",
         find: "(\"ssl.*\", Rejected(UNKNOWN_SECURITY_SETTING))",
         replace: "(\"ssl.*\", NoEffect(UNKNOWN_SECURITY_SETTING))",
@@ -124,7 +124,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "tools that read before they write stop working",
     },
     Mutant {
-        name: "pushed-bomb-taken",
+        name: "telemetry-decompression-unbounded",
         file: "broker/src/telemetry/mod.rs",
         find: "decompress(codec, &push.payload, max_bytes)",
         replace: "decompress(codec, &push.payload, max_bytes * 64)",
@@ -141,7 +141,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "broker",
         target: "lib",
         test: "telemetry::tests::series_stay_within_memory_budget",
-        consequence: "series of clients that come and go fill the memory",
+        consequence: "series of short-lived clients exhaust memory",
     },
     Mutant {
         name: "pushed-points-unbounded",
@@ -164,7 +164,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "clients that keep requesting new instance IDs exhaust memory",
     },
     Mutant {
-        name: "throttled-and-listened-to",
+        name: "throttled-connection-not-muted",
         file: "broker/src/quota/mute.rs",
         find: "self.until_ms.fetch_max(end_ms, Ordering::Relaxed);",
         replace: "let _ = end_ms;",
@@ -174,7 +174,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a client that ignores the throttle time bypasses its quota",
     },
     Mutant {
-        name: "withheld-and-counted",
+        name: "throttled-fetch-charged",
         file: "broker/src/quota/mod.rs",
         find: "            if is_withheld {\n",
         replace: "            if false {\n",
@@ -184,7 +184,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a consumer over its quota is charged for withheld data, so its throttle time keeps growing",
     },
     Mutant {
-        name: "commits-in-the-budget",
+        name: "total-retention-deletes-offsets",
         file: "broker/src/partition/total_retention.rs",
         find: "            true => Vec::new(),",
         replace: "            true => partition.log().deletable_segments(),",
@@ -194,7 +194,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "committed offsets are deleted to free space",
     },
     Mutant {
-        name: "unanswered-transactions-are-none",
+        name: "busy-coordinator-reports-no-transactions",
         file: "broker/src/metrics/transactions.rs",
         find: "    if let Some(view) = view {\n        write_counts(view, out);\n    }\n",
         replace: "    write_counts(view.unwrap_or(&TransactionView::default()), out);\n",
@@ -204,17 +204,17 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a busy coordinator is reported as having no transactions, which triggers a false alert",
     },
     Mutant {
-        name: "quotas-look-through-everybody",
+        name: "quota-eviction-scans-all-clients",
         file: "broker/src/quota/sensors.rs",
         find: "self.by_use.push(Reverse((last_used_ms, key))),",
         replace: "self.by_use.push(Reverse(((heap_ms + last_used_ms).div_ceil(2), key))),",
         package: "broker",
         target: "lib",
         test: "quota::sensors::tests::eviction_cost_is_amortized_over_uses",
-        consequence: "clients that come and go keep a processor busy",
+        consequence: "short-lived clients keep a CPU busy",
     },
     Mutant {
-        name: "quotas-forget-the-busy",
+        name: "quota-eviction-drops-active-client",
         file: "broker/src/quota/sensors.rs",
         find: "Some(last_used_ms) if last_used_ms > heap_ms => ",
         replace: "Some(last_used_ms) if last_used_ms > heap_ms + (1 << 40) => ",
@@ -224,23 +224,23 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a client over its quota has its usage reset when new clients arrive",
     },
     Mutant {
-        name: "answers-held-for-nothing",
+        name: "queued-responses-not-charged",
         file: "broker/src/partition/read.rs",
         find: "permit.attach_to(last.slice.records.chunks()[index].clone());",
         replace: "last.slice.records.chunks()[index].clone();",
         package: "broker",
         target: "lib",
         test: "partition::read::tests::fetched_records_stay_charged_until_the_last_chunk_is_dropped",
-        consequence: "readers that do not read hold as much memory as they ask for",
+        consequence: "consumers that stop reading hold unbounded memory",
     },
     Mutant {
-        name: "answers-beyond-their-budget",
+        name: "response-budget-exceeded",
         file: "broker/src/handlers/fetch.rs",
         find: "&& charge_until_sent(&mut reads, &memory.fetches)\n    {",
         replace: "&& charge_until_sent(&mut reads, &memory.fetches) || !reads.is_empty() {",
         package: "ottla",
         target: "system",
         test: "large_fetches::stalled_consumers_stay_within_response_memory_budget",
-        consequence: "readers that do not read hold as much memory as they ask for",
+        consequence: "consumers that stop reading hold unbounded memory",
     },
 ];

@@ -44,14 +44,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a power loss replaces the old segments with an empty one",
     },
     Mutant {
-        name: "old-segments-go-before-the-new-counts",
+        name: "old-segments-deleted-before-swap-is-durable",
         file: "storage/src/log/cleaner/swap.rs",
         find: "        new.rename_data(disk, SWAP_SUFFIX)?;\n        sync_dir()?;\n        for segment in old {\n            segment.rename_for_deletion(disk)?;\n        }\n",
         replace: "        for segment in old {\n            segment.rename_for_deletion(disk)?;\n        }\n        new.rename_data(disk, SWAP_SUFFIX)?;\n        sync_dir()?;\n",
         package: "storage",
         target: "logs",
         test: "compaction::compaction_survives_power_loss_at_every_operation",
-        consequence: "a power cut leaves neither the old segments nor the new one",
+        consequence: "a power loss leaves neither the old segments nor the new one",
     },
     Mutant {
         name: "young-records-compacted",
@@ -74,7 +74,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "compaction drops a record that nothing replaces",
     },
     Mutant {
-        name: "compaction-ends-with-retention",
+        name: "retention-aborts-compaction",
         file: "storage/src/log/cleaner/mod.rs",
         find: "_ if self.check_open().is_ok() && self.is_segment_deleted(&segments[from]) => {}",
         replace: "_ if false => {}",
@@ -84,7 +84,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a log under continuous retention is never compacted",
     },
     Mutant {
-        name: "compaction-believes-what-is-not-durable",
+        name: "compaction-trusts-unflushed-marker",
         file: "storage/src/log/cleaner/mod.rs",
         find: "        self.flush_markers()?;\n",
         replace: "",

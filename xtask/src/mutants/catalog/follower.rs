@@ -4,7 +4,7 @@ use super::Mutant;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "damaged-batch-followed",
+        name: "corrupt-batch-replicated",
         file: "storage/src/log/follower_append.rs",
         find: "if !batch.is_crc_valid() {",
         replace: "if false {",
@@ -14,7 +14,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a batch corrupted in transit is replicated",
     },
     Mutant {
-        name: "claims-of-what-was-cut-off-kept",
+        name: "truncation-keeps-recovery-point",
         file: "storage/src/log/truncation.rs",
         find: "        self.shared.checkpoints.truncate(disk, &self.partition, end)?;\n",
         replace: "",
@@ -24,7 +24,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a truncated log looks corrupt at the next start",
     },
     Mutant {
-        name: "producers-of-what-was-cut-off-kept",
+        name: "truncation-keeps-producer-snapshots",
         file: "storage/src/log/truncation.rs",
         find: "        remove_snapshots_beyond(disk, &self.dir, end)\n",
         replace: "        Ok(())\n",
@@ -34,7 +34,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "recovery loads producer state and restart points from before the truncation",
     },
     Mutant {
-        name: "lent-bytes-cut-off",
+        name: "mapped-bytes-truncated",
         file: "storage/src/segment/truncation.rs",
         find: "if self.mapped_until.load(Ordering::Acquire) > self.size() {",
         replace: "if false {",

@@ -4,7 +4,7 @@ use super::Mutant;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "answer-to-api-versions-flexible",
+        name: "api-versions-response-header-flexible",
         file: "protocol/src/frame.rs",
         find: "if api_key != API_VERSIONS_KEY && M::FLEXIBLE_FROM",
         replace: "if M::FLEXIBLE_FROM",
@@ -14,7 +14,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "clients read the ApiVersions response shifted by one byte",
     },
     Mutant {
-        name: "array-length-believed",
+        name: "array-length-trusted",
         file: "protocol/src/field.rs",
         find: "        decoder.charge(count.saturating_mul(size_of::<T>()))?;\n",
         replace: "",

@@ -4,7 +4,7 @@ use super::Mutant;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "metadata-log-cut-in-the-middle",
+        name: "metadata-log-truncated-in-the-middle",
         file: "raft/src/wal/recovery.rs",
         find: "        if let Some(reason) = end.error {",
         replace: "        if let Some(reason) = end.error.filter(|_| false) {",
@@ -14,34 +14,34 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "created topics are silently lost",
     },
     Mutant {
-        name: "tail-believed-after-a-kill",
+        name: "wal-tail-not-flushed-after-kill",
         file: "raft/src/wal/recovery.rs",
         find: "        files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io(\"flush\", path))?;\n",
         replace: "        drop(unflushed);\n",
         package: "raft",
         target: "lib",
         test: "power_loss::acknowledged_writes_survive_crashes_in_order",
-        consequence: "a vote that was seen after a restart is gone after a power cut",
+        consequence: "a vote that was seen after a restart is gone after a power loss",
     },
     Mutant {
-        name: "snapshot-believed-after-a-kill",
+        name: "snapshot-not-flushed-after-kill",
         file: "raft/src/directory.rs",
         find: "        disk.sync_dir(&dir).map_err(RaftError::io(\"flush\", &dir))?;\n",
         replace: "",
         package: "raft",
         target: "lib",
         test: "power_loss::acknowledged_writes_survive_crashes_in_order",
-        consequence: "a snapshot whose entries were purged is gone after a power cut",
+        consequence: "a snapshot whose entries were purged is gone after a power loss",
     },
     Mutant {
-        name: "cluster-id-believed-after-a-kill",
+        name: "cluster-id-not-flushed-after-kill",
         file: "storage/src/files.rs",
         find: "ancestors.into_iter().enumerate().rev()",
         replace: "ancestors.into_iter().enumerate().take(missing).rev()",
         package: "raft",
         target: "lib",
         test: "power_loss::cluster_id_survives_crashes_after_the_first_start",
-        consequence: "a cluster has another id after a power cut",
+        consequence: "a cluster has another id after a power loss",
     },
     Mutant {
         name: "records-not-chained",
@@ -111,7 +111,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "raft",
         target: "lib",
         test: "power_loss::acknowledged_writes_survive_crashes_in_order",
-        consequence: "topics, votes and producer ids that were acknowledged are gone after a power cut",
+        consequence: "topics, votes and producer ids that were acknowledged are gone after a power loss",
     },
     Mutant {
         name: "metadata-file-not-flushed-at-its-end",
@@ -124,7 +124,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a file in the middle of the metadata log is torn, and the broker does not start",
     },
     Mutant {
-        name: "metadata-file-without-its-name",
+        name: "metadata-file-without-directory-fsync",
         file: "storage/src/files.rs",
         find: "    disk.sync_dir(parent(path))?;\n    Ok(file)\n",
         replace: "    Ok(file)\n",
@@ -154,7 +154,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "small requests for large topics fill the memory while the disk is slow",
     },
     Mutant {
-        name: "newer-snapshot-taken-for-corrupt",
+        name: "newer-snapshot-treated-as-corrupt",
         file: "raft/src/snapshot.rs",
         find: "                check_version(path, version)?;\n",
         replace: "                let _ = (version, check_version);\n",

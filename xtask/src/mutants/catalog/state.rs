@@ -4,7 +4,7 @@ use super::Mutant;
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
-        name: "producer-ids-given-twice",
+        name: "producer-ids-allocated-twice",
         file: "state/src/cluster/apply.rs",
         find: "        self.next_producer_id = next;\n",
         replace: "",
@@ -44,7 +44,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a member keeps consuming partitions that were reassigned",
     },
     Mutant {
-        name: "offsets-of-a-living-group-expire",
+        name: "active-group-offsets-expire",
         file: "state/src/group/expiry.rs",
         find: "if entry.is_subscribed(subscribed.as_ref(), topic) {",
         replace: "if entry.is_vacant() && entry.is_subscribed(subscribed.as_ref(), topic) {",
@@ -64,7 +64,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "two processes with one name work on the same partitions",
     },
     Mutant {
-        name: "clock-that-goes-back-expires",
+        name: "clock-rollback-expires-offsets",
         file: "state/src/group/expiry.rs",
         find: "now_ms.saturating_sub(since_ms) >= ctx.config.offsets_retention_ms",
         replace: "now_ms.abs_diff(since_ms) as i64 >= ctx.config.offsets_retention_ms",
@@ -74,7 +74,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "setting the clock back expires committed offsets",
     },
     Mutant {
-        name: "offsets-of-a-topic-before",
+        name: "recreated-topic-inherits-offsets",
         file: "state/src/group/fetch.rs",
         find: "is_some_and(|(id, _)| id == value.topic_id)",
         replace: "is_some()",
@@ -84,7 +84,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a consumer of a recreated topic resumes at its old offset and skips records",
     },
     Mutant {
-        name: "late-commit-stored-in-part",
+        name: "stale-commit-partially-stored",
         file: "state/src/group/commit.rs",
         find: "scope.check(topic.topic_id, partition.partition_index)?;",
         replace: "let _ = scope.check(topic.topic_id, partition.partition_index);",
@@ -101,7 +101,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "state",
         target: "lib",
         test: "group::tests::migration::group_with_assignor_user_data_is_not_upgraded",
-        consequence: "a consumer that joins by mistake takes its tasks from an application of Kafka Streams",
+        consequence: "a consumer that joins by mistake takes tasks from a Kafka Streams application",
     },
     Mutant {
         name: "commit-metadata-dropped",
@@ -134,7 +134,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "creating a topic twice replaces the first topic and its records",
     },
     Mutant {
-        name: "creation-sent-again-refused",
+        name: "retried-creation-rejected",
         file: "state/src/cluster/topics.rs",
         find: "is_some_and(|existing| existing.id == new.id) {",
         replace: "is_some_and(|_| false) {",
@@ -144,7 +144,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a retried topic creation fails because the topic already exists",
     },
     Mutant {
-        name: "replicas-nowhere",
+        name: "replicas-on-unknown-brokers",
         file: "state/src/cluster/topics.rs",
         find: "match self.unknown_brokers(replicas).into_iter().next() {",
         replace: "match self.unknown_brokers(replicas).into_iter().nth(replicas.len()) {",

@@ -34,7 +34,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "after a crash, the files are trusted without validation",
     },
     Mutant {
-        name: "restart-point-believed-unseen",
+        name: "restart-point-not-verified",
         file: "storage/src/segment/restart_point.rs",
         find: "if scan_end.invalid.is_some() || end != Some(point.offset) {",
         replace: "if false {",
@@ -54,7 +54,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "data lost in a power loss is recorded as flushed, and the log does not open",
     },
     Mutant {
-        name: "flush-tried-again",
+        name: "failed-fsync-retried",
         file: "storage/src/disk/fail_stop.rs",
         find: "if let Some(reason) = self.offline() {\n            let text",
         replace: "if let Some(reason) = self.offline().filter(|_| false) {\n            let text",
@@ -74,7 +74,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "flipped bits are served as records",
     },
     Mutant {
-        name: "cut-in-a-middle-segment",
+        name: "middle-segment-truncated",
         file: "storage/src/log/recovery/segment_loader.rs",
         find: "            return Err(corrupt(reason.clone()));\n",
         replace: "            info!(reason, \"cut\");\n",
@@ -84,7 +84,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "corruption in an old segment silently truncates the log",
     },
     Mutant {
-        name: "cut-below-the-recovery-point",
+        name: "truncated-below-recovery-point",
         file: "storage/src/log/recovery/segment_loader.rs",
         find: "if end < self.recovery_point {\n            return",
         replace: "if false {\n            return",
@@ -94,7 +94,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "acknowledged records are truncated as a torn write",
     },
     Mutant {
-        name: "snapshots-beyond-the-end-believed",
+        name: "snapshot-beyond-log-end-trusted",
         file: "storage/src/producers/snapshot_files.rs",
         find: ".filter(|offset| *offset > end)",
         replace: ".filter(|offset| *offset > i64::MAX - 1)",
@@ -124,14 +124,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the clean shutdown marker reappears after a power loss",
     },
     Mutant {
-        name: "names-believed-after-a-kill",
+        name: "directory-not-flushed-after-kill",
         file: "storage/src/log/recovery/mod.rs",
         find: "        disk.sync_dir(dir).map_err(StorageError::io(\"flush\", dir))?;\n    }\n    let names",
         replace: "    }\n    let names",
         package: "storage",
         target: "logs",
         test: "power_loss::segment_recovered_after_a_kill_survives_power_loss",
-        consequence: "a segment that was seen after a kill is gone after a power cut",
+        consequence: "a segment that was seen after a kill is gone after a power loss",
     },
     Mutant {
         name: "rename-without-directory-fsync",
@@ -141,7 +141,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "storage",
         target: "logs",
         test: "power_loss::written_checkpoint_survives_power_loss",
-        consequence: "a checkpoint that was written is gone after a power cut",
+        consequence: "a checkpoint that was written is gone after a power loss",
     },
     Mutant {
         name: "rename-before-fsync",
@@ -151,7 +151,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "storage",
         target: "logs",
         test: "power_loss::written_checkpoint_survives_power_loss",
-        consequence: "a checkpoint is empty after a power cut",
+        consequence: "a checkpoint is empty after a power loss",
     },
     Mutant {
         name: "closed-segment-not-flushed",
@@ -174,7 +174,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "flushed records are lost with their file's directory entry",
     },
     Mutant {
-        name: "first-names-not-flushed",
+        name: "first-segment-without-directory-fsync",
         file: "storage/src/log/deferred_sync.rs",
         find: "        if level >= FILES {",
         replace: "        if level > DIRECTORY {",
@@ -194,7 +194,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a log that was flushed vanishes with its directory, because another's was flushed before",
     },
     Mutant {
-        name: "owner-of-a-directory-not-flushed",
+        name: "partition-metadata-not-flushed",
         file: "storage/src/log/deferred_sync.rs",
         find: "            partition_metadata::sync(disk, &self.dir)?;\n",
         replace: "",
@@ -204,7 +204,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a directory with flushed records has no partition.metadata",
     },
     Mutant {
-        name: "owner-of-a-directory-believed-after-a-kill",
+        name: "partition-metadata-not-flushed-after-kill",
         file: "storage/src/log_dir/mod.rs",
         find: "            partition_metadata::resync(disk, &dir)?;\n",
         replace: "",
@@ -214,7 +214,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "records flushed during recovery are in a directory without partition.metadata",
     },
     Mutant {
-        name: "failed-name-flush-forgotten",
+        name: "failed-directory-fsync-ignored",
         file: "storage/src/log/deferred_sync.rs",
         find: "            self.unsynced_names.mark(level);\n",
         replace: "",
@@ -234,7 +234,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "records without a leader epoch cannot be told from those of another leader",
     },
     Mutant {
-        name: "log-start-not-kept",
+        name: "log-start-offset-not-persisted",
         file: "storage/src/metadata_files/checkpoint.rs",
         find: "            tables.log_starts.set(log.partition, log.log_start_offset);\n",
         replace: "",
@@ -251,10 +251,10 @@ pub(super) const MUTANTS: &[Mutant] = &[
         package: "storage",
         target: "logs",
         test: "recovery::recreated_topic_inherits_no_state",
-        consequence: "a topic begins where the deleted one of its name ended",
+        consequence: "a recreated topic starts at the offset where its predecessor ended",
     },
     Mutant {
-        name: "read-begins-behind-the-batch",
+        name: "read-skips-containing-batch",
         file: "storage/src/segment/read.rs",
         find: "if !found && batch.last_offset() < request.offset {",
         replace: "if !found && batch.base_offset() < request.offset {",
@@ -294,7 +294,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "after two billion records a producer is out of order forever",
     },
     Mutant {
-        name: "new-epoch-begins-anywhere",
+        name: "new-epoch-accepts-any-sequence",
         file: "storage/src/producers/validation.rs",
         find: "        if sequence == expected {",
         replace: "        if sequence == expected || (last.is_none() && sequence > 0) {",
@@ -304,7 +304,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a sequence gap at the start of a new epoch goes undetected",
     },
     Mutant {
-        name: "producers-not-saved-at-a-stop",
+        name: "no-producer-snapshot-at-shutdown",
         file: "storage/src/log/mod.rs",
         find: "            self.write_final_snapshot(&writer.producers)?;\n",
         replace: "",
@@ -314,7 +314,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a retry after a restart is written twice",
     },
     Mutant {
-        name: "producers-not-read-back",
+        name: "producer-state-not-rebuilt",
         file: "storage/src/producers/replay.rs",
         find: "if batch.base_offset() >= from {",
         replace: "if batch.base_offset() > from {",
@@ -394,7 +394,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a small batch is rewritten into one that is too large to consume",
     },
     Mutant {
-        name: "largest-time-believed",
+        name: "max-timestamp-trusted",
         file: "storage/src/validate.rs",
         find: "!claims_append_time && batch.max_timestamp() == walked.max_timestamp;",
         replace: "!claims_append_time;",
@@ -404,7 +404,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "records of some clients are not found by their time",
     },
     Mutant {
-        name: "offsets-in-a-batch-believed",
+        name: "record-offset-deltas-trusted",
         file: "storage/src/validate.rs",
         find: "walked.is_in_order && walked.is_common;",
         replace: "walked.is_common;",
@@ -414,7 +414,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "consumers skip records from older clients",
     },
     Mutant {
-        name: "records-behind-the-last-kept",
+        name: "trailing-records-in-batch-accepted",
         file: "protocol/src/records/walk.rs",
         find: "        left_over => return Err(BatchError::BytesLeftOver(left_over)),\n",
         replace: "        _ => {}\n",
@@ -444,7 +444,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a retry on another connection is written twice",
     },
     Mutant {
-        name: "refused-batch-counts-as-written",
+        name: "failed-append-advances-sequence",
         file: "storage/src/log/append.rs",
         find: "        segment.append(disk, &batch, summary, config.index_interval_bytes, preallocate_bytes)?;\n",
         replace: "        writer.producers.apply(&parsed, now_ms);\n        segment.append(disk, &batch, summary, config.index_interval_bytes, preallocate_bytes)?;\n",
@@ -454,7 +454,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the retry of a batch that was not written is acknowledged",
     },
     Mutant {
-        name: "clock-that-goes-back-deletes",
+        name: "clock-rollback-deletes-segments",
         file: "storage/src/log/retention.rs",
         find: "u64::try_from(now_ms.saturating_sub(segment.newest_ms())).is_ok_and(|age| age > retention_ms)",
         replace: "now_ms.abs_diff(segment.newest_ms()) > retention_ms",
@@ -464,7 +464,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "setting the clock empties topics",
     },
     Mutant {
-        name: "lookup-by-time-skips-the-equal",
+        name: "timestamp-lookup-skips-equal",
         file: "storage/src/log/timestamp_lookup.rs",
         find: "segment.max_timestamp() >= timestamp",
         replace: "segment.max_timestamp() > timestamp",
@@ -514,7 +514,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a late batch starts a hanging transaction",
     },
     Mutant {
-        name: "marker-goes-before-its-records",
+        name: "marker-compacted-before-its-records",
         file: "storage/src/log/cleaner/transactions.rs",
         find: "if self.seen_producers.remove(&batch.producer_id()) {",
         replace: "if self.seen_producers.remove(&batch.producer_id()) && batch.base_offset() < 0 {",
@@ -524,7 +524,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "after a restart, committed records belong to a transaction without an end",
     },
     Mutant {
-        name: "zombie-coordinator-heard",
+        name: "zombie-coordinator-accepted",
         file: "storage/src/producers/validation.rs",
         find: "    if coordinator_epoch < producer.coordinator_epoch {",
         replace: "    if coordinator_epoch < -1 {",
@@ -544,17 +544,17 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the marker has no effect, and read_committed consumers block forever",
     },
     Mutant {
-        name: "cached-records-cost-nothing",
+        name: "cached-records-not-charged",
         file: "storage/src/log/read.rs",
         find: "return Ok(ReadBatches { held_bytes: records.len(), records,",
         replace: "return Ok(ReadBatches { held_bytes: 0, records,",
         package: "storage",
         target: "logs",
         test: "zero_copy::read_reports_the_memory_that_it_holds",
-        consequence: "readers that do not read hold as much memory as they ask for",
+        consequence: "consumers that stop reading hold unbounded memory",
     },
     Mutant {
-        name: "flush-above-a-directory-ignored",
+        name: "parent-directory-fsync-ignored",
         file: "storage/src/files.rs",
         find: "Err(error) if i < missing || !is_dir_sync_unsupported(&error) => return Err(error),",
         replace: "Err(error) if i < missing => return Err(error),",
@@ -564,7 +564,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a power loss removes the data directory with all acknowledged records",
     },
     Mutant {
-        name: "records-of-nobody-deleted",
+        name: "unidentified-partition-deleted",
         file: "storage/src/log_dir/mod.rs",
         find: "        let is_kept = may_have_records(",
         replace: "        let is_kept = self.clean && may_have_records(",
@@ -574,7 +574,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a partition with a corrupt partition.metadata is deleted",
     },
     Mutant {
-        name: "swap-without-its-name-deleted",
+        name: "only-copy-swap-file-deleted",
         file: "storage/src/log_dir/mod.rs",
         find: " || name.ends_with(\".log.swap\")",
         replace: "",
@@ -584,7 +584,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a swap file that holds the only copy of the records is deleted",
     },
     Mutant {
-        name: "set-aside-for-one-run-only",
+        name: "set-aside-log-deleted-at-restart",
         file: "storage/src/log_dir/mod.rs",
         find: "            if may_have_records(disk, &dir) {\n                kept",
         replace: "            if self.clean && may_have_records(disk, &dir) {\n                kept",

@@ -24,7 +24,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a producer whose transaction timed out can keep writing",
     },
     Mutant {
-        name: "time-out-commits",
+        name: "transaction-timeout-commits",
         file: "state/src/transaction/metadata.rs",
         find: "return self.prepared(false, version, next_producer_id, wall_ms);",
         replace: "return self.prepared(true, version, next_producer_id, wall_ms);",
@@ -34,7 +34,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "half a transaction becomes visible",
     },
     Mutant {
-        name: "late-end-ends-the-next-transaction",
+        name: "duplicate-end-txn-ends-next-transaction",
         file: "state/src/transaction/end.rs",
         find: "let is_valid_epoch = is_current_epoch || (may_be_retry && is_retry);",
         replace: "let is_valid_epoch = is_current_epoch || is_retry;",
@@ -44,7 +44,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a duplicate commit commits the next, unfinished transaction",
     },
     Mutant {
-        name: "half-told-transaction-is-complete",
+        name: "transaction-completes-without-all-markers",
         file: "state/src/transaction/markers.rs",
         find: "    if open.unwritten.is_empty() {\n",
         replace: "    if open.unwritten.values().flatten().count() <= 1 {\n",
@@ -64,7 +64,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a restarted coordinator never completes prepared transactions",
     },
     Mutant {
-        name: "end-told-before-it-is-logged",
+        name: "end-txn-acknowledged-before-logged",
         file: "state/src/transaction/mod.rs",
         find: "        out.replies.push(Reply { to, response, when: SendWhen::Committed });",
         replace: "        out.replies.push(Reply { to, response, when: SendWhen::Now });",
@@ -74,7 +74,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a commit that was acknowledged is aborted after a crash",
     },
     Mutant {
-        name: "answer-to-another-order",
+        name: "stale-marker-response-accepted",
         file: "state/src/transaction/markers.rs",
         find: "    if open.attempt != Some(written.attempt) {",
         replace: "    if open.attempt.is_none() {",
@@ -94,7 +94,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a transaction's outcome is lost before all partitions have its marker",
     },
     Mutant {
-        name: "last-epoch-given-away",
+        name: "last-producer-epoch-assigned",
         file: "state/src/transaction/metadata.rs",
         find: "    epoch >= i16::MAX - 1\n",
         replace: "    epoch == i16::MAX\n",
@@ -134,7 +134,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "offsets committed in a transaction are lost at a restart, so records are processed twice",
     },
     Mutant {
-        name: "pending-offsets-count-at-a-start",
+        name: "pending-offsets-committed-on-load",
         file: "broker/src/coordinator/loading.rs",
         find: "batch.is_transactional().then(||",
         replace: "false.then(||",
@@ -154,34 +154,34 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "committed offsets stay pending and block consumers until the next restart",
     },
     Mutant {
-        name: "offsets-behind-the-marker",
+        name: "offsets-committed-after-marker",
         file: "broker/src/coordinator/runtime.rs",
         find: "if current_guard == verified_guard =>\n            {\n                Ok(check)",
         replace: "if current_guard == verified_guard || true =>\n            {\n                Ok(TransactionCheck::Off)",
         package: "broker",
         target: "lib",
         test: "coordinator::transactional_tests::marker_invalidates_earlier_verification",
-        consequence: "a late commit of offsets stays pending for ever, or counts with the next transaction",
+        consequence: "a late commit of offsets stays pending forever, or counts with the next transaction",
     },
     Mutant {
-        name: "offsets-marker-told-before-the-flush",
+        name: "offsets-marker-acknowledged-before-flush",
         file: "broker/src/coordinator/runtime.rs",
         find: "                let marker = Some(sender);\n",
         replace: "                let _ = sender.send(Ok(()));\n                let marker = None;\n",
         package: "broker",
         target: "lib",
         test: "coordinator::transactional_tests::marker_is_acknowledged_only_after_flush",
-        consequence: "the coordinator forgets a transaction whose offsets a power cut leaves pending",
+        consequence: "the coordinator forgets a transaction whose offsets a power loss leaves pending",
     },
     Mutant {
-        name: "marker-told-before-the-flush",
+        name: "marker-acknowledged-before-flush",
         file: "broker/src/partition/transactions.rs",
         find: "    partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED).ok_or(AppendError::Closed)\n",
         replace: "    let _ = partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED);\n    let (sender, receiver) = oneshot::channel();\n    let _ = sender.send(Ok(()));\n    Ok(receiver)\n",
         package: "broker",
         target: "lib",
         test: "partition::transactions::tests::marker_is_acknowledged_only_after_flush",
-        consequence: "the coordinator forgets a transaction that a power cut leaves open in a partition",
+        consequence: "the coordinator forgets a transaction that a power loss leaves open in a partition",
     },
     Mutant {
         name: "readers-pass-an-open-transaction",
@@ -194,7 +194,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "read_committed consumers get records that are later aborted",
     },
     Mutant {
-        name: "topics-of-coordinators-grow",
+        name: "internal-topic-partitions-added",
         file: "state/src/cluster/placement.rs",
         find: "    if is_internal(&topic.name) {",
         replace: "    if is_internal(&topic.name) && count < 0 {",
@@ -204,14 +204,14 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "groups map to other coordinator partitions and lose their offsets",
     },
     Mutant {
-        name: "deleted-partition-never-answers",
+        name: "marker-for-deleted-partition-retried-forever",
         file: "broker/src/partition/mod.rs",
         find: "self.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);",
         replace: "let _ = ErrorCode::NOT_LEADER_OR_FOLLOWER;",
         package: "broker",
         target: "lib",
         test: "partition::transactions::tests::waiting_for_a_marker_fails_if_the_topic_is_deleted",
-        consequence: "a transaction never ends because one of its topics was deleted, and its producer waits for ever",
+        consequence: "a transaction never ends because one of its topics was deleted, and its producer waits forever",
     },
     Mutant {
         name: "aborted-transactions-of-other-segments",
@@ -234,7 +234,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "read_committed consumers get aborted records while their segment is deleted",
     },
     Mutant {
-        name: "aborted-transactions-not-told",
+        name: "aborted-transactions-not-returned",
         file: "broker/src/partition/read.rs",
         find: "(slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);",
         replace: "(slice.records, slice.held_bytes) = (read.records, read.held_bytes);\n    drop(aborted);",
@@ -254,7 +254,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a producer that was replaced writes into its successor's transaction",
     },
     Mutant {
-        name: "unasked-transaction-begins",
+        name: "unverified-transaction-begins",
         file: "broker/src/coordinator/verification.rs",
         find: "        if !adds && !self.cluster.config().transaction_partition_verification {",
         replace: "        if !adds {",
@@ -264,7 +264,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a late batch starts a hanging transaction, which blocks read_committed consumers",
     },
     Mutant {
-        name: "coordinators-wait-to-be-asked",
+        name: "coordinators-load-only-on-request",
         file: "broker/src/coordinator/transaction.rs",
         find: "    pub(crate) fn start_existing(&self) {\n        self.coordinators.start_existing();\n",
         replace: "    pub(crate) fn start_existing(&self) {\n",
@@ -284,7 +284,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the end of one transaction ends the next one too, in the middle",
     },
     Mutant {
-        name: "stable-end-behind-an-open-transaction",
+        name: "last-stable-offset-passes-open-transaction",
         file: "broker/src/handlers/list_offsets.rs",
         find: "Isolation::LastStable => partition.log().last_stable_offset(high_watermark),",
         replace: "Isolation::LastStable => high_watermark,",
@@ -294,7 +294,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a read_committed consumer that starts at the end skips an open transaction",
     },
     Mutant {
-        name: "refused-writer-is-let-in",
+        name: "fenced-producer-admitted",
         file: "broker/src/coordinator/verification.rs",
         find: "code => Err(producer_error_code(code, producer.txn_support)),",
         replace: "_ => Ok(TransactionCheck::Verified(guard)),",
@@ -304,7 +304,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "a fenced producer keeps writing into its successor's transaction",
     },
     Mutant {
-        name: "newer-client-adds-nothing",
+        name: "transaction-v2-partition-not-added",
         file: "broker/src/coordinator/verification.rs",
         find: "if !adds && !self.cluster.config().transaction_partition_verification {",
         replace: "if !self.cluster.config().transaction_partition_verification {",
