@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::{image, paths, test::process};
+use crate::{image, paths, process};
 
 /// If the musl toolchain is installed, measures the image's binary, which `cargo xtask test` has already built.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {

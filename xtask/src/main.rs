@@ -14,6 +14,7 @@ mod image;
 mod mutants;
 mod oracle;
 mod paths;
+mod process;
 mod simulate;
 mod test;
 mod tidy;

@@ -1,6 +1,7 @@
 //! Paths of the repository and the target directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 /// The repository's root: the parent of this crate.
 pub(crate) fn root() -> PathBuf {
@@ -11,4 +12,15 @@ pub(crate) fn root() -> PathBuf {
 /// Cargo's build directory; nothing outside it is written.
 pub(crate) fn target() -> PathBuf {
     std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
+}
+
+/// The files below `root` that Git does not ignore, relative to it.
+pub(crate) fn source_files(root: &Path) -> Result<Vec<String>, String> {
+    let mut git = Command::new("git");
+    git.args(["ls-files", "--cached", "--others", "--exclude-standard"]).current_dir(root);
+    let output = git.output().map_err(|e| format!("git: {e}"))?;
+    if !output.status.success() {
+        return Err(format!("git ls-files: {}", String::from_utf8_lossy(&output.stderr).trim()));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use crate::{paths, test::process};
+use crate::{paths, process};
 
 /// The commit of the oldest release from which a rolling upgrade must work.
 const PREVIOUS_RELEASE: &str = "f23ee41ebe1c768980eb072c47a48383d96b35b0";

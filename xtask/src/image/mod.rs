@@ -14,7 +14,7 @@ mod reproducible;
 mod sha256;
 mod tar;
 
-use crate::{paths, test::process};
+use crate::{paths, process};
 use archive::ImageMetadata;
 use layer::Programs;
 use std::fs;

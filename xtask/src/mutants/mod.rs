@@ -9,7 +9,7 @@ mod seed;
 mod tree;
 
 use crate::paths;
-use crate::test::process;
+use crate::process;
 use catalog::Mutant;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -216,7 +216,8 @@ impl Workspace {
         self.execute(cargo, log, TEST_TIMEOUT)
     }
 
-    fn cargo(&self, (package, target): TestTarget) -> Command {
+    fn cargo(&self, test_target: TestTarget) -> Command {
+        let (package, target) = test_target;
         let mut cargo = Command::new("cargo");
         cargo.args(["test", "--locked", "--package", package]).current_dir(self.tree.root());
         match target {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::tidy;
+use crate::paths;
 
 pub(super) struct Tree {
     root: PathBuf,
@@ -20,7 +20,8 @@ impl Tree {
     /// Copies the tracked and non-ignored files of `from` to `to`. Unchanged files are not touched, so that Cargo
     /// rebuilds only what changed.
     pub(super) fn copy(from: &Path, to: &Path) -> Result<Tree, String> {
-        let files: BTreeSet<String> = tidy::files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
+        let files: BTreeSet<String> =
+            paths::source_files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
         remove_stale_files(to, Path::new(""), &files)?;
         for file in &files {
             let (source, copy) = (from.join(file), to.join(file));

@@ -8,8 +8,8 @@
 //! (`retry.rs`). Slow checks run only with `--long` (`plan.rs` gives the reasons).
 
 mod plan;
-pub(crate) mod process;
 mod retry;
+mod runner;
 mod summary;
 
 use crate::paths;
@@ -93,7 +93,7 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult])
 }
 
 fn run_one(check: &Check) -> CheckResult {
-    let finished = process::run(check);
+    let finished = runner::run(check);
     summary::print_line(&finished);
     finished
 }

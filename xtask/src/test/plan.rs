@@ -1,7 +1,7 @@
 //! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
 //! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
-use super::process::{LINTED, is_installed};
+use crate::process::{LINTED, is_installed};
 use crate::{image, paths};
 use std::fs;
 use std::path::Path;

@@ -6,7 +6,7 @@
 //! because its log may lack a failure. What passes on the retry is reported as flaky, and is not counted as passed.
 
 use super::plan::Check;
-use super::process;
+use super::runner;
 use super::summary::{self, CheckResult, Counts, FIRST_LOG, Verdict};
 use std::fs;
 
@@ -36,7 +36,7 @@ pub(super) fn run(checks: &[Check], finished: &mut [CheckResult]) {
         if let Some(retry) = retry_check(check, &String::from_utf8_lossy(&text))
             && fs::rename(log, log.with_extension(FIRST_LOG)).is_ok()
         {
-            *done = merge_attempts(process::run(&retry), done);
+            *done = merge_attempts(runner::run(&retry), done);
             summary::print_line(done);
         }
     }

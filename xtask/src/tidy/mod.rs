@@ -13,7 +13,6 @@ use crate::paths;
 use rust_source::RustSource;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 /// Lines of code in one file; comments, blank lines and tests do not count.
 const CODE_LINES_MAX: usize = 600;
@@ -41,7 +40,7 @@ const TEXT_EXTENSIONS: [&str; 14] =
 pub(crate) fn run() -> Result<(), String> {
     let root = paths::root();
     let mut violations = imports::check(&root)?;
-    let files = files(&root)?;
+    let files = paths::source_files(&root)?;
     violations.extend(layers::check(&root, &files));
     for file in &files {
         check_name(file, &mut violations);
@@ -65,16 +64,6 @@ pub(crate) fn run() -> Result<(), String> {
         eprintln!("{violation}");
     }
     Err(format!("tidy: {} violations", violations.len()))
-}
-
-pub(crate) fn files(root: &Path) -> Result<Vec<String>, String> {
-    let mut git = Command::new("git");
-    git.args(["ls-files", "--cached", "--others", "--exclude-standard"]).current_dir(root);
-    let output = git.output().map_err(|e| format!("git: {e}"))?;
-    if !output.status.success() {
-        return Err(format!("git ls-files: {}", String::from_utf8_lossy(&output.stderr).trim()));
-    }
-    Ok(String::from_utf8_lossy(&output.stdout).lines().map(str::to_owned).collect())
 }
 
 fn check_name(file: &str, violations: &mut Vec<String>) {

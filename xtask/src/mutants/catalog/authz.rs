@@ -28,7 +28,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "deleted-acl-still-applied",
         file: "broker/src/authz/mod.rs",
-        find: "old.image.has_acls_of(image)",
+        find: "old.image.has_same_acls(image)",
         replace: "old.image.acl_count() >= image.acl_count()",
         package: "broker",
         target: "lib",

@@ -3,22 +3,13 @@
 use super::plan::Check;
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
+use crate::process::{is_installed, wait};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::thread::sleep;
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// Runs Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would recompile everything,
-/// which takes minutes.
-pub(crate) const LINTED: [(&str, &str); 2] =
-    [("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")];
-
-const POLL: Duration = Duration::from_millis(50);
-/// Time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(10);
-
-pub(crate) fn run(check: &Check) -> CheckResult {
+pub(super) fn run(check: &Check) -> CheckResult {
     if let Some(missing) = check.needs.iter().find(|program| !is_installed(program)) {
         return CheckResult::missing(&check.name, missing);
     }
@@ -71,55 +62,6 @@ fn current_exe() -> Result<PathBuf, String> {
     let path = std::env::current_exe().map_err(|e| e.to_string())?;
     let original_path = path.to_str().and_then(|path| path.strip_suffix(" (deleted)"));
     Ok(original_path.map_or_else(|| path.clone(), PathBuf::from))
-}
-
-/// Returns the exit status, or `None` if the child timed out and was killed.
-pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
-    let deadline = Instant::now() + timeout;
-    loop {
-        match child.try_wait().map_err(|e| e.to_string())? {
-            Some(status) => return Ok(Some(status)),
-            None if Instant::now() < deadline => sleep(POLL),
-            None => break,
-        }
-    }
-    kill_tree(&mut child);
-    Ok(None)
-}
-
-/// Kills a process and its descendants, which are found through `/proc`. Children share this process group so that
-/// Ctrl-C reaches them, so the group cannot be signaled.
-fn kill_tree(child: &mut Child) {
-    let process_tree = descendants(child.id());
-    signal(&process_tree, "TERM");
-    let deadline = Instant::now() + GRACE;
-    while Instant::now() < deadline && matches!(child.try_wait(), Ok(None)) {
-        sleep(POLL);
-    }
-    signal(&process_tree, "KILL");
-    let _ = child.wait();
-}
-
-fn descendants(root: u32) -> Vec<u32> {
-    let mut process_tree = vec![root];
-    let mut index = 0;
-    while let Some(&parent) = process_tree.get(index) {
-        let children = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")).unwrap_or_default();
-        process_tree.extend(children.split_whitespace().filter_map(|pid| pid.parse::<u32>().ok()));
-        index += 1;
-    }
-    process_tree
-}
-
-fn signal(pids: &[u32], name: &str) {
-    let mut kill = Command::new("kill");
-    kill.arg(format!("-{name}")).args(pids.iter().map(u32::to_string)).stderr(Stdio::null());
-    let _ = kill.status();
-}
-
-pub(crate) fn is_installed(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).map(|dir: PathBuf| dir.join(program)).any(|file| file.is_file())
 }
 
 fn over_budget(elapsed: Duration, budget: Duration) -> String {
@@ -198,16 +140,5 @@ mod tests {
                     test result: ok. 1 passed; 0 filtered out; finished in 1.50s\n\
                     Running tests/cli.rs (target/debug/deps/cli-4567)\nerror: it crashed\n";
         assert_eq!(binary_times(text), [("broker unittests src/lib.rs".to_owned(), Duration::from_millis(1500))]);
-    }
-
-    #[test]
-    fn timed_out_check_is_killed_with_its_children() {
-        let child = Command::new("sh").args(["-c", "sleep 1000 & wait"]).spawn().expect("sh exists");
-        let process_tree = descendants(child.id());
-        let ended = wait(child, Duration::from_millis(300)).expect("waiting for the child succeeds");
-        assert!(ended.is_none());
-        let is_running =
-            |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("sleep"));
-        assert!(!process_tree.iter().any(is_running));
     }
 }
