@@ -411,6 +411,18 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
 mod tests {
     use super::*;
 
+    /// Cargo reports success when a filter matches nothing, so a renamed test would silently stop running alone.
+    #[test]
+    fn timing_sensitive_tests_exist() {
+        let root = paths::root();
+        let files = paths::source_files(&root).expect("the repository's files");
+        let tests = files.iter().filter(|file| file.starts_with("tests/") && file.ends_with(".rs"));
+        let source: String = tests.filter_map(|file| fs::read_to_string(root.join(file)).ok()).collect();
+        for name in [STALLED, KILLED, KILLED_IN_TRANSACTIONS] {
+            assert!(source.contains(&format!("fn {name}(")), "no test is called {name}");
+        }
+    }
+
     #[test]
     fn client_suite_is_selected_by_its_folder_name() {
         assert!(matches_name("clients/sarama", "sarama"));
