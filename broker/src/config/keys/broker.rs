@@ -22,8 +22,8 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
         List,
         "The addresses advertised to clients, as `NAME://host:port`, for some or all of `listeners`. If a listener \
          has no entry or an empty host, the broker advertises itself at the address that the client connected to. \
-         Metadata responses from other brokers give the listener's bound address, or this node's host name in \
-         the controller list if the listener binds all interfaces.",
+         In that case, other brokers advertise this broker at the listener's bound address. If the listener binds \
+         all interfaces, they use this node's host name from the controller list.",
     )
     .per_broker(),
     Key::broker(

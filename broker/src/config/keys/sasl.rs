@@ -56,8 +56,9 @@ pub(crate) static SASL_KEYS: &[Key] = &[
         "sasl.mechanism.controller.protocol",
         String,
         "GSSAPI",
-        "The SASL mechanism that nodes use to authenticate to controllers when the controller listener uses SASL. All \
-         nodes share the username and password in its JAAS entry. If it is not set, nodes use `ottla.cluster.secret`. \
+        "The SASL mechanism that nodes use to authenticate to controllers when the controller listener uses SASL. \
+         All nodes share the username and password in that listener's JAAS entry. If no mechanism is set, nodes \
+         use `ottla.cluster.secret`. \
          Kafka's default, GSSAPI, is listed but never used.",
     ),
     Key::broker(
