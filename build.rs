@@ -1,9 +1,9 @@
-//! Linker options of the shipped program.
+//! Sets linker options for the release binary.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // The program reads all its relocations when it starts. Unpacked, they stay resident as 1.2 MB; packed, as a few pages.
-    // Rust's own musl applies them, whereas the system's C library may be too old for that.
+    // Relocations are read at startup and stay resident: 1.2 MB unpacked, a few pages when packed (RELR).
+    // Only for musl: Rust's bundled musl supports packed relocations, but the system libc may be too old.
     if std::env::var("TARGET").is_ok_and(|target| target == "x86_64-unknown-linux-musl") {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
     }

@@ -16,7 +16,7 @@ impl NameFilter {
     }
 }
 
-/// Prints the median and spread of `values`, and the target `target`.
+/// Prints the median and spread of `values`, followed by the `target` they are compared with.
 pub(crate) fn report(name: &str, mut values: Vec<f64>, unit: &str, target: &str) {
     values.sort_by(f64::total_cmp);
     let at = |fraction: f64| values[((values.len() - 1) as f64 * fraction) as usize];

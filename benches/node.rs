@@ -186,14 +186,14 @@ async fn groups() {
             })
             .collect();
         // With three partitions and three members, the final generation assigns one partition to each member.
-        let mut ready = 0;
-        let mut last = -1;
+        let mut stable_members = 0;
+        let mut last_generation = -1;
         while let Some((generation, partitions)) = stable.recv().await {
-            if partitions == 1 && generation >= last {
-                ready = if generation > last { 1 } else { ready + 1 };
-                last = generation;
+            if partitions == 1 && generation >= last_generation {
+                stable_members = if generation > last_generation { 1 } else { stable_members + 1 };
+                last_generation = generation;
             }
-            if ready >= 3 {
+            if stable_members >= 3 {
                 break;
             }
         }
@@ -209,7 +209,7 @@ async fn groups() {
 /// Measures peak RSS while producing 50 MB/s in 64 KiB batches with acks=1 for ten seconds.
 async fn load() {
     const SECONDS: u64 = 10;
-    const BATCH: usize = 64;
+    const BATCH_RECORDS: usize = 64;
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "bench").await.expect("the broker is listening");
     create_topic(&cluster, TOPIC, 4, &[]).await;
@@ -219,11 +219,11 @@ async fn load() {
         let cluster = cluster.clone();
         tasks.push(tokio::spawn(async move {
             let mut producer = Producer::new(&cluster, Acks::Leader, Codec::None);
-            let records = vec![current_record_of_size(1024); BATCH];
+            let records = vec![current_record_of_size(1024); BATCH_RECORDS];
             let mut sent = 0_u64;
             while started.elapsed().as_secs() < SECONDS {
                 producer.send(TOPIC, partition, &records).await.expect("the record is acknowledged");
-                sent += (BATCH * 1024) as u64;
+                sent += (BATCH_RECORDS * 1024) as u64;
                 let due = Duration::from_secs_f64(sent as f64 / (50e6 / 4.0));
                 tokio::time::sleep(due.saturating_sub(started.elapsed())).await;
             }

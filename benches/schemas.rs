@@ -47,7 +47,7 @@ impl Connection {
     fn open(address: &str) -> Connection {
         let stream = TcpStream::connect(address).expect("the registry is listening");
         stream.set_nodelay(true).expect("TCP_NODELAY can be set");
-        stream.set_read_timeout(Some(DEADLINE)).expect("TCP_NODELAY can be set");
+        stream.set_read_timeout(Some(DEADLINE)).expect("the read timeout can be set");
         Connection(BufReader::new(stream))
     }
 
@@ -151,11 +151,11 @@ fn first_registration() -> Vec<u8> {
 
 /// Produces directly to `_schemas`, as when the topic is migrated from another registry.
 fn fill(broker: &BrokerProcess) {
-    let mut tool = Command::new(ottla_path());
-    tool.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);
-    tool.args(["--reader-property", "parse.key=true"]);
-    let mut tool = tool.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the producer starts");
-    let mut lines = std::io::BufWriter::new(tool.stdin.take().expect("stdin is piped"));
+    let mut producer = Command::new(ottla_path());
+    producer.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);
+    producer.args(["--reader-property", "parse.key=true"]);
+    let mut producer = producer.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().expect("the producer starts");
+    let mut lines = std::io::BufWriter::new(producer.stdin.take().expect("stdin is piped"));
     for number in 2..=STORED_SCHEMAS {
         let subject = format!("orders-{number}-value");
         let schema = escaped(&schema(number));
@@ -165,7 +165,7 @@ fn fill(broker: &BrokerProcess) {
         writeln!(lines, "{key}\t{value}").expect("the producer reads stdin");
     }
     drop(lines);
-    assert!(tool.wait().expect("waiting for the child succeeds").success());
+    assert!(producer.wait().expect("waiting for the child succeeds").success());
 }
 
 /// Measures the RSS that an unused registry adds to a broker.

@@ -61,19 +61,19 @@ async fn soak(duration: Duration) {
     let started = Instant::now();
     while started.elapsed() < duration {
         tokio::time::sleep(SAMPLE_INTERVAL).await;
-        let (all, anonymous) = (broker.resident_bytes(), anonymous_bytes(broker.pid()));
+        let (resident, anonymous) = (broker.resident_bytes(), anonymous_bytes(broker.pid()));
         let disk = dir_size(&broker.data_dir());
         println!(
             "{:>5.0} s  RSS {:>6.1} MB, anonymous {:>6.1} MB; on disk {:>5} MB; sent {} MB, read {} records",
             started.elapsed().as_secs_f64(),
-            all as f64 / 1e6,
+            resident as f64 / 1e6,
             anonymous as f64 / 1e6,
             disk / 1_000_000,
             progress.sent.load(Ordering::Relaxed) / 1_000_000,
             progress.read.load(Ordering::Relaxed),
         );
         if started.elapsed() > WARM_UP {
-            samples.push((all as f64 / 1e6, anonymous as f64 / 1e6));
+            samples.push((resident as f64 / 1e6, anonymous as f64 / 1e6));
         }
     }
     progress.stopped.store(true, Ordering::Relaxed);
@@ -131,8 +131,8 @@ async fn consume(cluster: Cluster, progress: Arc<Progress>) {
     }
 }
 
-fn anonymous_bytes(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
+fn anonymous_bytes(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("the process is running");
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).expect("the status file has RssAnon");
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
 }

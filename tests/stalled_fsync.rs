@@ -104,9 +104,9 @@ fn start_disk_load(address: &str, tasks: &mut JoinSet<()>) {
         });
     }
     // Deleting a topic flushes the directory; a partition's first use must not wait for that.
-    let deleting = address.to_string();
+    let delete_address = address.to_string();
     tasks.spawn(async move {
-        let cluster = Cluster::connect(&deleting, "press").await.unwrap();
+        let cluster = Cluster::connect(&delete_address, "press").await.unwrap();
         let to_delete: Vec<String> = (0..TOPICS_TO_DELETE).map(|index| format!("doomed-{index}")).collect();
         for name in to_delete {
             let topics = vec![DeleteTopicState { name: Some(name.clone()), ..Default::default() }];
@@ -184,7 +184,7 @@ async fn stalled_fsync_does_not_delay_reads_or_memory_only_requests() {
         group_instance_id: None,
     };
     let wanted = FetchPartition { partition: 1, partition_max_bytes: 1 << 20, ..Default::default() };
-    let calm = FetchTopic { topic: "calm".into(), ..Default::default() };
+    let calm_topic = FetchTopic { topic: "calm".into(), ..Default::default() };
     let named = MetadataRequestTopic { name: Some("calm".into()), ..Default::default() };
     let topics = MetadataRequest { topics: Some(vec![named]), ..Default::default() };
     let probe = async |duration: Duration| {
@@ -199,7 +199,7 @@ async fn stalled_fsync_does_not_delay_reads_or_memory_only_requests() {
                 let response = heartbeats.send(&heartbeat).await.unwrap();
                 assert!(!response.error_code.is_error(), "{}", response.error_code);
             }),
-            Probe::run("Fetch", duration, || fetch(&fetches, &wanted, &calm)),
+            Probe::run("Fetch", duration, || fetch(&fetches, &wanted, &calm_topic)),
         );
         <[Probe; 4]>::from(probes)
     };

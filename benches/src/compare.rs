@@ -20,7 +20,7 @@ use crate::{BenchResult, fd_limit, flame, targets, workspace};
 /// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
 /// slower than later ones, which would penalize the first contender.
 const PREFAULT_BYTES_MAX: u64 = 1 << 30;
-/// Limits the throwaway file to this fraction (1/N) of memory.
+/// Limits the prefault file to this fraction (1/N) of memory.
 const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
 const DEFAULT_SECONDS: f64 = 2.0;
@@ -125,7 +125,7 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
             options.out.join("report.md").display()
         );
     }
-    print!("{}", report::verdicts(&targets::evaluate(&report.table)));
+    print!("{}", report::format_verdicts(&targets::evaluate(&report.table)));
     match report.table.failures() {
         [] => Ok(()),
         failures => Err(format!("some measurements failed:\n{}", failures.join("\n")).into()),
@@ -150,8 +150,8 @@ impl Report {
 
 /// Builds or downloads the contenders and drivers. Returns the path of the Ottla binary.
 fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> {
-    let wanted = benchmarks.iter().map(Benchmark::required_fds).max().unwrap_or(0);
-    if let Some(advice) = fd_limit::raise(wanted) {
+    let required_fds = benchmarks.iter().map(Benchmark::required_fds).max().unwrap_or(0);
+    if let Some(advice) = fd_limit::raise(required_fds) {
         eprintln!("{advice}");
     }
     let ottla = options.broker.clone().map_or_else(|| workspace::build(options.flame), Ok)?;
@@ -175,8 +175,8 @@ fn estimate(options: &Options, benchmarks: &[Benchmark]) -> Duration {
     let contenders: BTreeSet<Contender> = options.contenders.iter().copied().collect();
     for contender in contenders {
         let benchmarks = benchmarks.iter().filter(|benchmark| benchmark.applies_to(contender));
-        let starts = benchmarks.clone().filter(|benchmark| benchmark.needs_restart).count() as u32;
-        round += contender.estimate() * starts + benchmarks.clone().map(Benchmark::estimate).sum::<Duration>();
+        let restarts = benchmarks.clone().filter(|benchmark| benchmark.needs_restart).count() as u32;
+        round += contender.estimate() * restarts + benchmarks.clone().map(Benchmark::estimate).sum::<Duration>();
         if options.is_cold {
             round += contender.estimate();
         } else {

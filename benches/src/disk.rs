@@ -14,7 +14,8 @@ use crate::metrics::{Measurements, Metric};
 
 /// Whether the workload is disk-bound: unthrottled acks=all producers and no consumers.
 pub(crate) fn is_disk_bound(workload: &Workload) -> bool {
-    let is_unthrottled = workload.produce.as_ref().is_some_and(|from| from.acks == Acks::All && from.rate.is_none());
+    let is_unthrottled =
+        workload.produce.as_ref().is_some_and(|produce| produce.acks == Acks::All && produce.rate.is_none());
     is_unthrottled && workload.consume.is_none()
 }
 
@@ -23,7 +24,7 @@ pub(crate) fn is_disk_bound(workload: &Workload) -> bool {
 struct WritePattern {
     files: usize,
     /// Batches written to a file between two flushes.
-    batches: usize,
+    batches_per_flush: usize,
     batch_bytes: usize,
 }
 
@@ -33,7 +34,7 @@ impl WritePattern {
         let (produce, create) = (workload.produce.as_ref()?, workload.topics.create.as_ref()?);
         let in_flight = produce.connections * produce.in_flight;
         let files = in_flight.min(create.partitions.unsigned_abs() as usize).max(1);
-        Some(WritePattern { files, batches: in_flight / files, batch_bytes: full_batch_bytes(produce) })
+        Some(WritePattern { files, batches_per_flush: in_flight / files, batch_bytes: full_batch_bytes(produce) })
     }
 }
 
@@ -56,9 +57,10 @@ pub(crate) async fn measure(directory: &Path, workload: &Workload) -> io::Result
     let (Some(pattern), RunLength::Time(duration)) = (WritePattern::for_workload(workload), workload.length) else {
         return Err(io::ErrorKind::InvalidInput.into());
     };
-    let files = tempfile::tempdir_in(directory)?;
+    let scratch_dir = tempfile::tempdir_in(directory)?;
     let warmup = workload.warmup;
-    let written = tokio::task::spawn_blocking(move || write_all(files.path(), pattern, warmup, duration)).await??;
+    let written =
+        tokio::task::spawn_blocking(move || write_all(scratch_dir.path(), pattern, warmup, duration)).await??;
     let seconds = duration.as_secs_f64();
     let batches = written as f64 / pattern.batch_bytes as f64;
     Ok(Measurements::from([
@@ -87,7 +89,7 @@ fn write_file(path: &Path, pattern: WritePattern, from: Instant, until: Instant)
     let batch = vec![b'x'; pattern.batch_bytes];
     let mut written = 0;
     loop {
-        for _ in 0..pattern.batches {
+        for _ in 0..pattern.batches_per_flush {
             file.write_all(&batch)?;
         }
         file.sync_data()?;
@@ -96,7 +98,7 @@ fn write_file(path: &Path, pattern: WritePattern, from: Instant, until: Instant)
             return Ok(written);
         }
         if now >= from {
-            written += (pattern.batches * pattern.batch_bytes) as u64;
+            written += (pattern.batches_per_flush * pattern.batch_bytes) as u64;
         }
     }
 }
@@ -108,22 +110,30 @@ mod tests {
 
     #[test]
     fn in_flight_batches_are_written_between_two_flushes() {
-        let of = |name: &str| {
+        let pattern_of = |name: &str| {
             let benchmark = workloads::benchmarks(1.0).into_iter().find(|benchmark| benchmark.name == name).unwrap();
             let Kind::Load(workload) = benchmark.kind else { panic!("{name} is not a load benchmark") };
             (is_disk_bound(&workload), WritePattern::for_workload(&workload).unwrap())
         };
         let batch_bytes = 61 + 63 * 1033;
-        assert_eq!(of(workloads::DURABLE_1), (true, WritePattern { files: 5, batches: 1, batch_bytes }));
-        assert_eq!(of(workloads::DURABLE_16), (true, WritePattern { files: 12, batches: 6, batch_bytes }));
-        assert!(!of(workloads::LARGE).0 && !of(workloads::PACED).0);
+        assert_eq!(
+            pattern_of(workloads::DURABLE_1_PRODUCER),
+            (true, WritePattern { files: 5, batches_per_flush: 1, batch_bytes })
+        );
+        assert_eq!(
+            pattern_of(workloads::DURABLE_16_PRODUCERS),
+            (true, WritePattern { files: 12, batches_per_flush: 6, batch_bytes })
+        );
+        assert!(!pattern_of(workloads::LARGE_BATCHES).0 && !pattern_of(workloads::PACED).0);
     }
 
     #[tokio::test]
     async fn disk_throughput_is_measured_and_files_are_removed() {
         let directory = tempfile::tempdir().unwrap();
-        let benchmark =
-            workloads::benchmarks(0.1).into_iter().find(|benchmark| benchmark.name == workloads::DURABLE_1).unwrap();
+        let benchmark = workloads::benchmarks(0.1)
+            .into_iter()
+            .find(|benchmark| benchmark.name == workloads::DURABLE_1_PRODUCER)
+            .unwrap();
         let Kind::Load(workload) = benchmark.kind else { panic!("not a load benchmark") };
         let measurements = measure(directory.path(), &workload).await.unwrap();
         assert!(measurements[&Metric::MbPerSecond] > 0.0, "{measurements:?}");

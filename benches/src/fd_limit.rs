@@ -2,22 +2,22 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Raises the limit for this process and its children to the hard limit, or to `wanted` if that is higher. Returns
-/// advice for the user if the limit stays below `wanted`.
-pub(crate) fn raise(wanted: u64) -> Option<String> {
+/// Raises the limit for this process and its children to the hard limit, or to `required` if higher. Returns
+/// advice for the user if the limit stays below `required`.
+pub(crate) fn raise(required: u64) -> Option<String> {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let enough = maximum.is_none_or(|maximum| maximum >= wanted);
-    let target = if enough { maximum } else { Some(wanted) };
+    let enough = maximum.is_none_or(|maximum| maximum >= required);
+    let target = if enough { maximum } else { Some(required) };
     let raised = setrlimit(Resource::Nofile, Rlimit { current: target, maximum: target });
     if raised.is_err() {
         // Raising the hard limit requires privileges and may be forbidden even for root.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
     let current = getrlimit(Resource::Nofile).current.or(current);
-    let current = current.filter(|current| *current < wanted)?;
+    let current = current.filter(|current| *current < required)?;
     Some(format!(
-        "the open file limit is {current}, but the selected workloads need {wanted}, so some may fail; run \
-         `ulimit -Hn {wanted}` as root before starting"
+        "the open file limit is {current}, but the selected workloads need {required}, so some may fail; run \
+         `ulimit -Hn {required}` as root before starting"
     ))
 }
 

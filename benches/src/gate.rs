@@ -43,7 +43,7 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
         runners.reverse();
     }
     let verdicts = targets::evaluate_gate(&table);
-    print!("{}", report::verdicts(&verdicts));
+    print!("{}", report::format_verdicts(&verdicts));
     if !table.failures().is_empty() {
         return Err(format!("some measurements failed:\n{}", table.failures().join("\n")).into());
     }
@@ -61,7 +61,7 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
 fn benchmarks() -> Vec<Benchmark> {
     let mut benchmarks = workloads::benchmarks(SECONDS);
     benchmarks.retain(|benchmark| {
-        [workloads::LARGE, workloads::SMALL, workloads::CATCH_UP].contains(&benchmark.name.as_str())
+        [workloads::LARGE_BATCHES, workloads::SMALL_REQUESTS, workloads::CATCH_UP].contains(&benchmark.name.as_str())
     });
     for benchmark in &mut benchmarks {
         if let Kind::Load(workload) | Kind::CatchUp { read: workload, .. } = &mut benchmark.kind {

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::contender::{Certificates, Contender, RunningServer};
 use crate::metrics::{Measurements, Metric, memory_metrics};
 use crate::stream::{self, ensure_no_losses};
-use crate::usage::{PeakSampler, age, is_running};
+use crate::usage::{PeakSampler, is_running, process_age};
 use crate::warm_up::{until_steady, warm_up_workload, with_warm_up_time};
 use crate::workloads::{Benchmark, Kind};
 use crate::{BenchResult, disk, drivers, scenarios, tls, transactions};
@@ -41,7 +41,7 @@ impl Instance {
         let mut first_record_after = None;
         if contender.is_broker() {
             scenarios::produce_first_record(&server.bootstrap).await?;
-            first_record_after = Some(age(server.pid)?);
+            first_record_after = Some(process_age(server.pid)?);
         }
         let instance = Instance::connect(contender, server, ClientSecurity::plaintext(), directory).await?;
         Ok(Instance { first_record_after, ..instance })
@@ -140,7 +140,7 @@ impl Instance {
             }
             Kind::Driver(job) => drivers::run(job, &self.server, cluster).await,
             Kind::ThousandPartitions => scenarios::thousand_partitions(cluster).await,
-            Kind::TopicStorm => scenarios::topic_storm(cluster).await,
+            Kind::TopicChurn => scenarios::topic_churn(cluster).await,
             Kind::WideMetadata => scenarios::wide_metadata(cluster).await,
             Kind::Rebalance => scenarios::rebalance(cluster).await,
             Kind::Transactions { producers, seconds } => {
@@ -158,7 +158,7 @@ impl Instance {
 /// Returns a scenario's speed (higher is better), for warm-up detection.
 fn speed(measurements: &Measurements) -> f64 {
     let per_second = [Metric::TransactionsPerSecond, Metric::MbPerSecond, Metric::RequestsPerSecond];
-    let speed = per_second.iter().find_map(|measure| measurements.get(measure).copied());
+    let speed = per_second.iter().find_map(|metric| measurements.get(metric).copied());
     speed.or_else(|| measurements.get(&Metric::Seconds).map(|seconds| 1.0 / seconds)).unwrap_or_default()
 }
 
@@ -181,8 +181,8 @@ mod tests {
 
     #[test]
     fn shorter_duration_counts_as_higher_speed() {
-        let of = |measure, value| speed(&Measurements::from([(measure, value)]));
-        assert!(of(Metric::Seconds, 2.0) > of(Metric::Seconds, 3.0));
-        assert!(of(Metric::TransactionsPerSecond, 2.0) < of(Metric::TransactionsPerSecond, 3.0));
+        let speed_of = |metric, value| speed(&Measurements::from([(metric, value)]));
+        assert!(speed_of(Metric::Seconds, 2.0) > speed_of(Metric::Seconds, 3.0));
+        assert!(speed_of(Metric::TransactionsPerSecond, 2.0) < speed_of(Metric::TransactionsPerSecond, 3.0));
     }
 }

@@ -18,13 +18,13 @@ pub(crate) struct Machine {
     pub(crate) file_system: String,
     pub(crate) commit: String,
     pub(crate) java: String,
-    pub(crate) memory: Memory,
+    pub(crate) memory: MemoryInfo,
 }
 
 /// The state of memory before the first round. On a fresh VM, the first access to a page is many times slower than
 /// later ones.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Memory {
+pub(crate) struct MemoryInfo {
     pub(crate) free_bytes: u64,
     /// Size of the page cache.
     pub(crate) cached_bytes: u64,
@@ -58,12 +58,12 @@ impl Machine {
         };
         let huge_pages = read("/sys/kernel/mm/transparent_hugepage/enabled");
         let chosen = huge_pages.split_once('[').and_then(|(_, rest)| rest.split_once(']'));
-        let memory = Memory {
+        let memory = MemoryInfo {
             free_bytes: bytes("MemFree"),
             cached_bytes: bytes("Cached"),
             swap_bytes: bytes("SwapTotal"),
             huge_pages: chosen.map_or_else(String::new, |(word, _)| word.to_owned()),
-            ..Memory::default()
+            ..MemoryInfo::default()
         };
         Machine {
             processor: line(&read("/proc/cpuinfo"), "model name"),

@@ -131,8 +131,13 @@ fn run(command: Command) -> BenchResult<()> {
     match command {
         Command::Limit { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
         Command::List => {
-            for row in workloads::benchmarks(1.0) {
-                println!("{} {:8} {}", if row.is_core { "*" } else { " " }, row.group.name(), row.name);
+            for benchmark in workloads::benchmarks(1.0) {
+                println!(
+                    "{} {:8} {}",
+                    if benchmark.is_core { "*" } else { " " },
+                    benchmark.group.name(),
+                    benchmark.name
+                );
             }
             Ok(())
         }

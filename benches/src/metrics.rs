@@ -89,7 +89,7 @@ pub(crate) type Measurements = BTreeMap<Metric, f64>;
 pub(crate) fn memory_metrics(resident: ResidentMemory) -> [(Metric, f64); 3] {
     let ResidentMemory { anonymous, file, total } = resident;
     [(Metric::AnonymousMb, anonymous), (Metric::FileMb, file), (Metric::ResidentMb, total)]
-        .map(|(measure, bytes)| (measure, bytes as f64 / 1e6))
+        .map(|(metric, bytes)| (metric, bytes as f64 / 1e6))
 }
 
 /// The results of all rounds, with workloads in execution order.
@@ -152,7 +152,7 @@ impl ResultTable {
         (!values.is_empty()).then(|| Spread::of(&values))
     }
 
-    /// Returns the ratio `numerator / denominator`, computed per round so that changes in machine speed between rounds cancel out.
+    /// Returns the ratio `numerator / denominator`, computed per round so that changes in machine speed cancel out.
     /// `None` if no round has both values.
     pub(crate) fn ratio(
         &self,

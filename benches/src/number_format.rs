@@ -17,10 +17,14 @@ pub(crate) fn format_count(value: usize) -> String {
 }
 
 fn with_separators(text: &str) -> String {
-    let whole = text.find('.').unwrap_or(text.len());
+    let integer_len = text.find('.').unwrap_or(text.len());
     let mut with_separators = String::new();
     for (index, digit) in text.chars().enumerate() {
-        if index > 0 && index < whole && (whole - index).is_multiple_of(3) && !with_separators.ends_with('-') {
+        if index > 0
+            && index < integer_len
+            && (integer_len - index).is_multiple_of(3)
+            && !with_separators.ends_with('-')
+        {
             with_separators.push(',');
         }
         with_separators.push(digit);
@@ -34,8 +38,8 @@ mod tests {
 
     #[test]
     fn numbers_are_rounded_and_grouped_by_thousands() {
-        let shown = [0.01234, 1.234, 12.34, 123.4, 1234.0, 1234567.0].map(format_number);
-        assert_eq!(shown, ["0.012", "1.23", "12.3", "123", "1,234", "1,234,567"]);
+        let formatted = [0.01234, 1.234, 12.34, 123.4, 1234.0, 1234567.0].map(format_number);
+        assert_eq!(formatted, ["0.012", "1.23", "12.3", "123", "1,234", "1,234,567"]);
         assert_eq!([1, 200, 10_000].map(format_count), ["1", "200", "10,000"]);
     }
 }

@@ -54,9 +54,9 @@ async fn produce_to_all_and_kill(server: RunningServer, offset: i64) -> BenchRes
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let records = [scenarios::record(100)];
     for partition in 0..PARTITIONS {
-        let found = producer.send(TOPIC_NAME, partition, &records).await?.base_offset;
-        if found != offset {
-            return Err(format!("partition {partition} resumed at offset {found}, expected {offset}").into());
+        let base_offset = producer.send(TOPIC_NAME, partition, &records).await?.base_offset;
+        if base_offset != offset {
+            return Err(format!("partition {partition} resumed at offset {base_offset}, expected {offset}").into());
         }
     }
     Ok(Instant::now())

@@ -97,13 +97,13 @@ impl<'a> ContenderRunner<'a> {
         on_output: &mut impl FnMut(&str, RunOutput),
     ) -> BenchResult<Measurements> {
         let has_tls = matches!(benchmark.kind, Kind::Tls(_));
-        let instance_slot = if benchmark.needs_restart { None } else { self.instance_slot(has_tls).take() };
-        let has_died = instance_slot.as_ref().is_some_and(|instance| !instance.is_alive());
+        let existing = if benchmark.needs_restart { None } else { self.instance_slot(has_tls).take() };
+        let has_died = existing.as_ref().is_some_and(|instance| !instance.is_alive());
         if has_died {
             // The replacement process has not been warmed up.
             self.warmed_up.clear();
         }
-        let instance = match instance_slot.filter(|_| !has_died) {
+        let instance = match existing.filter(|_| !has_died) {
             Some(instance) => instance,
             None if has_tls => Instance::start_with_tls(self.contender, self.scratch, self.ottla).await?,
             None => Instance::start(self.contender, self.scratch, self.ottla).await?,
@@ -124,8 +124,8 @@ impl<'a> ContenderRunner<'a> {
         benchmark: &'a Benchmark,
         bench: &clusters::ClusterBench,
     ) -> BenchResult<Measurements> {
-        let instance_slot = if benchmark.needs_restart { None } else { self.cluster.take() };
-        let mut cluster = match instance_slot {
+        let existing = if benchmark.needs_restart { None } else { self.cluster.take() };
+        let mut cluster = match existing {
             Some(cluster) => cluster,
             None => {
                 let directory = tempfile::tempdir_in(self.scratch)?;

@@ -18,7 +18,7 @@ const TIMEOUT_MS: i32 = 60_000;
 const PARTITIONS: i32 = 1000;
 /// Timeout for producing one record to every partition.
 const PRODUCE_TIMEOUT: Duration = Duration::from_secs(60);
-const STORM_TOPICS: usize = 200;
+const CHURN_TOPICS: usize = 200;
 const MEMBERS: usize = 50;
 const REBALANCE_PARTITIONS: i32 = 500;
 const WIDE_TOPICS: usize = 50;
@@ -98,8 +98,8 @@ pub(crate) async fn thousand_partitions(cluster: &Cluster) -> BenchResult<Measur
 }
 
 /// Sequentially creates and then deletes topics with three partitions each.
-pub(crate) async fn topic_storm(cluster: &Cluster) -> BenchResult<Measurements> {
-    let names: Vec<String> = (0..STORM_TOPICS).map(|number| format!("storm-{number}")).collect();
+pub(crate) async fn topic_churn(cluster: &Cluster) -> BenchResult<Measurements> {
+    let names: Vec<String> = (0..CHURN_TOPICS).map(|number| format!("storm-{number}")).collect();
     let started = Instant::now();
     for name in &names {
         create_topic(cluster, name, 3).await?;
@@ -160,14 +160,15 @@ async fn time_until_stable(cluster: &Cluster, topic: &str) -> BenchResult<f64> {
         });
     }
     drop(sender);
-    let mut seen = vec![(-1, 0); MEMBERS];
+    let mut member_states = vec![(-1, 0); MEMBERS];
     while let Ok(Some((number, generation, partitions))) = tokio::time::timeout(REBALANCE_TIMEOUT, states.recv()).await
     {
-        seen[number] = (generation, partitions);
-        let newest = seen.iter().map(|(generation, _)| *generation).max().unwrap_or(-1);
-        let shared: usize = seen.iter().filter(|(g, _)| *g == newest).map(|(_, partitions)| partitions).sum();
-        let is_stable = seen.iter().all(|(generation, _)| *generation == newest);
-        if is_stable && shared == REBALANCE_PARTITIONS as usize {
+        member_states[number] = (generation, partitions);
+        let newest = member_states.iter().map(|(generation, _)| *generation).max().unwrap_or(-1);
+        let assigned: usize =
+            member_states.iter().filter(|(g, _)| *g == newest).map(|(_, partitions)| partitions).sum();
+        let is_stable = member_states.iter().all(|(generation, _)| *generation == newest);
+        if is_stable && assigned == REBALANCE_PARTITIONS as usize {
             return Ok(started.elapsed().as_secs_f64());
         }
         if started.elapsed() > REBALANCE_TIMEOUT {

@@ -12,14 +12,14 @@ use crate::usage::Usage;
 /// Resource usage and traffic between the first and last per-second samples of the measured phase. This excludes JVM
 /// warm-up.
 #[derive(Default)]
-struct Window {
+struct UsageWindow {
     first: Option<Usage>,
     last: Usage,
     seconds: f64,
     megabytes: f64,
 }
 
-impl Window {
+impl UsageWindow {
     fn sample(&mut self, pids: &[u32], progress: &Progress) {
         let Ok(usage) = Usage::of_all(pids) else { return };
         if progress.phase != Phase::Measuring {
@@ -45,19 +45,19 @@ impl Window {
 /// The workload failed, or records were rejected or lost, which invalidates the result.
 pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids: &[u32]) -> BenchResult<Measurements> {
     let before = Usage::of_all(pids)?;
-    let mut window = Window::default();
+    let mut window = UsageWindow::default();
     let mut sample = |progress: &Progress| window.sample(pids, progress);
     let summary = load::run(target, workload, &mut sample, pending()).await?;
     let after = Usage::of_all(pids)?;
     ensure_no_losses(&summary)?;
     // Prefer the consumer's figures, because consumed records have made the full round trip.
-    let side = summary
+    let client_summary = summary
         .consumed
         .as_ref()
         .or(summary.produced.as_ref())
         .ok_or("the workload has no producer or consumer results")?;
-    let mut measurements = throughput_metrics(side);
-    latency(&mut measurements, summary.end_to_end.unwrap_or(side.latency));
+    let mut measurements = throughput_metrics(client_summary);
+    add_latency_metrics(&mut measurements, summary.end_to_end.unwrap_or(client_summary.latency));
     if summary.unsent > 0 {
         measurements.insert(Metric::Unsent, summary.unsent as f64);
     }
@@ -66,13 +66,13 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     // A run that is too short for two samples is measured as a whole, including warm-up.
     let (cpu_seconds, seconds, megabytes) = match window.megabytes {
         0.0 => {
-            let whole = side.records_with_warmup as f64 / side.records.max(1) as f64;
-            let seconds = side.seconds + workload.warmup.as_secs_f64();
-            ((after.cpu - before.cpu).as_secs_f64(), seconds, side.bytes as f64 / 1e6 * whole)
+            let warmup_factor = client_summary.records_with_warmup as f64 / client_summary.records.max(1) as f64;
+            let seconds = client_summary.seconds + workload.warmup.as_secs_f64();
+            ((after.cpu - before.cpu).as_secs_f64(), seconds, client_summary.bytes as f64 / 1e6 * warmup_factor)
         }
         megabytes => (window.cpu_seconds(), window.seconds, megabytes),
     };
-    let requests = side.requests as f64 * megabytes * 1e6 / side.bytes.max(1) as f64;
+    let requests = client_summary.requests as f64 * megabytes * 1e6 / client_summary.bytes.max(1) as f64;
     measurements.insert(Metric::CpuSecondsPerGb, cpu_seconds / megabytes * 1e3);
     measurements.insert(Metric::CpuSecondsPerMillionRequests, cpu_seconds / requests * 1e6);
     measurements.insert(Metric::CpuPercent, cpu_seconds / seconds * 100.0);
@@ -80,15 +80,15 @@ pub(crate) async fn measure(workload: &Workload, target: impl Into<Target>, pids
     Ok(measurements)
 }
 
-fn throughput_metrics(side: &ClientSummary) -> Measurements {
+fn throughput_metrics(client_summary: &ClientSummary) -> Measurements {
     Measurements::from([
-        (Metric::MbPerSecond, side.megabytes_per_second),
-        (Metric::RecordsPerSecond, side.records_per_second),
-        (Metric::RequestsPerSecond, side.requests_per_second),
+        (Metric::MbPerSecond, client_summary.megabytes_per_second),
+        (Metric::RecordsPerSecond, client_summary.records_per_second),
+        (Metric::RequestsPerSecond, client_summary.requests_per_second),
     ])
 }
 
-fn latency(measurements: &mut Measurements, latency: Latency) {
+fn add_latency_metrics(measurements: &mut Measurements, latency: Latency) {
     measurements.extend([
         (Metric::P50Ms, latency.p50),
         (Metric::P99Ms, latency.p99),
@@ -99,9 +99,10 @@ fn latency(measurements: &mut Measurements, latency: Latency) {
 
 /// Returns an error if any records were rejected or lost.
 pub(crate) fn ensure_no_losses(summary: &Summary) -> BenchResult<()> {
-    let sides = [&summary.produced, &summary.consumed].into_iter().flatten();
-    let errors: Vec<String> =
-        sides.flat_map(|side| side.errors.iter().map(|(code, count)| format!("{count} × {code}"))).collect();
+    let client_summaries = [&summary.produced, &summary.consumed].into_iter().flatten();
+    let errors: Vec<String> = client_summaries
+        .flat_map(|client_summary| client_summary.errors.iter().map(|(code, count)| format!("{count} × {code}")))
+        .collect();
     if errors.is_empty() && summary.missing == 0 {
         return Ok(());
     }

@@ -37,7 +37,7 @@ pub(crate) fn consumers_from(groups: usize, start: StartPosition) -> ConsumerSet
         consumers: 1,
         start,
         joins_group: false,
-        fetching: FetchSettings::default(),
+        fetch_settings: FetchSettings::default(),
         backlog_bytes: 0,
         repeats: false,
     }
@@ -70,7 +70,7 @@ pub(crate) fn backlog(bytes: u64) -> Workload {
     backlog_across(bytes, 12)
 }
 
-/// Like [`backlog`], with this many partitions.
+/// Like [`backlog`], with `partitions` partitions.
 pub(crate) fn backlog_across(bytes: u64, partitions: i32) -> Workload {
     Workload {
         topics: Topics { keep: true, ..topic(partitions) },

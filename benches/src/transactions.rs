@@ -23,7 +23,7 @@ const TOPIC: &str = "transactions";
 const PARTITIONS: i32 = 12;
 const PARTITIONS_PER_TRANSACTION: i32 = 4;
 /// Records per partition in each transaction.
-const RECORDS: usize = 25;
+const RECORDS_PER_PARTITION: usize = 25;
 const VALUE_BYTES: usize = 100;
 /// The last Produce version with topic names, and the first that implicitly adds partitions to the transaction
 /// (KIP-890).
@@ -58,19 +58,19 @@ struct TransactionalProducer {
 pub(crate) async fn measure_commits(cluster: &Cluster, producers: usize, seconds: f64) -> BenchResult<Measurements> {
     scenarios::create_topic(cluster, TOPIC, PARTITIONS).await?;
     let address: Arc<str> = cluster.any().await?.address().into();
-    let mut ready = JoinSet::new();
+    let mut initializing = JoinSet::new();
     for number in 0..producers {
         let (address, id) = (Arc::clone(&address), format!("committing-{number}"));
-        ready.spawn(
-            async move { TransactionalProducer::init(Connection::connect(&address, "benches").await?, id).await },
-        );
+        initializing.spawn(async move {
+            TransactionalProducer::init(Connection::connect(&address, "benches").await?, id).await
+        });
     }
     let mut running = JoinSet::new();
     let length = Duration::from_secs_f64(seconds);
     let (measure_from, end) = (Instant::now() + length / 2, Instant::now() + length / 2 + length);
     let mut number = 0;
-    while let Some(producer) = ready.join_next().await {
-        running.spawn(producer??.transact(number * PARTITIONS_PER_TRANSACTION, measure_from, end));
+    while let Some(producer) = initializing.join_next().await {
+        running.spawn(producer??.run_transactions(number * PARTITIONS_PER_TRANSACTION, measure_from, end));
         number += 1;
     }
     let mut latencies = Vec::new();
@@ -79,16 +79,16 @@ pub(crate) async fn measure_commits(cluster: &Cluster, producers: usize, seconds
     }
     scenarios::delete_topics(cluster, &[TOPIC.to_owned()]).await?;
     latencies.sort_unstable();
-    let at = |fraction: f64| {
+    let percentile_ms = |fraction: f64| {
         let index = (latencies.len() as f64 * fraction) as usize;
         latencies.get(index.min(latencies.len().saturating_sub(1))).copied().unwrap_or_default().as_secs_f64() * 1e3
     };
     Ok(Measurements::from([
         (Metric::TransactionsPerSecond, latencies.len() as f64 / length.as_secs_f64()),
-        (Metric::P50Ms, at(0.5)),
-        (Metric::P99Ms, at(0.99)),
-        (Metric::P999Ms, at(0.999)),
-        (Metric::MaxMs, at(1.0)),
+        (Metric::P50Ms, percentile_ms(0.5)),
+        (Metric::P99Ms, percentile_ms(0.99)),
+        (Metric::P999Ms, percentile_ms(0.999)),
+        (Metric::MaxMs, percentile_ms(1.0)),
     ]))
 }
 
@@ -98,18 +98,18 @@ pub(crate) async fn measure_idle_ids(cluster: &Cluster, server: &RunningServer) 
     // Exclude one-time costs: the transaction state topic, its logs, the connections and the cache of recent writes,
     // which is filled first.
     ensure_no_losses(&load::run(&server.bootstrap, &backlog(PRELOAD_BYTES), &mut |_| (), pending()).await?)?;
-    register(&address, "first", INIT_CONNECTIONS * 10).await?;
+    register_ids(&address, "first", INIT_CONNECTIONS * 10).await?;
     tokio::time::sleep(SETTLE_TIME).await;
     let before = ResidentMemory::of(pid)?.anonymous;
     let started = Instant::now();
-    register(&address, "known", TRANSACTIONAL_IDS).await?;
+    register_ids(&address, "known", TRANSACTIONAL_IDS).await?;
     let seconds = started.elapsed().as_secs_f64();
     tokio::time::sleep(SETTLE_TIME).await;
     let growth = ResidentMemory::of(pid)?.anonymous.saturating_sub(before);
     Ok(Measurements::from([(Metric::Seconds, seconds), (Metric::RssGrowthMb, growth as f64 / 1e6)]))
 }
 
-async fn register(address: &Arc<str>, prefix: &'static str, count: usize) -> BenchResult<()> {
+async fn register_ids(address: &Arc<str>, prefix: &'static str, count: usize) -> BenchResult<()> {
     let mut tasks = JoinSet::new();
     for task_index in 0..INIT_CONNECTIONS {
         let address = Arc::clone(address);
@@ -172,7 +172,7 @@ impl TransactionalProducer {
     }
 
     /// Commits transactions until `end`. Returns the latencies of transactions started at or after `measure_from`.
-    async fn transact(
+    async fn run_transactions(
         mut self,
         first_partition: i32,
         measure_from: Instant,
@@ -193,9 +193,12 @@ impl TransactionalProducer {
     /// Sends one Produce request, retrying while the previous transaction is completing.
     async fn produce(&self, first_partition: i32, started: Instant) -> BenchResult<()> {
         let batch = self.batch();
-        let mut left: Vec<i32> = (0..PARTITIONS_PER_TRANSACTION).map(|n| (first_partition + n) % PARTITIONS).collect();
+        let mut pending_partitions: Vec<i32> =
+            (0..PARTITIONS_PER_TRANSACTION).map(|n| (first_partition + n) % PARTITIONS).collect();
         loop {
-            let data = left.iter().map(|&index| PartitionProduceData { index, records: Some(batch.clone().into()) });
+            let data = pending_partitions
+                .iter()
+                .map(|&index| PartitionProduceData { index, records: Some(batch.clone().into()) });
             let topic =
                 TopicProduceData { name: TOPIC.to_owned(), partition_data: data.collect(), ..Default::default() };
             let request = ProduceRequest {
@@ -207,7 +210,7 @@ impl TransactionalProducer {
             let response = self.connection.send_version(&request, PRODUCE_VERSION).await?;
             let responses: Vec<_> =
                 response.responses.into_iter().flat_map(|topic| topic.partition_responses).collect();
-            left = responses
+            pending_partitions = responses
                 .iter()
                 .filter(|response| response.error_code.is_error())
                 .map(|response| response.index)
@@ -224,7 +227,7 @@ impl TransactionalProducer {
         let timestamp_ms = crate::usage::now_seconds() as i64 * 1000;
         let value = [b'x'; VALUE_BYTES];
         let mut builder = BatchBuilder::new(0).producer(self.producer_id, self.epoch, 0).transactional();
-        for _ in 0..RECORDS {
+        for _ in 0..RECORDS_PER_PARTITION {
             builder.append(timestamp_ms, None, Some(&value), &[]);
         }
         builder.build().freeze()

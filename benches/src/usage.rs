@@ -22,8 +22,8 @@ pub(crate) struct Usage {
 impl Usage {
     /// Fails if the process has exited.
     pub(crate) fn of(pid: u32) -> io::Result<Usage> {
-        let written = fs::read_to_string(format!("/proc/{pid}/io"))?;
-        Ok(Usage { cpu: cpu(&stat(pid)?), written_bytes: field(&written, "write_bytes:") })
+        let io_stats = fs::read_to_string(format!("/proc/{pid}/io"))?;
+        Ok(Usage { cpu: cpu(&stat(pid)?), written_bytes: field(&io_stats, "write_bytes:") })
     }
 
     /// Fails if any of the processes has exited.
@@ -79,8 +79,8 @@ impl PeakSampler {
                 && let Ok(resident) = ResidentMemory::of_all(&pids)
             {
                 let ResidentMemory { anonymous, file, total } = resident;
-                for (peak, now) in peaks.iter().zip([anonymous, file, total]) {
-                    peak.fetch_max(now, Ordering::Relaxed);
+                for (peak, current) in peaks.iter().zip([anonymous, file, total]) {
+                    peak.fetch_max(current, Ordering::Relaxed);
                 }
                 std::thread::sleep(SAMPLE_INTERVAL);
             }
@@ -110,7 +110,7 @@ pub(crate) fn is_running(pid: u32) -> bool {
 }
 
 /// Returns the time since process start, with 10 ms resolution. Fails if the process has exited.
-pub(crate) fn age(pid: u32) -> io::Result<Duration> {
+pub(crate) fn process_age(pid: u32) -> io::Result<Duration> {
     let started = ticks(stat(pid)?.get(STARTTIME_FIELD));
     let uptime = fs::read_to_string("/proc/uptime")?;
     let uptime: f64 = uptime.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
@@ -123,9 +123,9 @@ const STIME_FIELD: usize = 12;
 const STARTTIME_FIELD: usize = 19;
 
 fn stat(pid: u32) -> io::Result<Vec<String>> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    let stat_text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
     // The name is in parentheses and may contain spaces.
-    let (_, fields) = stat.rsplit_once(") ").ok_or(io::ErrorKind::InvalidData)?;
+    let (_, fields) = stat_text.rsplit_once(") ").ok_or(io::ErrorKind::InvalidData)?;
     Ok(fields.split(' ').map(str::to_owned).collect())
 }
 
@@ -162,7 +162,7 @@ mod tests {
         }
         let resident = ResidentMemory::of(pid).unwrap();
         assert!(resident.anonymous > 0 && resident.file > 0, "{resident:?}");
-        assert!(age(pid).unwrap() < Duration::from_secs(3600), "{:?}", age(pid));
+        assert!(process_age(pid).unwrap() < Duration::from_secs(3600), "{:?}", process_age(pid));
         assert!(is_running(pid));
         let sampler = PeakSampler::start(&[pid]);
         while sampler.peak().anonymous == 0 {

@@ -10,11 +10,11 @@ use crate::BenchResult;
 use crate::metrics::{Measurements, Metric};
 use crate::stream::ensure_no_losses;
 
-/// Performance is steady after this many consecutive intervals that do not beat the best by the factor `IMPROVEMENT_FACTOR`.
+/// Performance is steady after this many consecutive intervals that do not beat the best by `IMPROVEMENT_FACTOR`.
 const STEADY_INTERVALS: usize = 2;
 const IMPROVEMENT_FACTOR: f64 = 1.05;
 
-/// Runs the workload in intervals of length `interval` until it is steady or `limit` expires. Returns the time taken. For
+/// Runs the workload for `interval` at a time until it is steady or `limit` expires. Returns the time taken. For
 /// a workload that reads a whole backlog, each pass is one interval.
 pub(crate) async fn warm_up_workload(
     workload: &Workload,
@@ -31,9 +31,10 @@ pub(crate) async fn warm_up_workload(
     until_steady(limit, async || {
         let summary = load::run(target, &interval, &mut |_| (), pending()).await?;
         ensure_no_losses(&summary)?;
-        let side = summary.produced.or(summary.consumed).ok_or("the workload has no producer or consumer results")?;
+        let client_summary =
+            summary.produced.or(summary.consumed).ok_or("the workload has no producer or consumer results")?;
         // A rate-limited workload has constant throughput, so use latency instead.
-        Ok(if is_paced { 1.0 / side.latency.p50 } else { side.megabytes_per_second })
+        Ok(if is_paced { 1.0 / client_summary.latency.p50 } else { client_summary.megabytes_per_second })
     })
     .await
 }
@@ -87,7 +88,7 @@ mod tests {
     #[test]
     fn steady_after_two_intervals_without_improvement() {
         let mut detector = SteadyStateDetector::default();
-        let reached = [10.0, 50.0, 51.0, 80.0, 79.0, 82.0].map(|speed| detector.observe(speed));
-        assert_eq!(reached, [false, false, false, false, false, true]);
+        let is_steady = [10.0, 50.0, 51.0, 80.0, 79.0, 82.0].map(|speed| detector.observe(speed));
+        assert_eq!(is_steady, [false, false, false, false, false, true]);
     }
 }

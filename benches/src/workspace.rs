@@ -77,5 +77,5 @@ pub(crate) fn output(mut command: Command) -> Result<String, String> {
 /// Formats a command on one line, eliding inline scripts.
 fn display_command(command: &Command) -> String {
     let args = std::iter::once(command.get_program()).chain(command.get_args()).map(OsStr::to_string_lossy);
-    args.map(|word| if word.contains('\n') { "…".into() } else { word }).collect::<Vec<_>>().join(" ")
+    args.map(|arg| if arg.contains('\n') { "…".into() } else { arg }).collect::<Vec<_>>().join(" ")
 }

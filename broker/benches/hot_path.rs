@@ -77,8 +77,8 @@ fn produce(partition: i32, records: usize) -> Bytes {
 
 /// A sessionless fetch, so the same request can be sent repeatedly.
 fn fetch(partition: i32) -> Bytes {
-    let wanted = FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
-    let topic = FetchTopic { topic: TOPIC.into(), partitions: vec![wanted], ..Default::default() };
+    let fetch_partition = FetchPartition { partition, partition_max_bytes: 1 << 20, ..Default::default() };
+    let topic = FetchTopic { topic: TOPIC.into(), partitions: vec![fetch_partition], ..Default::default() };
     let request = FetchRequest {
         max_wait_ms: 500,
         min_bytes: 1,

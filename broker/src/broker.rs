@@ -138,7 +138,7 @@ impl Broker {
 
     /// Authorization.
     pub(crate) fn authorizer(&self) -> &AccessControl {
-        self.cluster.access()
+        self.cluster.access_control()
     }
 
     pub(crate) fn quotas(&self) -> &Arc<Quotas> {

@@ -8,7 +8,7 @@ use tokio::time::{Duration, Instant, sleep_until};
 /// The largest forward jump between two readings that is trusted immediately.
 const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
 /// How long a larger jump must persist before expiry uses the new time. An operator may still correct the clock.
-const PROBATION_MS: u64 = 60 * 60 * 1000;
+const JUMP_CONFIRMATION_MS: u64 = 60 * 60 * 1000;
 
 /// A clock that starts near zero when the broker does. Deadlines use its monotonic side; only stored timestamps use
 /// the time of day.
@@ -32,14 +32,14 @@ impl Clock {
         self.origin.elapsed().as_millis() as u64
     }
 
-    /// Converts a monotonic millisecond to an `Instant`.
+    /// Converts a monotonic time in milliseconds to an `Instant`.
     pub(crate) fn instant_at(&self, monotonic_ms: u64) -> Instant {
         self.origin + Duration::from_millis(monotonic_ms)
     }
 }
 
 /// The wall-clock time used for expiry. A forward jump could delete all data at once, so a jump is trusted only after
-/// it has persisted for `PROBATION_MS`.
+/// it has persisted for `JUMP_CONFIRMATION_MS`.
 #[derive(Debug)]
 pub(crate) struct ExpiryClock {
     /// The trusted offset of the wall clock from the monotonic clock.
@@ -55,11 +55,11 @@ impl ExpiryClock {
     }
 
     /// Returns the time to use for expiry when the clock reads `now`.
-    pub(crate) fn at(&mut self, now: Now) -> Now {
+    pub(crate) fn trusted_time(&mut self, now: Now) -> Now {
         let jump_ms = wall_offset_ms(now).saturating_sub(self.wall_offset_ms);
         if jump_ms > TRUSTED_JUMP_MAX_MS {
             let since_ms = *self.untrusted_since_ms.get_or_insert(now.monotonic_ms);
-            if now.monotonic_ms.saturating_sub(since_ms) < PROBATION_MS {
+            if now.monotonic_ms.saturating_sub(since_ms) < JUMP_CONFIRMATION_MS {
                 return Now { wall_ms: now.wall_ms - jump_ms, ..now };
             }
         }
@@ -100,13 +100,14 @@ mod tests {
         let real = |monotonic_ms: u64| 1000 * DAY_MS + monotonic_ms as i64;
         let mut expiry_clock = ExpiryClock::new(&Clock { origin: Instant::now(), origin_wall_ms: real(0) });
         let mut at = |monotonic_ms: u64, skew_ms: i64| {
-            expiry_clock.at(Now { monotonic_ms, wall_ms: real(monotonic_ms) + skew_ms }).wall_ms - real(monotonic_ms)
+            expiry_clock.trusted_time(Now { monotonic_ms, wall_ms: real(monotonic_ms) + skew_ms }).wall_ms
+                - real(monotonic_ms)
         };
         assert_eq!(at(1000, 500), 500, "a small clock adjustment is trusted");
         assert_eq!((at(2000, DAY_MS), at(3000, 2 * DAY_MS)), (500, 500));
         assert_eq!(at(4000, 700), 700, "the clock was corrected");
         assert_eq!(at(5000, DAY_MS), 700);
-        assert_eq!(at(5000 + PROBATION_MS, DAY_MS), DAY_MS, "the jump is trusted after an hour");
-        assert_eq!(at(6000 + PROBATION_MS, 0), 0, "a backward jump cannot expire data early");
+        assert_eq!(at(5000 + JUMP_CONFIRMATION_MS, DAY_MS), DAY_MS, "the jump is trusted after an hour");
+        assert_eq!(at(6000 + JUMP_CONFIRMATION_MS, 0), 0, "a backward jump cannot expire data early");
     }
 }

@@ -31,7 +31,7 @@ type ResponseFuture<R> = Pin<Box<dyn Future<Output = R> + Send>>;
 pub(crate) enum HandlerOutcome<R, W = ResponseFuture<R>> {
     /// Respond immediately.
     Respond(R),
-    /// The request's effects are ordered; the response follows when the future resolves.
+    /// The request has taken effect in order, so the next one may start. The future yields the response.
     Deferred(W),
     /// Respond and close the connection, because authentication failed.
     RespondAndClose(R),
@@ -60,9 +60,9 @@ impl<R: Default + Send + 'static> HandlerOutcome<R> {
 
 /// The result of a handler that usually completes synchronously.
 pub(crate) enum HandlerStart<R, F> {
-    /// The request's effects are ordered.
+    /// The handler has finished, so the connection's next request may start.
     Ready(HandlerOutcome<R>),
-    /// The request's effects are ordered once the future resolves.
+    /// The connection's next request may start only after the future resolves.
     Pending(F),
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct ConnectionInfo {
     /// Set after authentication.
     principal: OnceLock<Principal>,
     /// The TLS SNI name, if the client sent one.
-    server_name: OnceLock<String>,
+    sni_name: OnceLock<String>,
     /// The listener's authenticator.
     pub(crate) authenticator: Arc<Authenticator>,
     /// The SASL session; `None` if the listener does not require SASL.
@@ -104,7 +104,7 @@ impl ConnectionInfo {
             metrics: OpenConnectionGuard::new(&listener.name),
             listener,
             principal: OnceLock::new(),
-            server_name: OnceLock::new(),
+            sni_name: OnceLock::new(),
             authenticator: Arc::clone(authenticator),
             session: SaslSession::new(authenticator, peer).map(Box::new),
             software: OnceLock::new(),
@@ -126,7 +126,7 @@ impl ConnectionInfo {
 
     /// Records the SNI name, which the client verifies against certificates.
     pub(crate) fn set_sni_name(&self, name: &str) {
-        let _ = self.server_name.set(name.to_owned());
+        let _ = self.sni_name.set(name.to_owned());
     }
 
     /// Records the authenticated principal. It never changes for the life of the connection.
@@ -299,7 +299,7 @@ impl Context {
             let listener = config.listeners.iter().find(|listener| listener.name == connection.listener.name);
             let address = || connection.local.ip().to_canonical().to_string();
             let connected_endpoint =
-                || (connection.server_name.get().cloned().unwrap_or_else(address), connection.local.port());
+                || (connection.sni_name.get().cloned().unwrap_or_else(address), connection.local.port());
             return Some(listener.and_then(|listener| listener.advertised.clone()).unwrap_or_else(connected_endpoint));
         }
         let image = broker.image();

@@ -45,10 +45,10 @@ impl InlineWritePermit {
     /// A stalled disk blocks the worker, so one worker is always kept free. Returns `None` if all the others are
     /// writing; the caller then uses a blocking thread.
     pub(crate) fn try_acquire() -> Option<InlineWritePermit> {
-        let others = Handle::current().metrics().num_workers().saturating_sub(1);
-        let claimed = InlineWritePermit(());
-        // Dropping `claimed` undoes the increment, including when the claim fails.
-        (INLINE_WRITERS.fetch_add(1, Ordering::AcqRel) < others).then_some(claimed)
+        let max_inline_writers = Handle::current().metrics().num_workers().saturating_sub(1);
+        let permit = InlineWritePermit(());
+        // Dropping `permit` undoes the increment, including when the claim fails.
+        (INLINE_WRITERS.fetch_add(1, Ordering::AcqRel) < max_inline_writers).then_some(permit)
     }
 }
 
@@ -66,13 +66,13 @@ pub(crate) async fn run<T: Send + 'static>(
     class: WriterClass,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, JoinError> {
-    let threads = match class {
+    let semaphore = match class {
         WriterClass::Producers => &PRODUCERS,
         WriterClass::Coordinators => &COORDINATORS,
         WriterClass::Administrators => &ADMINISTRATORS,
         WriterClass::Followers => &FOLLOWERS,
     };
-    let permit = threads.acquire().await.expect("the semaphore is never closed");
+    let permit = semaphore.acquire().await.expect("the semaphore is never closed");
     spawn_blocking(move || {
         // The thread releases the permit, because the caller may be cancelled earlier.
         let _permit = permit;

@@ -187,7 +187,7 @@ where
     })
 }
 
-/// Async start, deferred response: the handler orders its effects, then may wait while later requests start.
+/// Async start, deferred response: the handler takes effect in request order, then waits while later requests start.
 fn async_deferred<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -197,16 +197,16 @@ where
 {
     route::<R>(versions, move |stats, context, body| {
         RequestStart::Pending(Box::pin(async move {
-            let Some((call, request)) = InFlightRequest::decode::<R>(stats, &context, body) else {
+            let Some((in_flight, request)) = InFlightRequest::decode::<R>(stats, &context, body) else {
                 return EncodedOutcome::Close;
             };
             let outcome = handler(context, request).await;
-            call.finish::<R, _>(outcome)
+            in_flight.finish::<R, _>(outcome)
         }))
     })
 }
 
-/// Sync start, deferred response: the handler orders its effects without awaiting, which saves allocating a future.
+/// Sync start, deferred response: the handler takes effect without awaiting, which saves allocating a future.
 fn sync_deferred<R, H, W>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -217,7 +217,7 @@ where
     route::<R>(versions, move |stats, context, body| {
         let decoded = InFlightRequest::decode::<R>(stats, &context, body);
         RequestStart::Ready(match decoded {
-            Some((call, request)) => call.finish::<R, _>(handler(context, request)),
+            Some((in_flight, request)) => in_flight.finish::<R, _>(handler(context, request)),
             None => EncodedOutcome::Close,
         })
     })
@@ -232,13 +232,13 @@ where
     F: Future<Output = HandlerOutcome<R::Response>> + Send + 'static,
 {
     route::<R>(versions, move |stats, context, body| {
-        let Some((call, request)) = InFlightRequest::decode::<R>(stats, &context, body) else {
+        let Some((in_flight, request)) = InFlightRequest::decode::<R>(stats, &context, body) else {
             return RequestStart::Ready(EncodedOutcome::Close);
         };
         match handler(context, request) {
-            HandlerStart::Ready(outcome) => RequestStart::Ready(call.finish::<R, _>(outcome)),
+            HandlerStart::Ready(outcome) => RequestStart::Ready(in_flight.finish::<R, _>(outcome)),
             HandlerStart::Pending(pending_start) => {
-                RequestStart::Pending(Box::pin(async move { call.finish::<R, _>(pending_start.await) }))
+                RequestStart::Pending(Box::pin(async move { in_flight.finish::<R, _>(pending_start.await) }))
             }
         }
     })
@@ -308,19 +308,19 @@ impl InFlightRequest {
         }
     }
 
-    /// Continues after the handler has ordered its effects: records metrics and encodes the response.
+    /// Continues after the handler has taken effect: records metrics and encodes the response.
     fn finish<R, W>(self, result: HandlerOutcome<R::Response, W>) -> EncodedOutcome
     where
         R: Request,
         R::Response: Send + 'static,
         W: Future<Output = R::Response> + Send + 'static,
     {
-        let local = self.started.elapsed();
+        let local_time = self.started.elapsed();
         let pending = match result {
             HandlerOutcome::Deferred(pending) => pending,
             result => {
-                self.stats.record_immediate(local);
-                record_produce_latency(self.produce_latency.as_ref(), local);
+                self.stats.record_immediate(local_time);
+                record_produce_latency(self.produce_latency.as_ref(), local_time);
                 return match result {
                     HandlerOutcome::Respond(response) => EncodedOutcome::Respond(self.encode::<R>(response)),
                     HandlerOutcome::RespondAndClose(response) => {
@@ -331,12 +331,12 @@ impl InFlightRequest {
                 };
             }
         };
-        let waiting = self.stats.start_delayed(local);
+        let delayed_guard = self.stats.start_delayed(local_time);
         EncodedOutcome::Deferred(Box::pin(async move {
             let response = pending.await;
             let result = self.encode::<R>(response);
             let total = self.started.elapsed();
-            waiting.complete(total, total.saturating_sub(local));
+            delayed_guard.complete(total, total.saturating_sub(local_time));
             record_produce_latency(self.produce_latency.as_ref(), total);
             result
         }))
@@ -355,14 +355,14 @@ impl InFlightRequest {
         let chunks = frame::encode_response(R::KEY, self.version, self.correlation_id, &response);
         let bytes: usize = chunks.iter().map(Bytes::len).sum();
         let Some(memory) = self.memory.as_ref().filter(|_| bytes > UNCHARGED_BYTES) else { return chunks };
-        let heap_bytes = bytes.saturating_sub(fetched_bytes(&response));
+        let heap_bytes = bytes.saturating_sub(shared_record_bytes(&response));
         drop(response);
         if heap_bytes <= UNCHARGED_BYTES { chunks } else { charge_response(memory, R::NAME, chunks, heap_bytes) }
     }
 }
 
 /// The records in a Fetch response that the encoder did not copy. The handler has charged them already.
-fn fetched_bytes(response: &dyn Any) -> usize {
+fn shared_record_bytes(response: &dyn Any) -> usize {
     let topics = response.downcast_ref::<FetchResponse>().map(|fetch| &fetch.responses[..]).unwrap_or_default();
     let records = topics.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| partition.records.as_ref());
     records.flat_map(|records| records.chunks()).map(Bytes::len).filter(|bytes| *bytes >= SHARED_MIN_BYTES).sum()
@@ -394,7 +394,7 @@ const UNAUTHENTICATED_APIS: [i16; 3] =
 /// The first byte of a Kerberos token. Clients before Kafka 0.10 send the token without a handshake.
 const KERBEROS_TOKEN_TAG: u8 = 0x60;
 
-/// Starts one request. Returns when its effects are ordered before those of the next.
+/// Starts one request. Returns once it has taken effect, so that the connection's next request may start.
 pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>, mut frame: Frame) -> EncodedOutcome {
     if let Some(session) = &connection.session {
         if session.expects_raw_frames() {
@@ -435,7 +435,7 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
             drop(frame.permit);
             outcome
         }
-        // ApiVersions is answered even in an unsupported version, because the response lists the supported ones.
+        // ApiVersions gets a response even in an unsupported version, because the response lists the supported ones.
         Some(route) if key == ApiVersionsRequest::KEY => {
             EncodedOutcome::Respond(handlers::api_versions::unsupported_version_response(&context, route.api_version()))
         }
@@ -470,7 +470,7 @@ async fn reject_unauthenticated(session: &SaslSession, validity: SessionValidity
     };
     match validity {
         SessionValidity::Unauthenticated => sleep(session.reject(reason)).await,
-        _ => session.end(reason),
+        _ => session.record_session_end(reason),
     }
     EncodedOutcome::Close
 }

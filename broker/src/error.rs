@@ -9,7 +9,7 @@ use storage::{AppendError, ReadError, RecordError, StorageError};
 use tracing::{error, warn};
 
 /// The error when a coordinator cannot read its log.
-pub(crate) type PartitionError = ReadError;
+pub(crate) type CoordinatorLoadError = ReadError;
 
 /// Why an append was rejected.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejecti
         AppendError::TransactionCoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
         // Clients retry until another transaction has ended.
         AppendError::TooManyTransactions { .. } => ErrorCode::CONCURRENT_TRANSACTIONS,
-        AppendError::Storage(error) => storage_code(partition, "append", error),
+        AppendError::Storage(error) => storage_error_code(partition, "append", error),
         // Normally not returned to a client, because the append is retried on another thread.
         AppendError::NeedsBlockingThread(_) => ErrorCode::REQUEST_TIMED_OUT,
         AppendError::Closed | AppendError::NotLeader | AppendError::ConcurrentWrite => {
@@ -102,16 +102,16 @@ pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejecti
 }
 
 /// Maps a read error to its error code.
-pub(crate) fn read_code(partition: &impl Display, error: &ReadError) -> ErrorCode {
+pub(crate) fn read_error_code(partition: &impl Display, error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-        ReadError::Storage(error) => storage_code(partition, "read", error),
+        ReadError::Storage(error) => storage_error_code(partition, "read", error),
         ReadError::Closed => ErrorCode::NOT_LEADER_OR_FOLLOWER,
     }
 }
 
 /// Logs a storage error and returns its error code.
-pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &StorageError) -> ErrorCode {
+pub(crate) fn storage_error_code(partition: &impl Display, operation: &str, error: &StorageError) -> ErrorCode {
     match error {
         StorageError::Closed | StorageError::IsLeader => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
         // Already logged when the directory went offline.
@@ -123,7 +123,7 @@ pub(crate) fn storage_code(partition: &impl Display, operation: &str, error: &St
 }
 
 /// Maps a failed metadata proposal to its error code.
-pub(crate) fn propose_code(error: &ProposeError) -> ErrorCode {
+pub(crate) fn propose_error_code(error: &ProposeError) -> ErrorCode {
     match error {
         ProposeError::NotLeader { .. } | ProposeError::Stopped => ErrorCode::NOT_CONTROLLER,
         ProposeError::TooLarge { .. } => ErrorCode::POLICY_VIOLATION,

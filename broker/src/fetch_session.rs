@@ -51,7 +51,7 @@ struct CachedPartition {
 /// The state of one session.
 struct FetchSession {
     next_epoch: i32,
-    by_id: bool,
+    uses_topic_ids: bool,
     last_used: Instant,
     /// Partitions in response order. A partition that returned data moves to the end, so that none starves.
     ordered: BTreeMap<u64, CachedPartition>,
@@ -63,10 +63,10 @@ struct FetchSession {
 }
 
 impl FetchSession {
-    fn new(by_id: bool, wanted: &[FetchTarget], permit: BytePermit) -> FetchSession {
+    fn new(uses_topic_ids: bool, wanted: &[FetchTarget], permit: BytePermit) -> FetchSession {
         let mut session = FetchSession {
             next_epoch: 1,
-            by_id,
+            uses_topic_ids,
             last_used: Instant::now(),
             ordered: BTreeMap::new(),
             positions: BTreeMap::new(),
@@ -125,7 +125,7 @@ impl FetchSession {
 pub(crate) struct SessionRequest {
     pub(crate) session_id: i32,
     pub(crate) epoch: i32,
-    pub(crate) by_id: bool,
+    pub(crate) uses_topic_ids: bool,
     pub(crate) targets: Vec<FetchTarget>,
     pub(crate) forgotten: Vec<(TopicKey, i32)>,
 }
@@ -204,12 +204,12 @@ impl SessionCache {
 
     fn create(&self, request: SessionRequest) -> FetchPlan {
         let (now, mut permit) = (Instant::now(), BytePermit::empty(Arc::clone(&self.budget)));
-        let bytes = request.targets.iter().map(|wanted| cached_bytes(&wanted.topic)).sum();
+        let bytes = request.targets.iter().map(|target| cached_bytes(&target.topic)).sum();
         let mut has_capacity = !request.targets.is_empty() && self.ensure_free_slot(now);
         while has_capacity && !permit.try_grow_to(bytes) {
             has_capacity = self.evict_idle(now);
         }
-        let create_session = || self.insert(FetchSession::new(request.by_id, &request.targets, permit));
+        let create_session = || self.insert(FetchSession::new(request.uses_topic_ids, &request.targets, permit));
         let (session_id, session) = has_capacity.then(create_session).flatten().unzip();
         let session_id = session_id.unwrap_or(NO_SESSION);
         FetchPlan { session_id, targets: request.targets, session, incremental: false }
@@ -258,7 +258,7 @@ impl SessionCache {
             return Err(ErrorCode::INVALID_FETCH_SESSION_EPOCH);
         }
         let has_topics = !request.targets.is_empty() || !request.forgotten.is_empty();
-        if has_topics && locked.by_id != request.by_id {
+        if has_topics && locked.uses_topic_ids != request.uses_topic_ids {
             return Err(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR);
         }
         locked.next_epoch = if locked.next_epoch == i32::MAX { 1 } else { locked.next_epoch + 1 };
@@ -291,7 +291,7 @@ mod tests {
 
     use super::*;
 
-    fn wanted(partition: i32, fetch_offset: i64) -> FetchTarget {
+    fn fetch_target(partition: i32, fetch_offset: i64) -> FetchTarget {
         let topic = TopicKey::Name("t".into());
         FetchTarget {
             topic,
@@ -303,8 +303,8 @@ mod tests {
         }
     }
 
-    fn request(session_id: i32, epoch: i32, wanted: Vec<FetchTarget>) -> SessionRequest {
-        SessionRequest { session_id, epoch, by_id: false, targets: wanted, forgotten: Vec::new() }
+    fn request(session_id: i32, epoch: i32, targets: Vec<FetchTarget>) -> SessionRequest {
+        SessionRequest { session_id, epoch, uses_topic_ids: false, targets, forgotten: Vec::new() }
     }
 
     fn summary(high_watermark: i64, has_records: bool) -> PartitionSummary {
@@ -314,12 +314,12 @@ mod tests {
     #[test]
     fn incremental_response_includes_only_changed_partitions() {
         let cache = SessionCache::new(10, 1 << 20);
-        let full = cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
+        let full = cache.plan(request(0, 0, vec![fetch_target(0, 0), fetch_target(1, 0)])).unwrap();
         assert!(full.session_id > 0);
         let topic = TopicKey::Name("t".into());
         assert!(full.record_result(&topic, 0, summary(5, true)) && full.record_result(&topic, 1, summary(7, false)));
 
-        let next = cache.plan(request(full.session_id, 1, vec![wanted(0, 5)])).unwrap();
+        let next = cache.plan(request(full.session_id, 1, vec![fetch_target(0, 5)])).unwrap();
         // Partition 0 returned data before, so it comes last now.
         let order: Vec<_> = next.targets.iter().map(|w| (w.partition, w.fetch_offset)).collect();
         assert_eq!(order, [(1, 0), (0, 5)]);
@@ -330,7 +330,7 @@ mod tests {
     #[test]
     fn partition_error_is_included_until_it_clears() {
         let cache = SessionCache::new(10, 1 << 20);
-        let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
+        let full = cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
         let topic = TopicKey::Name("t".into());
         full.record_result(&topic, 0, summary(5, false));
         let next = cache.plan(request(full.session_id, 1, vec![])).unwrap();
@@ -343,19 +343,20 @@ mod tests {
     #[test]
     fn wrong_session_ids_and_epochs_are_rejected() {
         let cache = SessionCache::new(10, 1 << 20);
-        let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
+        let full = cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
         let unknown = cache.plan(request(full.session_id ^ 1, 1, vec![])).err();
         assert_eq!(unknown, Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
         let early = cache.plan(request(full.session_id, 2, vec![])).err();
         assert_eq!(early, Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
-        let by_id = SessionRequest { by_id: true, ..request(full.session_id, 1, vec![wanted(0, 0)]) };
-        assert_eq!(cache.plan(by_id).err(), Some(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
+        let uses_topic_ids =
+            SessionRequest { uses_topic_ids: true, ..request(full.session_id, 1, vec![fetch_target(0, 0)]) };
+        assert_eq!(cache.plan(uses_topic_ids).err(), Some(ErrorCode::FETCH_SESSION_TOPIC_ID_ERROR));
     }
 
     #[test]
     fn session_ids_are_unpredictable() {
         let cache = SessionCache::new(20, 1 << 20);
-        let create_session = |_| cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap().session_id;
+        let create_session = |_| cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap().session_id;
         let ids: Vec<i32> = (0..20).map(create_session).collect();
         let steps: BTreeSet<i32> = ids.windows(2).map(|pair| pair[1].wrapping_sub(pair[0])).collect();
         assert_eq!(steps.len(), ids.len() - 1, "{ids:?}");
@@ -364,8 +365,8 @@ mod tests {
     #[test]
     fn full_cache_responds_without_a_session() {
         let cache = SessionCache::new(1, 1 << 20);
-        let first = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
-        let second = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
+        let first = cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
+        let second = cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
         assert_eq!(second.session_id, NO_SESSION);
         cache.plan(request(first.session_id, FINAL_EPOCH, vec![])).unwrap();
         assert_eq!(cache.sessions.len(), 0);
@@ -374,8 +375,8 @@ mod tests {
     #[test]
     fn idle_session_is_evicted_and_counted() {
         let cache = SessionCache::new(2, 1 << 20);
-        cache.plan(request(0, 0, vec![wanted(0, 0), wanted(1, 0)])).unwrap();
-        cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
+        cache.plan(request(0, 0, vec![fetch_target(0, 0), fetch_target(1, 0)])).unwrap();
+        cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
         assert_eq!((cache.count(), cache.partition_count()), (2, 3));
         let now = Instant::now();
         assert!(!cache.ensure_free_slot(now + EVICTION_AGE / 2));
@@ -387,7 +388,7 @@ mod tests {
     #[test]
     fn forgetting_all_partitions_closes_the_session() {
         let cache = SessionCache::new(10, 1 << 20);
-        let full = cache.plan(request(0, 0, vec![wanted(0, 0)])).unwrap();
+        let full = cache.plan(request(0, 0, vec![fetch_target(0, 0)])).unwrap();
         let forgotten = vec![(TopicKey::Name("t".into()), 0)];
         let next = cache.plan(SessionRequest { forgotten, ..request(full.session_id, 1, vec![]) }).unwrap();
         assert_eq!((next.session_id, next.targets.len(), cache.sessions.len()), (NO_SESSION, 0, 0));
@@ -396,7 +397,7 @@ mod tests {
     #[test]
     fn sessions_are_limited_by_bytes() {
         let cache = SessionCache::new(10, 16 << 10);
-        let partitions = |range: std::ops::Range<i32>| range.map(|partition| wanted(partition, 0)).collect();
+        let partitions = |range: std::ops::Range<i32>| range.map(|partition| fetch_target(partition, 0)).collect();
         assert_eq!(cache.plan(request(0, 0, partitions(0..100))).unwrap().session_id, NO_SESSION);
 
         let id = cache.plan(request(0, 0, partitions(0..40))).unwrap().session_id;

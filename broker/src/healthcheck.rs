@@ -16,8 +16,8 @@ use crate::config::{ConfigInput, ConfigSource};
 /// The connect and read timeout. It is below the 30 s default after which container health checks give up, and above
 /// any delay that a stalled disk causes for a request that needs no disk.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// ApiVersions v0, correlation id 1, no client id: the one request that every broker answers.
-const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
+/// ApiVersions v0, correlation id 1, no client id: the one request that every broker responds to.
+const API_VERSIONS_REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
 /// The response prefix: size, correlation id and error code.
 const RESPONSE_PREFIX_BYTES: usize = 10;
 
@@ -112,7 +112,7 @@ fn probe(address: SocketAddr, tls: Option<&Arc<ClientConfig>>) -> Result<(), Str
 
 fn probe_stream(address: SocketAddr, mut stream: impl Read + Write) -> Result<(), String> {
     let failed = |error: io::Error| format!("{address}: {error}");
-    stream.write_all(&REQUEST).map_err(failed)?;
+    stream.write_all(&API_VERSIONS_REQUEST).map_err(failed)?;
     let mut response = [0; RESPONSE_PREFIX_BYTES];
     stream.read_exact(&mut response).map_err(failed)?;
     let (correlation_id, error_code) = (&response[4..8], &response[8..10]);
@@ -135,13 +135,13 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let peer = std::thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
-            let mut request = [0; REQUEST.len()];
+            let mut request = [0; API_VERSIONS_REQUEST.len()];
             stream.read_exact(&mut request).unwrap();
             stream.write_all(response).unwrap();
             request
         });
         let outcome = probe(address, None);
-        assert_eq!(peer.join().unwrap(), REQUEST);
+        assert_eq!(peer.join().unwrap(), API_VERSIONS_REQUEST);
         outcome
     }
 

@@ -32,7 +32,7 @@ mod partition;
 mod principal;
 mod quota;
 mod ready_lines;
-pub mod reference;
+pub mod reference_docs;
 mod replication;
 mod run;
 mod schema_registry;

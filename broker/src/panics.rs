@@ -170,7 +170,7 @@ mod tests {
         let survivor = child("contained");
         let log = String::from_utf8_lossy(&survivor.stderr);
         assert!(survivor.status.success(), "{log}");
-        let is_report = |line: &str| ["ERROR", "planned", "panics.rs"].iter().all(|word| line.contains(word));
+        let is_report = |line: &str| ["ERROR", "injected panic", "panics.rs"].iter().all(|word| line.contains(word));
         assert!(log.lines().count() == 4 && log.lines().all(is_report), "one line per panic: {log}");
         for scenario in ["data plane", "other task", "after a contained panic"] {
             assert_eq!(child(scenario).status.signal(), Some(Signal::ABORT.as_raw()), "{scenario}");

@@ -63,14 +63,14 @@ pub fn run(input: ConfigInput) -> ExitCode {
 /// Why a node stopped cleanly.
 enum ExitReason {
     Stopped,
-    /// It was standalone, and another node asked to join it.
+    /// It was standalone, and another node requested to join it.
     JoinRequested,
 }
 
-/// Replaces this process with a new run of the same command, under the same process id. Unlike a restart within the process,
-/// this leaves no task, lock or mapping of the standalone run behind. Returns only on failure.
+/// Re-executes the same command under the same process id. Unlike a restart within the process,
+/// this leaves no task, lock or mapping of the standalone broker behind. Returns only on failure.
 fn restart() -> std::io::Error {
-    // The link still works after an upgrade has replaced the file, but would rename the process.
+    // `/proc/self/exe` still works after an upgrade has replaced the binary, but it would change the process name.
     let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec()

@@ -140,14 +140,14 @@ pub(crate) async fn start_cancellable(
     let certificates = prepare_certificates(&config).await?;
     let membership = config.membership.clone();
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
-    let members = membership.as_deref().map(bind_controllers).transpose()?;
+    let multi_node = membership.as_deref().map(bind_controllers).transpose()?;
     let health = Health::new();
     let memory_bytes = config.limits.memory_bytes;
     let http =
         serve_http(config.http.as_ref(), |http| MainRoutes::new(&health, http), &health, &certificates, memory_bytes)?;
     let registry =
         serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
-    let joining = join_cluster(source, &config, certificates, members, &listeners, &health);
+    let joining = join_cluster(source, &config, certificates, multi_node, &listeners, &health);
     let JoinedBroker { broker, session, flusher, flusher_thread, stop } = match membership {
         None => joining.await?,
         Some(nodes) => {
@@ -245,21 +245,21 @@ async fn join_cluster(
     source: ConfigSource,
     config: &BrokerConfig,
     certificates: Vec<Arc<ListenerCertificates>>,
-    members: Option<MultiNodeConfig>,
+    multi_node: Option<MultiNodeConfig>,
     listeners: &[BoundListener],
     health: &Arc<Health>,
 ) -> Result<JoinedBroker, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
-    let quorum = start_quorum(config.quorum(members), health).await?;
+    let quorum = start_quorum(config.quorum(multi_node), health).await?;
     // As at runtime, an invalid dynamic setting is not fatal. It could not be removed if it prevented startup.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
         error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
     }));
     let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
-    let peer_keys =
-        PeerCredentials::load(&config.inter_broker, secret.map(Secret::reveal)).map_err(BrokerError::Config)?;
+    let peer_credentials = PeerCredentials::load(&config.inter_broker_security, secret.map(Secret::reveal))
+        .map_err(BrokerError::Config)?;
     let (flusher, flusher_thread) = Flusher::start()?;
     let log_dir = Arc::new(LogDir::open(Arc::new(OsDisk), config.data_dir(), config.shared_limits())?);
     let is_new = quorum.image().broker(node_id).is_none();
@@ -276,7 +276,7 @@ async fn join_cluster(
     }
     let mut session_seed = [0; 4];
     getrandom::fill(&mut session_seed).map_err(io::Error::other)?;
-    let cluster = Cluster::new(source, quorum, broker_epoch, Arc::clone(&partitions), peer_keys);
+    let cluster = Cluster::new(source, quorum, broker_epoch, Arc::clone(&partitions), peer_credentials);
     let authn = Authenticators::new(certificates, &partitions);
     let broker = Arc::new(Broker::new(Arc::clone(&cluster), authn, u32::from_ne_bytes(session_seed)));
     health.attach(&broker);
@@ -310,7 +310,7 @@ async fn join_cluster(
     Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop })
 }
 
-/// Starts the metadata quorum. Meanwhile `/readyz` says why it waits.
+/// Starts the metadata quorum. Meanwhile `/readyz` reports what it is waiting for.
 async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, BrokerError> {
     let mut reasons = config.wait_reason.subscribe();
     let publish = async {
@@ -347,7 +347,7 @@ fn serve_http<R: Routes>(
         .map_err(|source| BrokerError::ListenHttp { key: listener.service.key, address: listener.to_string(), source })
 }
 
-/// Generates any certificates that the configuration asks for, and loads those of all listeners.
+/// Generates any certificates that the configuration requires, and loads those of all listeners.
 async fn prepare_certificates(config: &BrokerConfig) -> Result<Vec<Arc<ListenerCertificates>>, BrokerError> {
     let config = config.clone();
     let prepared = tokio::task::spawn_blocking(move || {
@@ -416,7 +416,7 @@ impl RunningBroker {
         self.registry.as_ref().map(HttpServer::address)
     }
 
-    /// Resolves when another node has asked to join this standalone node, which must then be restarted to admit it.
+    /// Resolves when another node has requested to join this standalone node, which must then be restarted to admit it.
     pub(crate) async fn join_requested(&self) {
         if !self.is_joinable {
             return pending().await;

@@ -90,13 +90,13 @@ fn allocations_per_request_are_bounded_regardless_of_record_count() {
             failures.push(line);
         }
     };
-    for (version, names) in [(12, "by name"), (13, "by id")] {
-        let counts = BATCHES.map(|batch| client.allocations_per_request(&produce(version, id, batch)));
-        check(&format!("Produce {names}"), counts);
+    for (version, addressing) in [(12, "by name"), (13, "by id")] {
+        let counts = BATCHES.map(|batch| client.allocations_per_request(&produce_frames(version, id, batch)));
+        check(&format!("Produce {addressing}"), counts);
     }
-    for (version, names) in [(12, "by name"), (17, "by id")] {
+    for (version, addressing) in [(12, "by name"), (17, "by id")] {
         let counts = BATCHES.map(|batch| client.allocations_per_fetch(version, id, batch));
-        check(&format!("Fetch {names}"), counts);
+        check(&format!("Fetch {addressing}"), counts);
     }
     let bytes = idle_tls_connection_bytes(running.addresses()[1], ca.certificate_pem());
     println!("{bytes} bytes for an idle connection by TLS");
@@ -107,7 +107,7 @@ fn allocations_per_request_are_bounded_regardless_of_record_count() {
 }
 
 /// Builds the produce requests of a measurement, each with one batch and acks=1.
-fn produce(version: i16, topic_id: Uuid, batch: BatchShape) -> Vec<Bytes> {
+fn produce_frames(version: i16, topic_id: Uuid, batch: BatchShape) -> Vec<Bytes> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis() as i64;
     let mut builder = BatchBuilder::new(0);
     for _ in 0..batch.records {
@@ -120,7 +120,13 @@ fn produce(version: i16, topic_id: Uuid, batch: BatchShape) -> Vec<Bytes> {
 }
 
 /// Builds one fetch request from `offset` for each of the session's `epochs`.
-fn fetch(version: i16, topic_id: Uuid, session_id: i32, offset: i64, epochs: std::ops::Range<i32>) -> Vec<Bytes> {
+fn fetch_frames(
+    version: i16,
+    topic_id: Uuid,
+    session_id: i32,
+    offset: i64,
+    epochs: std::ops::Range<i32>,
+) -> Vec<Bytes> {
     let encode_fetch =
         |session_epoch| encode(&FetchRequest { session_id, session_epoch, ..fetch_request(topic_id, offset) }, version);
     epochs.map(encode_fetch).collect()
@@ -234,14 +240,14 @@ impl Client {
     fn allocations_per_fetch(&mut self, version: i16, id: Uuid, batch: BatchShape) -> f64 {
         // Fetch first, because the tail cache skips logs that have no reader.
         self.round_trip(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
-        let size = self.round_trip(&produce(13, id, batch)[0]);
+        let size = self.round_trip(&produce_frames(13, id, batch)[0]);
         let appended = self.read::<ProduceRequest>(size, 13);
         let offset = appended.responses[0].partition_responses[0].base_offset;
-        let size = self.round_trip(&fetch(version, id, 0, offset, 0..1)[0]);
+        let size = self.round_trip(&fetch_frames(version, id, 0, offset, 0..1)[0]);
         assert!(size > batch.records * batch.value_bytes, "the response contains the batch");
         let opened = self.read::<FetchRequest>(size, version);
         assert!(opened.session_id > 0);
         let epochs = 1..(1 + WARM_UP + ROUNDS * REQUESTS) as i32;
-        self.allocations_per_request(&fetch(version, id, opened.session_id, offset, epochs))
+        self.allocations_per_request(&fetch_frames(version, id, opened.session_id, offset, epochs))
     }
 }

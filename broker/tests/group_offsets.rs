@@ -38,9 +38,9 @@ fn acknowledged_offsets_survive_crashes_and_never_regress() {
     run_seeds("group offsets", SEEDS, 3_000, |seed| Simulation::new(seed).run());
 }
 
-struct NoLimit;
+struct NoThrottle;
 
-impl Throttler for NoLimit {
+impl Throttler for NoThrottle {
     fn throttle(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         !is_cancelled()
     }
@@ -53,7 +53,7 @@ struct Simulation {
     /// The committed offsets after each batch since the last startup. The first entry is the recovered state.
     history: Vec<CommittedOffsets>,
     /// Index of the last flushed entry of `history`.
-    flushed: usize,
+    flushed_index: usize,
     clock_ms: i64,
 }
 
@@ -78,18 +78,18 @@ impl Simulation {
             ..LogConfig::default()
         };
         let history = vec![CommittedOffsets::new()];
-        Simulation { rng, disk: SimDisk::default(), config, history, flushed: 0, clock_ms: 1_000_000 }
+        Simulation { rng, disk: SimDisk::default(), config, history, flushed_index: 0, clock_ms: 1_000_000 }
     }
 
     fn run(mut self) -> u64 {
         for _ in 0..RESTARTS {
-            self.disk.fail_after(self.rng.u64(..250));
+            self.disk.fail_power_after(self.rng.u64(..250));
             // Any error here is caused by the simulated power failure.
             let _ = self.run_until_failure();
             self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
-                self.disk.fail_after(self.rng.u64(..25));
+                self.disk.fail_power_after(self.rng.u64(..25));
                 let _ = self.open();
                 self.crash();
             }
@@ -116,7 +116,7 @@ impl Simulation {
         let partition = TopicPartition { topic: Arc::from("__consumer_offsets"), index: 7 };
         let log = dir.open_log(&partition, Uuid::from_random([9; 16]).unwrap(), self.config.clone())?;
         let mut machine = GroupCoordinator::new(GroupConfig::default());
-        load(&log, &mut machine);
+        replay_log(&log, &mut machine);
         machine.on_loaded(self.now());
         Ok(OpenPartition { dir, log, machine })
     }
@@ -129,13 +129,13 @@ impl Simulation {
                 0..12 => self.submit(&mut open, now)?,
                 12..16 => {
                     open.log.flush()?;
-                    self.flushed = self.history.len() - 1;
+                    self.flushed_index = self.history.len() - 1;
                 }
                 16 => open.dir.checkpoint(std::iter::once(&open.log))?,
-                17 | 18 => drop(open.log.compact(now.wall_ms, CLEANER_MAP_BYTES, &NoLimit)?),
+                17 | 18 => drop(open.log.compact(now.wall_ms, CLEANER_MAP_BYTES, &NoThrottle)?),
                 _ => {
                     open.log.close()?;
-                    self.flushed = self.history.len() - 1;
+                    self.flushed_index = self.history.len() - 1;
                     open.dir.close_clean(std::iter::once(&open.log))?;
                     return Ok(());
                 }
@@ -152,7 +152,7 @@ impl Simulation {
             after.retain(|(group, _), _| *group != group_id);
             GroupRequest::DeleteGroups(vec![group_id])
         } else {
-            self.commit(group_id, &mut after)
+            self.commit_request(group_id, &mut after)
         };
         let output = open.machine.handle(now, ReplyTo(1), request);
         assert_eq!(output.replies.len(), 1);
@@ -171,7 +171,7 @@ impl Simulation {
     }
 
     /// Advances the group's offsets in a random subset of partitions.
-    fn commit(&mut self, group_id: String, after: &mut CommittedOffsets) -> GroupRequest {
+    fn commit_request(&mut self, group_id: String, after: &mut CommittedOffsets) -> GroupRequest {
         let mut partitions = Vec::new();
         for partition_index in 0..PARTITIONS {
             if self.rng.bool() {
@@ -218,15 +218,15 @@ impl Simulation {
                 found.insert((group.group_id.clone(), partition.partition_index), partition.committed_offset);
             }
         }
-        let possible = &self.history[self.flushed..];
+        let possible = &self.history[self.flushed_index..];
         assert!(possible.contains(&found), "{found:?} was never committed since the last flush: {possible:#?}");
         assert_eq!(open.log.flushed_offset(), open.log.log_end_offset());
-        (self.history, self.flushed) = (vec![found], 0);
+        (self.history, self.flushed_index) = (vec![found], 0);
     }
 }
 
 /// Replays every record into the state machine, as at startup.
-fn load(log: &PartitionLog, machine: &mut GroupCoordinator) {
+fn replay_log(log: &PartitionLog, machine: &mut GroupCoordinator) {
     let mut offset = log.log_start_offset();
     while offset < log.log_end_offset() {
         let before = offset;

@@ -51,7 +51,7 @@ pub enum Invocation {
         config: Option<PathBuf>,
     },
     /// Run a native subcommand.
-    Tool(Tool),
+    Native(NativeInvocation),
     /// Run a Kafka-compatible tool.
     KafkaTool(KafkaToolCall),
     /// Print the completion script for this shell.
@@ -62,7 +62,7 @@ pub enum Invocation {
 
 /// A native subcommand with its global options.
 #[derive(Debug)]
-pub struct Tool {
+pub struct NativeInvocation {
     /// Comma-separated `host:port` addresses, if given.
     pub(crate) bootstrap: Option<String>,
     /// The client properties file.
@@ -290,7 +290,7 @@ impl CommandLine {
         };
         let bootstrap = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
         let config = command_config.or_else(|| environment(CONFIG_VARIABLE).map(PathBuf::from));
-        Ok(Invocation::Tool(Tool { bootstrap, config, subcommand }))
+        Ok(Invocation::Native(NativeInvocation { bootstrap, config, subcommand }))
     }
 }
 
@@ -352,9 +352,9 @@ mod tests {
     }
 
     #[test]
-    fn the_broker_address_comes_from_the_option_then_the_environment() {
+    fn bootstrap_option_overrides_environment() {
         let bootstrap = |args, environment| match parse(args, environment).unwrap() {
-            Invocation::Tool(tool) => tool.bootstrap,
+            Invocation::Native(tool) => tool.bootstrap,
             other => panic!("{args} should parse as a tool: {other:?}"),
         };
         assert_eq!(bootstrap("topic list", None), None);

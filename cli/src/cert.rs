@@ -13,12 +13,12 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
 
-use crate::broker_settings::BrokerSettings;
+use crate::broker_settings::BrokerSettingsLoader;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::small_file::read_text;
 
-const CA: &str = "ca";
+const CA_FILE_STEM: &str = "ca";
 const CA_NAME: &str = "Ottla CA";
 /// Ten years, because replacing the CA means updating every truststore by hand.
 const CA_DAYS: u32 = 3650;
@@ -84,7 +84,7 @@ struct CertArgs {
     force: bool,
 }
 
-pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettings) -> Outcome {
+pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettingsLoader) -> Outcome {
     match subcommand {
         CertCommand::Server(args) => {
             let settings = settings(args.config.clone()).map_err(Failure::Input)?;
@@ -110,7 +110,7 @@ pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettings) -> Outcome
                     args.name
                 )));
             }
-            if [CA, "server"].contains(&args.name.as_str()) {
+            if [CA_FILE_STEM, "server"].contains(&args.name.as_str()) {
                 return Err(Failure::Input(format!(
                     "the name {} is reserved for the CA and server files; choose another name",
                     args.name
@@ -143,16 +143,16 @@ fn trust_instructions(dir: &Path) -> String {
     )
 }
 
-/// Returns the distinct host names and addresses for a broker certificate: `given`, then the advertised hosts, the
+/// Returns the distinct host names and addresses for a broker certificate: `extra_names`, then the advertised hosts, the
 /// listener hosts and the local names.
-fn names(given: &[String], advertised: &str, listeners: &str) -> Vec<String> {
+fn names(extra_names: &[String], advertised: &str, listeners: &str) -> Vec<String> {
     let listener_hosts = advertised.split(',').chain(listeners.split(',')).filter_map(host);
-    let machine = rustix::system::uname();
-    let hostname = &*machine.nodename().to_string_lossy();
+    let uname = rustix::system::uname();
+    let hostname = &*uname.nodename().to_string_lossy();
     // Containers reach their host as `host.docker.internal`.
     let local_names = [hostname, "localhost", "127.0.0.1", "::1", "host.docker.internal"].map(str::to_owned);
     let mut seen = BTreeSet::new();
-    let all = given.iter().map(|name| name.trim().to_owned()).chain(listener_hosts).chain(local_names);
+    let all = extra_names.iter().map(|name| name.trim().to_owned()).chain(listener_hosts).chain(local_names);
     all.filter(|name| !name.is_empty() && seen.insert(name.to_ascii_lowercase())).collect()
 }
 
@@ -161,8 +161,8 @@ fn host(listener: &str) -> Option<String> {
     let (_, address) = listener.trim().split_once("://")?;
     let (host, _) = address.rsplit_once(':')?;
     let host = host.trim_start_matches('[').trim_end_matches(']');
-    let is_any = host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
-    (!is_any).then(|| host.to_owned())
+    let is_wildcard = host.is_empty() || host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified());
+    (!is_wildcard).then(|| host.to_owned())
 }
 
 fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Outcome {
@@ -177,11 +177,11 @@ fn issue(args: &CertArgs, stem: &str, common_name: &str, names: &[String]) -> Ou
     let issued = ca.issue(common_name, names, *days).map_err(Failure::Input)?;
     let (chain, key) = (&issued.certificate_pem, issued.key_pem.reveal());
     let p12 = issued.pkcs12(&Secret::new(password)).map_err(Failure::Input)?;
-    write(&path("crt"), chain.as_bytes(), false)?;
-    write(&path("key"), key.as_bytes(), true)?;
-    write(&path("p12"), &p12, true)?;
+    replace_file(&path("crt"), chain.as_bytes(), false)?;
+    replace_file(&path("key"), key.as_bytes(), true)?;
+    replace_file(&path("p12"), &p12, true)?;
     // The `.pem` file is written last, so its presence means that the set is complete.
-    write(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
+    replace_file(&path("pem"), format!("{key}{chain}").as_bytes(), true)?;
     print_text(&format!("created {0}.pem, {0}.crt, {0}.key and {0}.p12\n", dir.join(stem).display()))
 }
 
@@ -191,13 +191,13 @@ fn load_or_create_ca(dir: &Path) -> Result<CertificateAuthority, Failure> {
     match (certificate.exists(), key.exists()) {
         (true, true) => {
             let key = Secret::new(read_text(&key)?);
-            let in_file = |reason| Failure::Input(format!("{}: {reason}", certificate.display()));
-            CertificateAuthority::load(&read_text(&certificate)?, &key).map_err(in_file)
+            let to_failure = |reason| Failure::Input(format!("{}: {reason}", certificate.display()));
+            CertificateAuthority::load(&read_text(&certificate)?, &key).map_err(to_failure)
         }
         (false, false) => {
             let ca = CertificateAuthority::create(CA_NAME, CA_DAYS).map_err(Failure::Input)?;
-            write(&key, ca.key_pem().reveal().as_bytes(), true)?;
-            write(&certificate, ca.certificate_pem().as_bytes(), false)?;
+            replace_file(&key, ca.key_pem().reveal().as_bytes(), true)?;
+            replace_file(&certificate, ca.certificate_pem().as_bytes(), false)?;
             print_text(&format!(
                 "created a certificate authority (CA): {}; keep {} secret\n",
                 certificate.display(),
@@ -218,15 +218,15 @@ fn load_or_create_ca(dir: &Path) -> Result<CertificateAuthority, Failure> {
 }
 
 /// Replaces a file. A secret file is created with mode 0600, so other users can never read it.
-fn write(path: &Path, content: &[u8], is_secret: bool) -> Outcome {
-    let problem = |error: std::io::Error| Failure::Input(format!("{}: {error}", path.display()));
+fn replace_file(path: &Path, content: &[u8], is_secret: bool) -> Outcome {
+    let to_failure = |error: std::io::Error| Failure::Input(format!("{}: {error}", path.display()));
     match fs::remove_file(path) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(problem(error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => return Err(to_failure(error)),
         _ => {}
     }
     let mode = if is_secret { 0o600 } else { 0o644 };
     let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(path);
-    file.and_then(|mut file| file.write_all(content)).map_err(problem)
+    file.and_then(|mut file| file.write_all(content)).map_err(to_failure)
 }
 
 #[cfg(test)]

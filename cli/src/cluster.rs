@@ -20,7 +20,8 @@ struct ClusterDescription {
     /// The voters of the metadata quorum, including dedicated controllers.
     voters: Vec<Controller>,
     /// Under-replicated and offline partitions.
-    dangers: Vec<ProblemGroup>,
+    #[serde(rename = "dangers")]
+    partition_risks: Vec<ProblemGroup>,
 }
 
 #[derive(Serialize)]
@@ -31,7 +32,8 @@ struct Broker {
     rack: Option<String>,
     fenced: bool,
     /// For a fenced broker, the time since the controller last heard from it, if known.
-    silent_ms: Option<i64>,
+    #[serde(rename = "silent_ms")]
+    ms_since_contact: Option<i64>,
 }
 
 #[derive(Serialize)]
@@ -61,7 +63,7 @@ impl Controller {
 
 impl Broker {
     fn note(&self, controller: Option<i32>) -> String {
-        match (self.fenced, self.silent_ms) {
+        match (self.fenced, self.ms_since_contact) {
             (true, Some(ms)) => format!("fenced, last seen {} ago", duration(ms)),
             (true, None) => "fenced".into(),
             _ if controller.is_none() => "state unknown".into(),
@@ -73,27 +75,28 @@ impl Broker {
 
 pub(crate) async fn run(cluster: &Cluster, output: OutputArgs) -> Outcome {
     let connection = cluster.any().await?;
-    let Membership { cluster: found, controller, ms_since_contact, voters, endpoints } =
+    let Membership { cluster: description, controller, ms_since_contact, voters, endpoints } =
         Membership::query(&connection).await?;
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let metadata = connection.send(&request).await?;
     ClientError::check("the topics", metadata.error_code, None)?;
-    let dangers = partition_risks(Some(connection.as_ref()), &metadata, &ms_since_contact).await;
+    let risks = partition_risks(Some(connection.as_ref()), &metadata, &ms_since_contact).await;
     let broker = |broker: DescribeClusterBroker| Broker {
-        silent_ms: ms_since_contact.get(&broker.broker_id).copied().filter(|_| broker.is_fenced),
+        ms_since_contact: ms_since_contact.get(&broker.broker_id).copied().filter(|_| broker.is_fenced),
         broker: broker.broker_id,
         host: broker.host,
         port: broker.port,
         rack: broker.rack,
         fenced: broker.is_fenced,
     };
-    let brokers = found.brokers.into_iter().map(broker).collect();
+    let brokers = description.brokers.into_iter().map(broker).collect();
     let voters = voters.iter().map(|voter| Controller::new(voter, &endpoints)).collect();
-    let described = ClusterDescription { cluster_id: found.cluster_id, controller, brokers, voters, dangers };
-    print_as(output, &described, show)
+    let described =
+        ClusterDescription { cluster_id: description.cluster_id, controller, brokers, voters, partition_risks: risks };
+    print_as(output, &described, format_description)
 }
 
-fn show(described: &ClusterDescription) -> String {
+fn format_description(described: &ClusterDescription) -> String {
     let mut table = Table::new(&["BROKER", "HOST", "PORT", "RACK", "NOTE"]);
     for broker in &described.brokers {
         let (rack, note) = (broker.rack.clone().unwrap_or_default(), broker.note(described.controller));
@@ -114,7 +117,7 @@ fn show(described: &ClusterDescription) -> String {
         let (problem, remedy) = NO_CONTROLLER;
         text.push_str(&format!("{problem}: {remedy}\n"));
     }
-    for risk in &described.dangers {
+    for risk in &described.partition_risks {
         text.push_str(&format!("{}: {}\n", risk.what, risk.cure));
     }
     text

@@ -98,7 +98,7 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &ConfigCommand) -> Outcom
 
 impl EntityArgs {
     /// Returns the resource type, the resource name (empty for all brokers) and a description for messages.
-    fn entity(&self) -> (ResourceType, &str, String) {
+    fn resource(&self) -> (ResourceType, &str, String) {
         match (&self.topic, &self.broker, &self.group) {
             (Some(topic), _, _) => (ResourceType::Topic, topic, format!("topic {topic}")),
             (_, Some(broker), _) => (ResourceType::Broker, broker, format!("broker {broker}")),
@@ -109,7 +109,7 @@ impl EntityArgs {
 }
 
 async fn show(cluster: &Cluster, args: &ConfigShowArgs) -> Outcome {
-    let (kind, name, _) = args.entity.entity();
+    let (kind, name, _) = args.entity.resource();
     let described = configs::describe(cluster, kind, name).await?;
     let setting = |config: protocol::messages::describe_configs::DescribeConfigsResourceResult| Setting {
         name: config.name,
@@ -130,7 +130,7 @@ async fn show(cluster: &Cluster, args: &ConfigShowArgs) -> Outcome {
 }
 
 async fn alter(cluster: &Cluster, entity: &EntityArgs, changes: Vec<Change>) -> Outcome {
-    let (kind, name, text) = entity.entity();
+    let (kind, name, description) = entity.resource();
     configs::alter(cluster, kind, name, changes, false).await?;
-    print_text(&format!("updated the configuration of {text}\n"))
+    print_text(&format!("updated the configuration of {description}\n"))
 }

@@ -106,12 +106,12 @@ struct ConnectClient {
 }
 
 pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
-    let connect = ConnectClient::find(args.connect.as_deref(), properties).map_err(Failure::Input)?;
-    let path = |name: &str, end: &str| format!("/connectors/{}/{end}", percent_encoded(name));
+    let connect = ConnectClient::from_settings(args.connect.as_deref(), properties).map_err(Failure::Input)?;
+    let path = |name: &str, suffix: &str| format!("/connectors/{}/{suffix}", percent_encoded(name));
     match &args.command {
         ConnectorCommand::List(output) => list(&connect, *output),
         ConnectorCommand::Describe { name, output } => {
-            let status: Status = connect.read(&path(name, "status"))?;
+            let status: Status = connect.get_json(&path(name, "status"))?;
             print_as(*output, &status, format_status)
         }
         ConnectorCommand::Restart { name, task: None } => {
@@ -137,11 +137,11 @@ pub(crate) fn run(args: &ConnectorArgs, properties: &Properties) -> Outcome {
 }
 
 fn list(connect: &ConnectClient, output: OutputArgs) -> Outcome {
-    let found: BTreeMap<String, ListedConnector> = connect.read("/connectors?expand=status")?;
-    let all: Vec<Status> = found.into_values().map(|listed| listed.status).collect();
-    print_as(output, &all, |all| {
+    let found: BTreeMap<String, ListedConnector> = connect.get_json("/connectors?expand=status")?;
+    let statuses: Vec<Status> = found.into_values().map(|listed| listed.status).collect();
+    print_as(output, &statuses, |statuses| {
         let mut table = Table::new(&["CONNECTOR", "TYPE", "STATE", "TASKS", "FAILED"]);
-        for Status { name, kind, connector, tasks } in all {
+        for Status { name, kind, connector, tasks } in statuses {
             let failed = tasks.iter().filter(|task| task.run_state.state == "FAILED").count();
             let (count, state) = (tasks.len().to_string(), connector.state.to_lowercase());
             table.row([name.clone(), kind.clone(), state, count, failed.to_string()]);
@@ -160,12 +160,13 @@ fn format_status(status: &Status) -> String {
     let task_traces =
         status.tasks.iter().filter_map(|task| Some((format!("task {}", task.id), task.run_state.trace.as_ref()?)));
     let traces = trace.iter().map(|trace| ("the connector".to_owned(), trace)).chain(task_traces);
-    let traces: String = traces.map(|(what, trace)| format!("\n{what} failed:\n{}\n", trace.trim_end())).collect();
+    let traces: String =
+        traces.map(|(component, trace)| format!("\n{component} failed:\n{}\n", trace.trim_end())).collect();
     format!("{table}{traces}")
 }
 
 impl ConnectClient {
-    fn find(option: Option<&str>, properties: &Properties) -> Result<ConnectClient, String> {
+    fn from_settings(option: Option<&str>, properties: &Properties) -> Result<ConnectClient, String> {
         let variable = std::env::var(URL_VARIABLE).ok().filter(|url| !url.trim().is_empty());
         let base_url = match (option, &variable) {
             (Some(url), _) => HttpUrl::parse("--connect", url)?,
@@ -204,7 +205,7 @@ impl ConnectClient {
         }
     }
 
-    fn read<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
+    fn get_json<T: DeserializeOwned>(&self, target: &str) -> Result<T, Failure> {
         let invalid_response =
             |error| format!("{} did not return a Kafka Connect response: {error}", self.base_url.text);
         serde_json::from_slice(&self.send("GET", target)?).map_err(|error| Failure::Input(invalid_response(error)))

@@ -141,7 +141,7 @@ impl Failure {
             Failure::Client(error) | Failure::Exception(error) => {
                 authentication_remedy(error).or_else(|| error.code().and_then(remedy_for_code))
             }
-            Failure::Registry(rejection) => rejection.remedy(),
+            Failure::Registry(error) => error.remedy(),
             Failure::Io(_) | Failure::Input(_) | Failure::Usage(_) | Failure::AlreadyReported | Failure::Several(_) => {
                 None
             }
@@ -217,7 +217,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Failure::Client(error) | Failure::Exception(error) => f.write_str(&escape::line(&error.to_string())),
-            Failure::Registry(rejection) => rejection.fmt(f),
+            Failure::Registry(error) => error.fmt(f),
             Failure::Io(error) => error.fmt(f),
             Failure::Input(text) | Failure::Usage(text) => f.write_str(text),
             Failure::AlreadyReported => Ok(()),

@@ -20,10 +20,10 @@ const TOPICS_MAX: usize = 200;
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ISR: &str = "min.insync.replicas";
 /// The resource type codes of DescribeConfigs.
-const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+const TOPIC_RESOURCE_TYPE: i8 = 2;
+const BROKER_RESOURCE_TYPE: i8 = 4;
 /// The settings that list the controllers.
-const CONTROLLER_LISTS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
+const CONTROLLER_LIST_KEYS: [&str; 2] = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
 
 /// The cluster's membership.
 pub(crate) struct Membership {
@@ -46,7 +46,7 @@ impl Membership {
         let mut cluster = connection.send(&request).await?;
         ClientError::check("the cluster", cluster.error_code, cluster.error_message.take())?;
         cluster.brokers.sort_by_key(|broker| broker.broker_id);
-        let (controller, quorum) = match quorum::describe_at(connection).await {
+        let (controller, quorum) = match quorum::describe_with_connection(connection).await {
             Ok(quorum) => (Some(quorum.state.leader_id), Some(quorum)),
             Err(error) if is_unsupported_or_unauthorized(&error) => (Some(cluster.controller_id), None),
             Err(ClientError::Kafka { .. }) => (None, None),
@@ -96,7 +96,7 @@ pub(crate) async fn min_isrs(
     let names: Vec<String> = topics.filter_map(|topic| topic.name.clone()).collect();
     let mut found = BTreeMap::new();
     for names in names.chunks(TOPICS_MAX) {
-        let Some(values) = settings(connection, TOPIC, names, &[MIN_ISR]).await else { break };
+        let Some(values) = describe_configs(connection, TOPIC_RESOURCE_TYPE, names, &[MIN_ISR]).await else { break };
         found.extend(values.into_iter().filter_map(|(topic, value)| Some((topic, value.parse().ok()?))));
     }
     found
@@ -104,7 +104,7 @@ pub(crate) async fn min_isrs(
 
 /// Returns the controllers listed in a broker's configuration, or an empty list if they cannot be read.
 pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) -> Vec<String> {
-    let lists = broker_settings(connection, broker_id, &CONTROLLER_LISTS).await;
+    let lists = broker_settings(connection, broker_id, &CONTROLLER_LIST_KEYS).await;
     let entries = |list: &str| -> Vec<String> {
         list.split(',').map(str::trim).filter(|entry| !entry.is_empty()).map(str::to_owned).collect()
     };
@@ -113,12 +113,13 @@ pub(crate) async fn listed_controllers(connection: &Connection, broker_id: i32) 
 
 /// Returns a broker's values for `keys`, or an empty list if they cannot be read.
 pub(crate) async fn broker_settings(connection: &Connection, broker_id: i32, keys: &[&str]) -> Vec<String> {
-    let values = settings(connection, BROKER, &[broker_id.to_string()], keys).await.unwrap_or_default();
+    let values =
+        describe_configs(connection, BROKER_RESOURCE_TYPE, &[broker_id.to_string()], keys).await.unwrap_or_default();
     values.into_iter().map(|(_, value)| value).collect()
 }
 
 /// The values of `keys`, each with the name of its resource. `None` if the broker does not respond.
-async fn settings(
+async fn describe_configs(
     connection: &Connection,
     resource_type: i8,
     names: &[String],

@@ -36,6 +36,7 @@ mod examples;
 mod failure;
 mod group;
 mod health;
+mod interface_listing;
 mod interrupts;
 mod json_file;
 mod kafka_tools;
@@ -48,7 +49,6 @@ mod properties;
 mod quorum_watch;
 mod quota;
 mod recover;
-mod reference;
 mod registry_error;
 mod schema;
 mod segment_reader;
@@ -70,16 +70,16 @@ use client::{Cluster, Target};
 
 use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;
-pub use crate::arguments::{Invocation, Tool, parse};
-pub use crate::broker_settings::BrokerSettings;
+pub use crate::arguments::{Invocation, NativeInvocation, parse};
+pub use crate::broker_settings::BrokerSettingsLoader;
 use crate::config::ConfigCommand;
 use crate::failure::{Failure, Outcome};
+pub use crate::interface_listing::interface_lines;
 pub use crate::kafka_tools::{KafkaToolCall, run as run_kafka_tool};
 use crate::log::LogCommand;
 use crate::properties::Properties;
 use crate::quota::QuotaCommand;
-pub use crate::reference::command_lines;
-use crate::schema::{Decoder, Registry};
+use crate::schema::{Decoder, RegistryClient};
 use crate::topic::TopicCommand;
 use crate::user::UserCommand;
 
@@ -87,7 +87,7 @@ use crate::user::UserCommand;
 const CLIENT_ID: &str = "ottla-cli";
 
 /// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
-pub fn run(tool: Tool, settings: BrokerSettings) -> ExitCode {
+pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader) -> ExitCode {
     let (outcome, bootstrap) = match &tool.subcommand {
         NativeCommand::Log(LogCommand::Dump(args)) => (log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
@@ -142,7 +142,7 @@ async fn connect_and_dispatch(subcommand: &NativeCommand, target: &Target, prope
         _ => target.connect(CLIENT_ID).await?,
     };
     let command = dispatch(subcommand, &cluster, target, properties);
-    if needs_controller(subcommand) { quorum_watch::guard(target, command).await } else { command.await }
+    if needs_controller(subcommand) { quorum_watch::with_quorum_check(target, command).await } else { command.await }
 }
 
 /// Whether a command changes the cluster's metadata.
@@ -169,7 +169,8 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
             produce::run(cluster, args, registry).await
         }
         NativeCommand::Consume(args) => {
-            let registry = match Registry::find(args.registry.registry.as_deref(), properties, &target.bootstrap) {
+            let registry = match RegistryClient::find(args.registry.registry.as_deref(), properties, &target.bootstrap)
+            {
                 // Records can still be printed without a registry.
                 Err(reason) if args.registry.registry.is_none() => {
                     eprintln!("ottla: warning: records are printed without decoding: {reason}");
@@ -177,7 +178,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
                 }
                 found => found?,
             };
-            consume::run(cluster, args, Decoder::new(registry).discovering(target, properties)).await
+            consume::run(cluster, args, Decoder::new(registry).with_discovery(target, properties)).await
         }
         NativeCommand::Group(subcommand) => group::run(cluster, subcommand).await,
         NativeCommand::Config(subcommand) => config::run(cluster, subcommand).await,
@@ -196,17 +197,17 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
 
 /// Prints the completion script for a shell.
 pub fn print_completion(shell: Shell) -> ExitCode {
-    print_and_finish(&String::from_utf8_lossy(&arguments::completion(shell)))
+    print_to_exit_code(&String::from_utf8_lossy(&arguments::completion(shell)))
 }
 
 /// Prints lines to standard output.
 pub fn print_lines(lines: &[&str]) -> ExitCode {
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
-    print_and_finish(&text)
+    print_to_exit_code(&text)
 }
 
 /// Prints to standard output and returns the exit code. A closed pipe is not an error.
-fn print_and_finish(text: &str) -> ExitCode {
+fn print_to_exit_code(text: &str) -> ExitCode {
     match output::print_text(text) {
         Err(failure) if !failure.is_closed_pipe() => ExitCode::FAILURE,
         _ => ExitCode::SUCCESS,

@@ -62,14 +62,14 @@ pub(crate) fn print_stderr(text: &str) {
 /// Standard output for records and other data: byte-exact into a pipe or a file, escaped on a terminal.
 pub(crate) fn data_writer() -> BufWriter<Box<dyn Write + Send>> {
     match io::stdout().is_terminal() {
-        true => BufWriter::new(Box::new(Escaped(io::stdout()))),
+        true => BufWriter::new(Box::new(EscapingWriter(io::stdout()))),
         false => BufWriter::new(Box::new(io::stdout())),
     }
 }
 
-struct Escaped<W>(W);
+struct EscapingWriter<W>(W);
 
-impl<W: Write> Write for Escaped<W> {
+impl<W: Write> Write for EscapingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(bytes).replace("\r\n", "\n");
         self.0.write_all(escape::lines(&text).as_bytes())?;
@@ -87,8 +87,8 @@ pub(crate) fn commas(numbers: &[i32]) -> String {
 }
 
 /// Formats a value, or returns an empty string for `None`.
-pub(crate) fn or_empty<T: ToString>(number: Option<T>) -> String {
-    number.map(|number| number.to_string()).unwrap_or_default()
+pub(crate) fn or_empty<T: ToString>(value: Option<T>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -96,8 +96,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_gets_no_control_characters_from_records() {
-        let mut terminal = Escaped(Vec::new());
+    fn control_characters_in_records_are_escaped_on_a_terminal() {
+        let mut terminal = EscapingWriter(Vec::new());
         terminal.write_all(b"k\t\x1b]0;title\x07\x9b\xc3\xbc\r\n").unwrap();
         assert_eq!(String::from_utf8(terminal.0).unwrap(), "k\t\\u001b]0;title\\u0007\u{fffd}ü\n");
     }

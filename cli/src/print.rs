@@ -122,9 +122,9 @@ pub(crate) fn write_row(
     out.write_all(row.line().as_bytes())
 }
 
-fn cell<'a>(written: &'a Option<Bytes>, decoded: Option<&'a Option<Bytes>>) -> Cell<'a> {
-    let changed = decoded.filter(|decoded| *decoded != written).and_then(|decoded| decoded.as_deref());
-    match (written, changed.and_then(|json| std::str::from_utf8(json).ok())) {
+fn cell<'a>(raw: &'a Option<Bytes>, decoded: Option<&'a Option<Bytes>>) -> Cell<'a> {
+    let changed = decoded.filter(|decoded| *decoded != raw).and_then(|decoded| decoded.as_deref());
+    match (raw, changed.and_then(|json| std::str::from_utf8(json).ok())) {
         (_, Some(json)) => Cell::Json(json),
         (Some(bytes), None) => Cell::Bytes(bytes),
         (None, None) => Cell::Null,

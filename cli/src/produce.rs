@@ -11,7 +11,7 @@ use protocol::records::Codec;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
-use crate::schema::{Encoder, Registry, RegistryArgs};
+use crate::schema::{Encoder, RegistryArgs, RegistryClient};
 use crate::stdin;
 use crate::value_parsers::{acks, codec, key_value};
 
@@ -67,10 +67,10 @@ pub(crate) struct Line {
 }
 
 /// A callback that parses a line, given its 1-based line number.
-pub(crate) type ReadLine<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failure>;
+pub(crate) type LineParser<'a> = &'a dyn Fn(Bytes, usize) -> Result<Line, Failure>;
 
 /// Runs `ottla produce`.
-pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<Registry>) -> Outcome {
+pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<RegistryClient>) -> Outcome {
     let encoder = match (&args.schema, registry) {
         (None, _) => None,
         (Some(schema), Some(registry)) => Some(Encoder::find(&registry.required(), &args.topic, schema)?),
@@ -109,11 +109,11 @@ pub(crate) async fn run(cluster: &Cluster, args: &ProduceArgs, registry: Option<
             Ok(Line { key: Some(key), value: value(rest, number)?, headers: headers.clone() })
         }
     };
-    write(cluster, &settings, &read).await
+    produce_stdin(cluster, &settings, &read).await
 }
 
 /// Produces every line of standard input.
-pub(crate) async fn write(cluster: &Cluster, settings: &ProduceSettings<'_>, read: ReadLine<'_>) -> Outcome {
+pub(crate) async fn produce_stdin(cluster: &Cluster, settings: &ProduceSettings<'_>, read: LineParser<'_>) -> Outcome {
     let topic = cluster.topic_or_create(settings.topic).await?;
     let mut producer = if settings.idempotent {
         Producer::idempotent(cluster, settings.compression).await?
@@ -123,12 +123,12 @@ pub(crate) async fn write(cluster: &Cluster, settings: &ProduceSettings<'_>, rea
     if let Some(partition) = settings.partition
         && !topic.partitions.iter().any(|known| known.index == partition)
     {
-        let what = format!("{}-{partition}", topic.name);
-        ClientError::check(what, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
+        let subject = format!("{}-{partition}", topic.name);
+        ClientError::check(subject, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
     }
     let mut partitioner = Partitioner::new(topic.partition_count());
     let mut lines_before = 0;
-    let mut input = stdin::bundles();
+    let mut input = stdin::line_chunks();
     print_text(settings.prompt.unwrap_or_default())?;
     while let Some(chunk) = input.recv().await {
         let chunk = chunk?;
@@ -151,26 +151,26 @@ pub(crate) async fn write(cluster: &Cluster, settings: &ProduceSettings<'_>, rea
     Ok(())
 }
 
-/// The partitioner.
+/// Assigns records to partitions by key hash, with a sticky partition for records without a key.
 struct Partitioner {
     partitions: i32,
-    /// The partition for the next bundle's keyless records. They share a partition because one large batch is cheaper
+    /// The partition for the next chunk's keyless records. They share a partition because one large batch is cheaper
     /// than many small ones (KIP-480).
-    next: i32,
+    sticky_partition: i32,
 }
 
 impl Partitioner {
     fn new(partitions: i32) -> Partitioner {
         // Vary the first partition, so that producers that start together do not all pick the same one.
         let start = (now_ms() % i64::from(partitions.max(1))) as i32;
-        Partitioner { partitions, next: start }
+        Partitioner { partitions, sticky_partition: start }
     }
 
-    /// Parses a bundle of lines and groups the records by partition, stopping at the first invalid line.
+    /// Parses a chunk of lines and groups the records by partition, stopping at the first invalid line.
     fn assign(
         &mut self,
-        fixed: Option<i32>,
-        read: ReadLine<'_>,
+        fixed_partition: Option<i32>,
+        read: LineParser<'_>,
         lines: Vec<Vec<u8>>,
         lines_before: usize,
     ) -> (BTreeMap<i32, Vec<OutgoingRecord>>, Outcome) {
@@ -181,14 +181,14 @@ impl Partitioner {
                 Ok(line) => line,
                 Err(failure) => return (by_partition, Err(failure)),
             };
-            let partition = match (&key, fixed) {
+            let partition = match (&key, fixed_partition) {
                 (_, Some(partition)) => partition,
                 (Some(key), None) => partition_for_key(key, self.partitions),
-                (None, None) => self.next,
+                (None, None) => self.sticky_partition,
             };
             by_partition.entry(partition).or_default().push(OutgoingRecord { key, value, headers, timestamp_ms });
         }
-        self.next = (self.next + 1) % self.partitions.max(1);
+        self.sticky_partition = (self.sticky_partition + 1) % self.partitions.max(1);
         (by_partition, Ok(()))
     }
 }

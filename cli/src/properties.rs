@@ -9,7 +9,7 @@ use security::ClientSecurity;
 use crate::failure::Failure;
 use crate::small_file;
 
-const PROTOCOL: &str = "security.protocol";
+const SECURITY_PROTOCOL_KEY: &str = "security.protocol";
 
 /// A set of properties. Each is removed when it is used, so that the unused ones can be reported.
 #[derive(Clone, Debug, Default)]
@@ -30,16 +30,18 @@ impl Properties {
     pub(crate) fn resolve(self) -> Result<Properties, Failure> {
         let text = |os: std::ffi::OsString| os.to_string_lossy().into_owned();
         let environment: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
-        let written = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-        let providers = Providers::new(&written, &environment).map_err(Failure::Input)?;
+        let unresolved = self.0.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
+        let providers = Providers::new(&unresolved, &environment).map_err(Failure::Input)?;
         let mut settings = BTreeMap::new();
         for (key, value) in self.0.iter().filter(|(key, _)| !providers.keys.contains(*key)) {
             let invalid = |cause: &str| Failure::Input(format!("{key} {cause}"));
-            if !self.0.contains_key(PROTOCOL) && declared::nearest(key, &[PROTOCOL]).is_some() {
-                return Err(invalid(&format!("is not a known property; did you mean {PROTOCOL}?")));
+            if !self.0.contains_key(SECURITY_PROTOCOL_KEY)
+                && declared::closest_match(key, &[SECURITY_PROTOCOL_KEY]).is_some()
+            {
+                return Err(invalid(&format!("is not a known property; did you mean {SECURITY_PROTOCOL_KEY}?")));
             }
             let value = match providers.resolve(value).map_err(|cause| invalid(&cause))? {
-                Some(resolved) if key == PROTOCOL && resolved.blank_reference.is_some() => {
+                Some(resolved) if key == SECURITY_PROTOCOL_KEY && resolved.blank_reference.is_some() => {
                     return Err(invalid("has a config provider reference that resolves to an empty value"));
                 }
                 Some(resolved) => resolved.value,
@@ -111,9 +113,9 @@ impl Properties {
     /// Fails if the settings are unusable, rather than falling back to plaintext.
     pub(crate) fn take_security(&mut self) -> Result<Arc<ClientSecurity>, Failure> {
         let security = ClientSecurity::read(&|key| self.0.get(key).cloned()).map_err(Failure::Input)?;
-        if !self.0.contains_key(PROTOCOL) && self.has_security() {
+        if !self.0.contains_key(SECURITY_PROTOCOL_KEY) && self.has_security() {
             eprintln!(
-                "Warning: {PROTOCOL} is not set, so the connection is PLAINTEXT and ssl.* and sasl.* do not apply to it"
+                "Warning: {SECURITY_PROTOCOL_KEY} is not set, so the connection is PLAINTEXT and ssl.* and sasl.* do not apply to it"
             );
         }
         self.0.retain(|key, _| !is_security_key(key));
@@ -126,7 +128,7 @@ impl Properties {
     /// Removes and returns the Schema Registry's URL, TLS and authentication properties.
     pub(crate) fn take_registry(&mut self) -> Properties {
         let is_registry_key = |key: &String| {
-            ["schema.registry.", "basic.auth.", "ssl.", "sasl."].iter().any(|start| key.starts_with(start))
+            ["schema.registry.", "basic.auth.", "ssl.", "sasl."].iter().any(|prefix| key.starts_with(prefix))
         };
         let (registry, others) = std::mem::take(&mut self.0).into_iter().partition(|(key, _)| is_registry_key(key));
         self.0 = others;
@@ -149,7 +151,7 @@ impl Properties {
 
 /// Matches the security properties of both the Java client and librdkafka.
 fn is_security_key(key: &str) -> bool {
-    ["security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."].iter().any(|start| key.starts_with(start))
+    ["security.", "sasl.", "ssl.", "enable.ssl.", "enable.sasl."].iter().any(|prefix| key.starts_with(prefix))
 }
 
 #[cfg(test)]
@@ -171,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_gets_resolved_and_trimmed_values() {
+    fn client_properties_are_resolved_and_trimmed() {
         let secrets = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(secrets.path(), "id=me\r\n").unwrap();
         let reference = format!("client.id=${{file:{}:id}}", secrets.path().display());

@@ -11,7 +11,7 @@ use crate::admin::quorum::{is_metadata_stale, lacks_controller};
 use crate::failure::{Failure, Outcome};
 
 /// Longer than a controller election, so that a failover is not mistaken for a lost quorum.
-const LOST_AFTER: Duration = Duration::from_secs(5);
+const QUORUM_LOST_AFTER: Duration = Duration::from_secs(5);
 /// How long a controller that lost its majority may take to resign.
 pub(crate) const RESIGN_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -29,14 +29,14 @@ pub(crate) async fn warn_if_stale(cluster: &Cluster) -> bool {
 }
 
 /// Runs a command that needs the controller, and fails early if there is none.
-pub(crate) async fn guard(target: &Target, command: impl Future<Output = Outcome>) -> Outcome {
+pub(crate) async fn with_quorum_check(target: &Target, command: impl Future<Output = Outcome>) -> Outcome {
     let outcome = tokio::select! {
         outcome = command => outcome,
-        () = until_lost(target) => return Err(Failure::no_quorum()),
+        () = wait_for_quorum_loss(target) => return Err(Failure::no_quorum()),
     };
     match outcome {
         // Stale metadata can name a dead broker as the controller.
-        Err(Failure::Client(error)) if suggests_outage(&error) && is_lost_soon(target).await => {
+        Err(Failure::Client(error)) if suggests_outage(&error) && confirms_quorum_loss(target).await => {
             Err(Failure::no_quorum())
         }
         outcome => outcome,
@@ -48,14 +48,14 @@ fn suggests_outage(error: &ClientError) -> bool {
         || matches!(error.code(), Some(ErrorCode::NOT_CONTROLLER | ErrorCode::REQUEST_TIMED_OUT))
 }
 
-/// Completes when the cluster has been without a controller for [`LOST_AFTER`].
-async fn until_lost(target: &Target) {
+/// Completes when the cluster has been without a controller for [`QUORUM_LOST_AFTER`].
+async fn wait_for_quorum_loss(target: &Target) {
     // Most commands finish within this delay, and so cause no extra request.
     sleep(2 * POLL_INTERVAL).await;
     // Use a separate connection. On the command's connection, the response would queue behind the blocked request.
     let Ok(cluster) = target.connect(CLIENT_ID).await else { return std::future::pending().await };
     let mut last_seen = Instant::now();
-    while last_seen.elapsed() < LOST_AFTER {
+    while last_seen.elapsed() < QUORUM_LOST_AFTER {
         sleep(POLL_INTERVAL).await;
         if !lacks_controller(&cluster).await {
             last_seen = Instant::now();
@@ -63,7 +63,7 @@ async fn until_lost(target: &Target) {
     }
 }
 
-async fn is_lost_soon(target: &Target) -> bool {
+async fn confirms_quorum_loss(target: &Target) -> bool {
     let poll = async {
         let Ok(cluster) = target.connect(CLIENT_ID).await else { return false };
         while !lacks_controller(&cluster).await {

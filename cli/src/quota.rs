@@ -70,11 +70,12 @@ impl QuotaEntityArgs {
 
 /// The clap value parser for `LIMIT=NUMBER`.
 fn limit(text: &str) -> Result<(String, f64), String> {
-    let wrong = || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
-    let (key, limit) = text.split_once('=').ok_or_else(wrong)?;
+    let syntax_error =
+        || "expected NAME=NUMBER, such as producer-byte-rate=1000000 or producer-byte-rate=1MiB".to_owned();
+    let (key, limit) = text.split_once('=').ok_or_else(syntax_error)?;
     let key = to_kafka_name(key);
     let limit = if key.ends_with("_byte_rate") { crate::value_parsers::size_bytes(limit)? } else { limit.to_owned() };
-    Ok((key, limit.trim().parse().map_err(|_| wrong())?))
+    Ok((key, limit.trim().parse().map_err(|_| syntax_error())?))
 }
 
 /// Converts a quota name to Kafka's spelling, with underscores.

@@ -24,20 +24,20 @@ pub(crate) struct RecoverArgs {
 }
 
 #[derive(Serialize)]
-struct Report {
+struct RecoveryReport {
     executed: bool,
     cluster_id: String,
     node_id: i32,
     fenced_nodes: Vec<i32>,
     last_metadata_entry: u64,
     unreadable_metadata_entries: u64,
-    partitions: Vec<Partition>,
+    partitions: Vec<PartitionReport>,
     stray_partitions: Vec<String>,
     old_metadata: Option<PathBuf>,
 }
 
 #[derive(Serialize)]
-struct Partition {
+struct PartitionReport {
     topic: String,
     partition: i32,
     start_offset: i64,
@@ -49,13 +49,13 @@ struct Partition {
 pub(crate) fn run(args: &RecoverArgs) -> Outcome {
     let step = if args.execute { raft::recover } else { raft::plan_recovery };
     let plan = step(&raft::OsDisk, &args.dir).map_err(|error| Failure::Input(error.to_string()))?;
-    print_as(args.output, &Report::from_plan(plan, args.execute), Report::text)
+    print_as(args.output, &RecoveryReport::from_plan(plan, args.execute), RecoveryReport::text)
 }
 
-impl Partition {
-    fn from_plan(plan: RecoveredPartition) -> Partition {
+impl PartitionReport {
+    fn from_plan(plan: RecoveredPartition) -> PartitionReport {
         let mut risks = Vec::new();
-        match plan.takeover {
+        match plan.outcome {
             RecoveryOutcome::InSync => {}
             RecoveryOutcome::OutOfSync => {
                 risks.push("this replica was out of sync: acknowledged records may be lost".to_owned())
@@ -75,27 +75,27 @@ impl Partition {
             risks.push(format!("{} damaged or incomplete bytes move to a -salvaged directory", plan.set_aside_bytes));
         }
         let RecoveredPartition { topic, partition, start_offset, end_offset, .. } = plan;
-        Partition { topic, partition, start_offset, end_offset, risks }
+        PartitionReport { topic, partition, start_offset, end_offset, risks }
     }
 }
 
-impl Report {
-    fn from_plan(plan: RecoveryPlan, executed: bool) -> Report {
-        Report {
+impl RecoveryReport {
+    fn from_plan(plan: RecoveryPlan, executed: bool) -> RecoveryReport {
+        RecoveryReport {
             executed,
             cluster_id: plan.cluster_id,
             node_id: plan.node_id,
             fenced_nodes: plan.fenced,
             last_metadata_entry: plan.last_entry,
             unreadable_metadata_entries: plan.unreadable_entries,
-            partitions: plan.partitions.into_iter().map(Partition::from_plan).collect(),
-            stray_partitions: plan.strays,
+            partitions: plan.partitions.into_iter().map(PartitionReport::from_plan).collect(),
+            stray_partitions: plan.orphaned_dirs,
             old_metadata: plan.old_metadata,
         }
     }
 
     fn text(&self) -> String {
-        let Report { node_id, cluster_id, last_metadata_entry, .. } = self;
+        let RecoveryReport { node_id, cluster_id, last_metadata_entry, .. } = self;
         let mut text =
             format!("Node {node_id} of cluster {cluster_id}, with metadata up to entry {last_metadata_entry}.\n\n");
         let mut table = Table::new(&["TOPIC", "PARTITION", "START-OFFSET", "END-OFFSET", "RISK"]);

@@ -12,13 +12,13 @@ const BYTES_MAX: u64 = 1 << 20;
 /// Reads a whole file. Fails if it is unreadable or larger than 1 MiB.
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     let path = path.as_ref();
-    let problem = |cause: &dyn std::fmt::Display| Failure::Input(format!("{}: {cause}", path.display()));
+    let to_failure = |cause: &dyn std::fmt::Display| Failure::Input(format!("{}: {cause}", path.display()));
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     match read {
-        Ok(_) if bytes.len() as u64 > BYTES_MAX => Err(problem(&format_args!("larger than {BYTES_MAX} bytes"))),
+        Ok(_) if bytes.len() as u64 > BYTES_MAX => Err(to_failure(&format_args!("larger than {BYTES_MAX} bytes"))),
         Ok(_) => Ok(bytes),
-        Err(error) => Err(problem(&error)),
+        Err(error) => Err(to_failure(&error)),
     }
 }
 

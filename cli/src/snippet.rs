@@ -42,17 +42,17 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
     let brokers: Vec<String> = target.bootstrap.split(',').map(|broker| broker.trim().to_owned()).collect();
     let ca_certificate = tls.as_ref().and_then(|_| ca_certificate(properties));
     let (has_tls, topic) = (tls.is_some(), args.topic.as_str());
-    let access = ConnectionSettings {
+    let settings = ConnectionSettings {
         brokers: &brokers,
         has_tls,
         authn: authentication,
         ca_pem: ca_certificate.as_deref(),
         topic,
     };
-    let wanted = snippets::all(&access).into_iter().find(|snippet| snippet.name == args.client);
+    let wanted = snippets::all(&settings).into_iter().find(|snippet| snippet.name == args.client);
     let text = wanted.map(|snippet| snippet.text).unwrap_or_default();
     print_text(&text)?;
-    let steps = next_steps(&text, properties, access.ca_pem.is_some());
+    let steps = next_steps(&text, properties, settings.ca_pem.is_some());
     if !steps.is_empty() {
         // Use standard error, so that redirected output contains only the snippet.
         eprintln!("\nottla: next steps: {}", steps.join("; "));
@@ -63,8 +63,8 @@ pub(crate) fn run(args: &SnippetArgs, properties: &Properties, target: &Target) 
 /// Lists the manual steps that the snippet requires.
 fn next_steps(text: &str, properties: &Properties, is_ca_pem: bool) -> Vec<String> {
     let has = |word: &str| text.contains(word);
-    let named = properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
-    let ca_certificate = named.filter(|_| is_ca_pem).unwrap_or("the CA certificate");
+    let truststore_path = properties.get("ssl.truststore.location").or_else(|| properties.get("ssl.ca.location"));
+    let ca_certificate = truststore_path.filter(|_| is_ca_pem).unwrap_or("the CA certificate");
     let all = [
         has("PASSWORD").then(|| "replace PASSWORD with the user's password".to_owned()),
         has("ca.pem").then(|| format!("copy {ca_certificate} to ca.pem in the same directory")),

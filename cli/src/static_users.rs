@@ -11,7 +11,7 @@ pub(crate) const NAMES_KEY: &str = "ottla.users.names";
 
 /// Returns the names of the static users. The list is empty if the caller may not describe the broker's configuration.
 pub(crate) async fn names(cluster: &Cluster) -> Vec<String> {
-    let Some((id, connection)) = nodes::reachable(cluster, "").await else { return Vec::new() };
+    let Some((id, connection)) = nodes::connect_to_reachable_broker(cluster, "").await else { return Vec::new() };
     let value = broker_settings(&connection, id, &[NAMES_KEY]).await.concat();
     split(&value).map(str::to_owned).collect()
 }

@@ -1,4 +1,4 @@
-//! Reads standard input as bundles of lines.
+//! Reads standard input as chunks of lines.
 //!
 //! A line may contain arbitrary bytes. Artifacts of how a file was saved are removed: line endings, a byte-order mark,
 //! UTF-16 encoding and trailing blank lines.
@@ -9,29 +9,29 @@ use tokio::sync::mpsc;
 
 /// The maximum line length. A broker would reject a larger record anyway.
 const LINE_MAX_BYTES: u64 = 64 << 20;
-/// A bundle ends with the line that brings it to this size.
-const BUNDLE_BYTES: usize = 512 << 10;
-const BUNDLE_LINES: usize = 10_000;
-/// The number of bundles to read ahead.
-const BUNDLES_AHEAD: usize = 2;
+/// A chunk ends with the line that brings it to this size.
+const CHUNK_BYTES: usize = 512 << 10;
+const CHUNK_LINES: usize = 10_000;
+/// The number of chunks to read ahead.
+const CHUNKS_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
 /// A longer line of spaces is never treated as blank. This bounds the memory for lines that are held back.
 const BLANK_MAX_BYTES: usize = 256;
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Lines without their line endings.
-pub(crate) type Bundle = io::Result<Vec<Vec<u8>>>;
+pub(crate) type Chunk = io::Result<Vec<Vec<u8>>>;
 
-/// Reads standard input on a dedicated thread, because it cannot be read asynchronously. A bundle holds the lines that
+/// Reads standard input on a dedicated thread, because it cannot be read asynchronously. A chunk holds the lines that
 /// are already available, so interactive input is sent line by line.
-pub(crate) fn bundles() -> mpsc::Receiver<Bundle> {
-    let (sender, receiver) = mpsc::channel(BUNDLES_AHEAD);
+pub(crate) fn line_chunks() -> mpsc::Receiver<Chunk> {
+    let (sender, receiver) = mpsc::channel(CHUNKS_AHEAD);
     std::thread::spawn(move || {
         let mut input = Lines::new(Box::new(io::stdin()), io::stdin().is_terminal());
         loop {
-            let bundle = input.next_bundle();
-            let is_last = !matches!(&bundle, Ok(lines) if !lines.is_empty());
-            if sender.blocking_send(bundle).is_err() || is_last {
+            let chunk = input.next_chunk();
+            let is_last = !matches!(&chunk, Ok(lines) if !lines.is_empty());
+            if sender.blocking_send(chunk).is_err() || is_last {
                 break;
             }
         }
@@ -55,19 +55,19 @@ impl Lines {
         Lines { input, is_interactive, has_started: false, has_content: false, pending_blank: Vec::new() }
     }
 
-    /// Returns the lines available without blocking a second time. An empty bundle means the end of the input.
-    fn next_bundle(&mut self) -> Bundle {
+    /// Returns the lines available without blocking a second time. An empty chunk means the end of the input.
+    fn next_chunk(&mut self) -> Chunk {
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while let Some(line) = self.next_line()? {
             bytes += line.len();
             let is_blank =
                 !self.is_interactive && line.len() <= BLANK_MAX_BYTES && line.iter().all(|byte| *byte == b' ');
             self.pending_blank.push(line);
-            if !is_blank || self.pending_blank.len() >= BUNDLE_LINES {
+            if !is_blank || self.pending_blank.len() >= CHUNK_LINES {
                 self.has_content = true;
                 lines.append(&mut self.pending_blank);
             }
-            let is_full = bytes >= BUNDLE_BYTES || lines.len() >= BUNDLE_LINES;
+            let is_full = bytes >= CHUNK_BYTES || lines.len() >= CHUNK_LINES;
             if !lines.is_empty() && (is_full || !self.input.buffer().contains(&b'\n')) {
                 return Ok(lines);
             }
@@ -108,11 +108,11 @@ impl Lines {
     /// a byte-order mark followed by an ASCII character.
     fn decode_utf16(&mut self) -> io::Result<()> {
         let start = self.input.fill_buf()?;
-        let is_marked = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);
+        let has_bom = matches!(start, [0xff, 0xfe, b' '..=b'~', 0, ..] | [0xfe, 0xff, 0, b' '..=b'~', ..]);
         let has_line_end = || start.as_chunks::<2>().0.iter().any(|unit| matches!(unit, [b'\n', 0] | [0, b'\n']));
         let is_plain = |text: String| is_text(text.as_bytes());
         let reads_as_text = || declared::decode(start).map_or(start.starts_with(b"\xff\xfe"), is_plain);
-        if !(is_marked || declared::is_utf16(start) && has_line_end() && reads_as_text()) {
+        if !(has_bom || declared::is_utf16(start) && has_line_end() && reads_as_text()) {
             return Ok(());
         }
         let source = declared::read_stream("standard input in UTF-16", &mut self.input, LINE_MAX_BYTES);
@@ -133,14 +133,14 @@ fn is_text(bytes: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn bundles_of(bytes: &[u8]) -> Vec<Vec<Vec<u8>>> {
+    fn chunks_of(bytes: &[u8]) -> Vec<Vec<Vec<u8>>> {
         let mut input = Lines::new(Box::new(Cursor::new(bytes.to_vec())), false);
-        std::iter::repeat_with(|| input.next_bundle().unwrap()).take_while(|bundle| !bundle.is_empty()).collect()
+        std::iter::repeat_with(|| input.next_chunk().unwrap()).take_while(|chunk| !chunk.is_empty()).collect()
     }
 
     fn read(text: &str) -> Vec<Vec<String>> {
-        let texts = |bundle: Vec<Vec<u8>>| bundle.into_iter().map(|line| String::from_utf8(line).unwrap()).collect();
-        bundles_of(text.as_bytes()).into_iter().map(texts).collect()
+        let texts = |chunk: Vec<Vec<u8>>| chunk.into_iter().map(|line| String::from_utf8(line).unwrap()).collect();
+        chunks_of(text.as_bytes()).into_iter().map(texts).collect()
     }
 
     #[test]
@@ -151,11 +151,11 @@ mod tests {
     }
 
     #[test]
-    fn bundles_are_bounded() {
-        let text = "x\n".repeat(BUNDLE_LINES + 1);
+    fn chunks_are_bounded() {
+        let text = "x\n".repeat(CHUNK_LINES + 1);
         let lengths: Vec<usize> = read(&text).iter().map(Vec::len).collect();
-        assert_eq!(lengths.iter().sum::<usize>(), BUNDLE_LINES + 1);
-        assert!(lengths.iter().all(|length| *length <= BUNDLE_LINES), "{lengths:?}");
+        assert_eq!(lengths.iter().sum::<usize>(), CHUNK_LINES + 1);
+        assert!(lengths.iter().all(|length| *length <= CHUNK_LINES), "{lengths:?}");
     }
 
     #[test]
@@ -167,7 +167,7 @@ mod tests {
                 for bytes in
                     [&text.as_bytes()[3..], text.as_bytes(), &utf16(u16::to_le_bytes), &utf16(u16::to_be_bytes)]
                 {
-                    assert_eq!(bundles_of(bytes).concat(), ["a", "", "ü "].map(str::as_bytes), "{bytes:?}");
+                    assert_eq!(chunks_of(bytes).concat(), ["a", "", "ü "].map(str::as_bytes), "{bytes:?}");
                 }
             }
         }
@@ -176,11 +176,11 @@ mod tests {
     #[test]
     fn binary_lines_and_lone_empty_lines_are_kept() {
         for line in [&b"\xff\xfe\x01"[..], b"\0\0\0\0\x01\r\x02", b"a\0b\0", b"\x08\r"] {
-            assert_eq!(bundles_of(line), [[line]]);
+            assert_eq!(chunks_of(line), [[line]]);
         }
         assert_eq!(read("a\rb\n"), [["a\rb"]]);
         assert_eq!(read("\n\n").concat(), ["", ""]);
-        let many = read(&format!("{}a\n", "\n".repeat(BUNDLE_LINES + 1)));
-        assert_eq!(many.iter().map(Vec::len).collect::<Vec<_>>(), [BUNDLE_LINES, 2]);
+        let many = read(&format!("{}a\n", "\n".repeat(CHUNK_LINES + 1)));
+        assert_eq!(many.iter().map(Vec::len).collect::<Vec<_>>(), [CHUNK_LINES, 2]);
     }
 }

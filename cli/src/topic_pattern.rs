@@ -9,37 +9,38 @@ const SIZE_MAX_BYTES: usize = 1 << 20;
 
 /// A regular expression that must match the whole name. Commas separate alternatives.
 #[derive(Clone, Debug)]
-pub(crate) struct Pattern {
+pub(crate) struct TopicPattern {
     text: String,
     regex: Regex,
     /// The prefix excluded by a leading negative lookahead, as in `(?!__).*`.
-    except: Option<Regex>,
+    excluded_prefix: Option<Regex>,
 }
 
-impl Pattern {
+impl TopicPattern {
     /// Compiles a pattern. Fails if the expression is invalid.
-    pub(crate) fn new(text: &str) -> Result<Pattern, Failure> {
-        let mut is_count = false;
-        let alternatives = |c: char| {
-            is_count = c == '{' || is_count && c != '}';
-            if c == ',' && !is_count { '|' } else { c }
+    pub(crate) fn new(text: &str) -> Result<TopicPattern, Failure> {
+        let mut in_repetition = false;
+        let comma_to_pipe = |c: char| {
+            in_repetition = c == '{' || in_repetition && c != '}';
+            if c == ',' && !in_repetition { '|' } else { c }
         };
         let text = text.trim().trim_matches(['"', '\'']);
-        let text: String = text.chars().filter(|c| *c != ' ').map(alternatives).collect();
+        let text: String = text.chars().filter(|c| *c != ' ').map(comma_to_pipe).collect();
         let compile = |expression: String| {
             let regex = RegexBuilder::new(&expression).size_limit(SIZE_MAX_BYTES).build();
             regex.map_err(|error| Failure::Input(format!("{text} is an invalid regex: {error}")))
         };
-        let (except, rest) = match look_ahead(&text) {
-            Some((except, rest)) => (Some(compile(format!("^(?:{except})"))?), rest),
+        let (excluded_prefix, rest) = match split_negative_lookahead(&text) {
+            Some((excluded_prefix, rest)) => (Some(compile(format!("^(?:{excluded_prefix})"))?), rest),
             None => (None, text.as_str()),
         };
         let regex = compile(format!("^(?:{rest})$"))?;
-        Ok(Pattern { regex, except, text })
+        Ok(TopicPattern { regex, excluded_prefix, text })
     }
 
     pub(crate) fn matches(&self, name: &str) -> bool {
-        self.regex.is_match(name) && !self.except.as_ref().is_some_and(|except| except.is_match(name))
+        self.regex.is_match(name)
+            && !self.excluded_prefix.as_ref().is_some_and(|excluded_prefix| excluded_prefix.is_match(name))
     }
 
     /// Returns whether the pattern contains `name` as a literal alternative. Deleting an internal topic requires this,
@@ -51,7 +52,7 @@ impl Pattern {
 
 /// Splits a leading `(?!…)` into its contents and the rest of the expression. `regex-lite` does not support
 /// lookaround.
-fn look_ahead(text: &str) -> Option<(&str, &str)> {
+fn split_negative_lookahead(text: &str) -> Option<(&str, &str)> {
     let inside = text.trim_start_matches('^').strip_prefix("(?!")?;
     let mut depth = 1;
     let end = inside.char_indices().find(|(_, c)| {
@@ -67,14 +68,14 @@ mod tests {
 
     #[test]
     fn pattern_must_match_the_whole_name() {
-        let pattern = Pattern::new("a.*,b").unwrap();
+        let pattern = TopicPattern::new("a.*,b").unwrap();
         assert_eq!(["a", "ab", "b", "bb", "ca"].map(|name| pattern.matches(name)), [true, true, true, false, false]);
-        let pattern = Pattern::new("^(?!__|(a|b)-).*").unwrap();
+        let pattern = TopicPattern::new("^(?!__|(a|b)-).*").unwrap();
         assert_eq!(["c", "a", "a-x", "__x"].map(|name| pattern.matches(name)), [true, true, false, false]);
-        let pattern = Pattern::new("orders-[0-9]{1,3}, x").unwrap();
+        let pattern = TopicPattern::new("orders-[0-9]{1,3}, x").unwrap();
         assert_eq!(["orders-12", "orders-1234", "x"].map(|name| pattern.matches(name)), [true, false, true]);
-        assert!(Pattern::new("(").is_err() && Pattern::new("(?!a").is_err());
-        assert!(!Pattern::new(".*").unwrap().contains_literal("__consumer_offsets"));
-        assert!(Pattern::new("x,__consumer_offsets").unwrap().contains_literal("__consumer_offsets"));
+        assert!(TopicPattern::new("(").is_err() && TopicPattern::new("(?!a").is_err());
+        assert!(!TopicPattern::new(".*").unwrap().contains_literal("__consumer_offsets"));
+        assert!(TopicPattern::new("x,__consumer_offsets").unwrap().contains_literal("__consumer_offsets"));
     }
 }

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_is_absolute_or_relative() {
+    fn timestamp_is_absolute_or_relative() {
         assert_eq!(timestamp_ms("1500"), Ok(1500));
         assert_eq!(timestamp_ms("1970-01-01T00:01Z"), Ok(60_000));
         assert!((now_ms() - 7_200_000 - timestamp_ms("2h").unwrap()).abs() < 60_000);

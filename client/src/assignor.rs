@@ -87,9 +87,9 @@ fn assign_round_robin(
 ) -> BTreeMap<String, Vec<TopicPartition>> {
     sort(&mut members);
     let mut assignment = empty_assignment(&members);
-    let wanted: BTreeSet<&String> = members.iter().flat_map(|member| &member.topics).collect();
+    let subscribed_topics: BTreeSet<&String> = members.iter().flat_map(|member| &member.topics).collect();
     let mut member_cycle = members.iter().cycle();
-    for (topic, partitions) in topics.iter().filter(|(topic, _)| wanted.contains(topic)) {
+    for (topic, partitions) in topics.iter().filter(|(topic, _)| subscribed_topics.contains(topic)) {
         for partition in 0..*partitions {
             // The topic has at least one subscriber, so the search terminates.
             if let Some(subscriber) = member_cycle.find(|member| member.topics.contains(topic)) {

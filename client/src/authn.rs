@@ -23,7 +23,7 @@ const API_VERSIONS_VERSION: i16 = 3;
 /// The first SaslHandshake version with which SASL tokens are wrapped in SaslAuthenticate requests.
 const FRAMED_HANDSHAKE_VERSION: i16 = 1;
 /// The maximum number of SASL round trips. SCRAM, the longest mechanism, needs two.
-const STEPS_MAX: usize = 8;
+const SASL_STEPS_MAX: usize = 8;
 /// The maximum response size in bytes during connection setup.
 const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
@@ -70,7 +70,7 @@ pub(crate) async fn authenticate(
     let start = move || task_security.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_unix_ms());
     let (mut exchange, mut message) =
         run_blocking(start).await.map_err(|reason| authentication_error(transport, reason))?;
-    for _ in 0..STEPS_MAX {
+    for _ in 0..SASL_STEPS_MAX {
         let response =
             transport.round_trip(&SaslAuthenticateRequest { auth_bytes: Bytes::from(message) }, version).await?;
         if response.error_code.is_error() {
@@ -108,9 +108,9 @@ fn authentication_error(transport: &impl RoundTrip, reason: String) -> ClientErr
 /// Decodes a response frame.
 pub(crate) fn decode<R: Request>(address: &str, version: i16, body: Bytes) -> Result<R::Response, ClientError> {
     let mut decoder = Decoder::new(body);
-    let unreadable = |source| ClientError::Decode { address: address.into(), source };
-    frame::skip_response_header(R::KEY, version, &mut decoder).map_err(unreadable)?;
-    R::Response::decode(&mut decoder, version).map_err(unreadable)
+    let decode_error = |source| ClientError::Decode { address: address.into(), source };
+    frame::skip_response_header(R::KEY, version, &mut decoder).map_err(decode_error)?;
+    R::Response::decode(&mut decoder, version).map_err(decode_error)
 }
 
 impl Socket {
@@ -138,12 +138,12 @@ pub(crate) struct ConnectionSetup<'a> {
     socket: Socket,
     address: &'a str,
     client_id: &'a str,
-    next_id: i32,
+    next_correlation_id: i32,
 }
 
 impl<'a> ConnectionSetup<'a> {
     pub(crate) fn new(socket: Socket, address: &'a str, client_id: &'a str) -> ConnectionSetup<'a> {
-        ConnectionSetup { socket, address, client_id, next_id: 0 }
+        ConnectionSetup { socket, address, client_id, next_correlation_id: 0 }
     }
 
     /// Fetches the API versions that the broker supports.
@@ -175,7 +175,7 @@ impl<'a> ConnectionSetup<'a> {
 
     /// Returns the socket and the next correlation id.
     pub(crate) fn into_socket(self) -> (Socket, i32) {
-        (self.socket, self.next_id)
+        (self.socket, self.next_correlation_id)
     }
 }
 
@@ -193,8 +193,8 @@ impl RoundTrip for ConnectionSetup<'_> {
     }
 
     async fn round_trip<R: Request + Sync>(&mut self, request: &R, version: i16) -> Result<R::Response, ClientError> {
-        let id = self.next_id;
-        self.next_id = id.wrapping_add(1);
+        let id = self.next_correlation_id;
+        self.next_correlation_id = id.wrapping_add(1);
         let frame = frame::encode_request(request, version, id, Some(self.client_id)).concat();
         let no_response = |reason| ClientError::NoAnswer { address: self.address.into(), reason };
         let response = match timeout(RESPONSE_TIMEOUT, self.socket.exchange(&frame, RESPONSE_MAX_BYTES)).await {

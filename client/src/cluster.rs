@@ -112,10 +112,14 @@ impl Cluster {
 
     /// Returns a connection to the broker with this id. Fails if the broker is unknown or unreachable.
     pub async fn broker(&self, id: i32) -> Result<Arc<Connection>, ClientError> {
-        self.broker_on(id, ConnectionKind::Main).await
+        self.broker_connection(id, ConnectionKind::Main).await
     }
 
-    pub(crate) async fn broker_on(&self, id: i32, kind: ConnectionKind) -> Result<Arc<Connection>, ClientError> {
+    pub(crate) async fn broker_connection(
+        &self,
+        id: i32,
+        kind: ConnectionKind,
+    ) -> Result<Arc<Connection>, ClientError> {
         let address = self.state().addresses.get(&id).cloned();
         match address {
             Some(address) => self.connection(&address, kind).await,

@@ -41,7 +41,7 @@ struct SendHalf {
 
 struct Writer {
     stream: SocketWriter,
-    next_id: i32,
+    next_correlation_id: i32,
     session: Option<SaslSession>,
 }
 
@@ -89,14 +89,14 @@ impl Connection {
         let mut setup = ConnectionSetup::new(socket, address, client_id);
         let versions = setup.negotiate().await?;
         let lifetime = setup.authenticate(security, &versions).await?;
-        let (socket, next_id) = setup.into_socket();
+        let (socket, next_correlation_id) = setup.into_socket();
         let (read, stream) = socket.into_halves();
         let pending = Arc::new(PendingRequests::new());
         let reader = match read {
             SocketReader::Plain(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
             SocketReader::Tls(read) => tokio::spawn(read_responses(read, Arc::clone(&pending))),
         };
-        let writer = Writer { stream, next_id, session: lifetime.map(SaslSession::with_lifetime) };
+        let writer = Writer { stream, next_correlation_id, session: lifetime.map(SaslSession::with_lifetime) };
         let send_half =
             SendHalf { address: address.into(), client_id: client_id.into(), writer: AsyncMutex::new(writer), pending };
         Ok(Connection { send_half: Arc::new(send_half), versions, security: Arc::clone(security), reader })
@@ -238,8 +238,8 @@ impl SendHalf {
         version: i16,
         sender: Option<oneshot::Sender<Bytes>>,
     ) -> Result<(), ClientError> {
-        let id = writer.next_id;
-        writer.next_id = id.wrapping_add(1);
+        let id = writer.next_correlation_id;
+        writer.next_correlation_id = id.wrapping_add(1);
         if !self.pending.register(id, sender) {
             return Err(self.no_response("the connection is closed"));
         }

@@ -86,16 +86,18 @@ impl Consumer {
             .cloned()
             .collect();
         let offsets = list_offsets(&self.cluster, &new, start).await?;
-        let at = |(topic_partition, fetch_offset)| (topic_partition, Position { fetch_offset, end_offset: None });
-        self.positions.extend(offsets.into_iter().map(at));
+        let position_at =
+            |(topic_partition, fetch_offset)| (topic_partition, Position { fetch_offset, end_offset: None });
+        self.positions.extend(offsets.into_iter().map(position_at));
         Ok(())
     }
 
     /// Replaces the assignment with these partitions and offsets. An out-of-range offset is reset to `reset`, or is an
     /// error if `reset` is `None`.
     pub fn assign_at(&mut self, offsets: BTreeMap<TopicPartition, i64>, reset: Option<StartOffset>) {
-        let at = |fetch_offset| Position { fetch_offset, end_offset: None };
-        self.positions = offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, at(offset))).collect();
+        let position_at = |fetch_offset| Position { fetch_offset, end_offset: None };
+        self.positions =
+            offsets.into_iter().map(|(topic_partition, offset)| (topic_partition, position_at(offset))).collect();
         self.reset = reset;
         self.buffered.clear();
         self.fetches = JoinSet::new();

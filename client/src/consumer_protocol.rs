@@ -41,10 +41,10 @@ pub(crate) struct AcceptedAssignment {
 impl GroupCoordinatorClient {
     /// Joins the group or resends the subscription, and acknowledges the resulting assignment. The member must already
     /// have revoked its partitions.
-    pub(crate) async fn reconcile(&self, identity: &mut Membership) -> Result<AcceptedAssignment, ClientError> {
+    pub(crate) async fn reconcile(&self, membership: &mut Membership) -> Result<AcceptedAssignment, ClientError> {
         let (mut by_topic_id, mut heartbeat_interval) = (PartitionsByTopicId::new(), self.config.heartbeat_interval);
         for _ in 0..RECONCILE_HEARTBEATS_MAX {
-            let is_member = identity.generation_id > JOIN_EPOCH;
+            let is_member = membership.generation_id > JOIN_EPOCH;
             let list = |(topic_id, partitions): (&Uuid, &Vec<i32>)| RequestedTopicPartitions {
                 topic_id: *topic_id,
                 partitions: partitions.clone(),
@@ -54,13 +54,13 @@ impl GroupCoordinatorClient {
                 rebalance_timeout_ms: millis(self.config.rebalance_timeout),
                 subscribed_topic_names: Some(self.config.topics.clone()),
                 topic_partitions: Some(by_topic_id.iter().map(list).collect()),
-                ..self.base_heartbeat(identity)
+                ..self.base_heartbeat(membership)
             };
             let response = self.send_consumer_heartbeat(&request).await?;
             if let Some(member_id) = response.member_id {
-                identity.member_id = member_id;
+                membership.member_id = member_id;
             }
-            identity.generation_id = response.member_epoch;
+            membership.generation_id = response.member_epoch;
             let interval_ms = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0);
             heartbeat_interval = Duration::from_millis(interval_ms).max(MIN_HEARTBEAT_INTERVAL);
             match response.assignment.map(parse_assignment) {
@@ -78,7 +78,7 @@ impl GroupCoordinatorClient {
     /// Sends heartbeats until the assignment changes or a heartbeat fails for good. Returns the reason.
     pub(crate) async fn heartbeat_until_reassigned(
         &self,
-        identity: &Membership,
+        membership: &Membership,
         accepted: &AcceptedAssignment,
     ) -> ErrorCode {
         let mut retries = Retries::default();
@@ -86,7 +86,7 @@ impl GroupCoordinatorClient {
             tokio::time::sleep(accepted.heartbeat_interval).await;
             let request = ConsumerGroupHeartbeatRequest {
                 member_epoch: self.epoch.load(Ordering::Relaxed),
-                ..self.base_heartbeat(identity)
+                ..self.base_heartbeat(membership)
             };
             match self.send_consumer_heartbeat(&request).await.map(|response| response.assignment.map(parse_assignment))
             {
@@ -105,17 +105,17 @@ impl GroupCoordinatorClient {
     }
 
     /// Leaves the group. A static member leaves temporarily and can reclaim its assignment.
-    pub(crate) async fn send_leave_heartbeat(&self, identity: &Membership) -> Result<(), ClientError> {
+    pub(crate) async fn send_leave_heartbeat(&self, membership: &Membership) -> Result<(), ClientError> {
         let member_epoch = if self.config.group_instance_id.is_some() { STATIC_LEAVE_EPOCH } else { LEAVE_EPOCH };
-        self.send_consumer_heartbeat(&ConsumerGroupHeartbeatRequest { member_epoch, ..self.base_heartbeat(identity) })
+        self.send_consumer_heartbeat(&ConsumerGroupHeartbeatRequest { member_epoch, ..self.base_heartbeat(membership) })
             .await
             .map(drop)
     }
 
-    fn base_heartbeat(&self, identity: &Membership) -> ConsumerGroupHeartbeatRequest {
+    fn base_heartbeat(&self, membership: &Membership) -> ConsumerGroupHeartbeatRequest {
         ConsumerGroupHeartbeatRequest {
             group_id: self.config.group_id.clone(),
-            member_id: identity.member_id.clone(),
+            member_id: membership.member_id.clone(),
             instance_id: self.config.group_instance_id.clone(),
             ..Default::default()
         }

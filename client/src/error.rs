@@ -7,7 +7,7 @@ use protocol::wire::DecodeError;
 
 use crate::TopicPartition;
 
-/// A reason for [`ClientError::NoAnswer`]. That variant is released with a text field, so only this crate interprets it.
+/// A reason for [`ClientError::NoAnswer`]. The public variant carries only text; only this crate matches on it.
 pub(crate) const CONNECTION_CLOSED: &str = "it closed the connection; check the broker log";
 
 /// The reason that a request failed.
@@ -185,9 +185,9 @@ mod tests {
         let rejected = ClientError::check("topic t", ErrorCode::INVALID_PARTITIONS, Some("at least 1".into()));
         assert_eq!(rejected.unwrap_err().to_string(), "topic t: INVALID_PARTITIONS (at least 1)");
         let rejected = ClientError::check("t-0", ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None).unwrap_err();
-        let sentence = "This server does not host this topic-partition.";
-        assert_eq!(rejected.to_string(), format!("t-0: UNKNOWN_TOPIC_OR_PARTITION ({sentence})"));
-        assert_eq!(rejected.kafka_message(), sentence);
+        let default_message = "This server does not host this topic-partition.";
+        assert_eq!(rejected.to_string(), format!("t-0: UNKNOWN_TOPIC_OR_PARTITION ({default_message})"));
+        assert_eq!(rejected.kafka_message(), default_message);
         assert!(rejected.is_retriable());
         assert!(ClientError::check("t-0", ErrorCode::NONE, None).is_ok());
     }

@@ -91,7 +91,7 @@ pub(crate) async fn fetch(
     isolation: Isolation,
     wait: Duration,
 ) -> Result<Vec<PartitionFetchResult>, ClientError> {
-    let connection = cluster.broker_on(leader, ConnectionKind::Fetch).await?;
+    let connection = cluster.broker_connection(leader, ConnectionKind::Fetch).await?;
     let has_ids = targets.iter().all(|targets| !targets.topic.id.is_zero());
     let version = connection.version_up_to::<FetchRequest>(if has_ids { i16::MAX } else { LAST_NAME_VERSION })?;
     if isolation == Isolation::ReadCommitted && version < FIRST_ISOLATION_VERSION {
@@ -202,28 +202,28 @@ pub struct AbortedTransactions {
     /// Aborted transactions that have not been reached yet, in descending offset order.
     upcoming: Vec<AbortedTransaction>,
     /// Producers whose batches are aborted, up to their next transaction marker.
-    open: BTreeSet<i64>,
+    aborted_producers: BTreeSet<i64>,
 }
 
 impl AbortedTransactions {
     /// Creates a tracker from the aborted transactions of a Fetch response.
     pub fn new(mut aborted: Vec<AbortedTransaction>) -> AbortedTransactions {
         aborted.sort_by_key(|transaction| Reverse(transaction.first_offset));
-        AbortedTransactions { upcoming: aborted, open: BTreeSet::new() }
+        AbortedTransactions { upcoming: aborted, aborted_producers: BTreeSet::new() }
     }
 
     /// Whether the batch belongs to an aborted transaction. Must be called for every batch, in log order.
     pub fn is_aborted(&mut self, batch: &Batch<'_>) -> bool {
         while let Some(started) = self.upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset()) {
-            self.open.insert(started.producer_id);
+            self.aborted_producers.insert(started.producer_id);
         }
         if !batch.is_transactional() {
             return false;
         }
         // A commit or abort marker ends the producer's transaction; later batches belong to a new one.
         match batch.is_control() {
-            true => self.open.remove(&batch.producer_id()),
-            false => self.open.contains(&batch.producer_id()),
+            true => self.aborted_producers.remove(&batch.producer_id()),
+            false => self.aborted_producers.contains(&batch.producer_id()),
         }
     }
 }

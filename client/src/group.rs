@@ -37,7 +37,7 @@ pub enum GroupEvent {
 pub struct GroupConsumer {
     cluster: Cluster,
     coordinator: Arc<GroupCoordinatorClient>,
-    identity: Membership,
+    membership: Membership,
     consumer: Consumer,
     heartbeat: Option<HeartbeatTask>,
     /// Newly assigned partitions whose start positions are not resolved yet.
@@ -69,7 +69,7 @@ impl GroupConsumer {
             cluster: cluster.clone(),
             consumer: Consumer::new(cluster).isolation(config.isolation),
             coordinator: Arc::new(GroupCoordinatorClient::new(cluster, config)),
-            identity: Membership::default(),
+            membership: Membership::default(),
             heartbeat: None,
             unpositioned: None,
             retries: Retries::default(),
@@ -85,12 +85,12 @@ impl GroupConsumer {
 
     /// The generation or member epoch of the current assignment, or −1 if there is none.
     pub fn generation_id(&self) -> i32 {
-        self.identity.generation_id
+        self.membership.generation_id
     }
 
     /// The member id assigned by the coordinator; empty before the first join.
     pub fn member_id(&self) -> &str {
-        &self.identity.member_id
+        &self.membership.member_id
     }
 
     /// Whether the member is in a generation and has returned all available records.
@@ -174,11 +174,11 @@ impl GroupConsumer {
     /// # Errors
     /// See [`GroupConsumer::commit`].
     pub async fn commit_at(&mut self, changed: BTreeMap<TopicPartition, i64>) -> Result<(), ClientError> {
-        if changed.is_empty() || self.identity.generation_id < 0 {
+        if changed.is_empty() || self.membership.generation_id < 0 {
             return Ok(());
         }
         let mut retries = Retries::default();
-        while let Err(failure) = self.coordinator.commit(&self.identity, &changed).await {
+        while let Err(failure) = self.coordinator.commit(&self.membership, &changed).await {
             match failure.code() {
                 Some(ErrorCode::REBALANCE_IN_PROGRESS) => return Err(failure),
                 // A concurrent heartbeat has updated the member epoch.
@@ -219,13 +219,13 @@ impl GroupConsumer {
         };
         self.heartbeat = None;
         let is_static = self.coordinator.config.group_instance_id.is_some();
-        let left = match self.coordinator.config.protocol {
-            _ if self.identity.member_id.is_empty() => Ok(()),
-            GroupProtocol::Consumer => self.coordinator.send_leave_heartbeat(&self.identity).await,
+        let leave_result = match self.coordinator.config.protocol {
+            _ if self.membership.member_id.is_empty() => Ok(()),
+            GroupProtocol::Consumer => self.coordinator.send_leave_heartbeat(&self.membership).await,
             GroupProtocol::Classic if is_static => Ok(()),
-            GroupProtocol::Classic => self.coordinator.leave(&self.identity).await,
+            GroupProtocol::Classic => self.coordinator.leave(&self.membership).await,
         };
-        committed.and(left)
+        committed.and(leave_result)
     }
 
     async fn commit_if_due(&mut self) {
@@ -254,9 +254,9 @@ impl GroupConsumer {
         }
         // Partitions that were never reported as assigned are not reported as revoked.
         self.unpositioned = None;
-        let lost = self.assignment().cloned().collect();
+        let revoked = self.assignment().cloned().collect();
         self.consumer.assign_at(BTreeMap::new(), None);
-        lost
+        revoked
     }
 
     /// Joins the group, with retries.
@@ -288,34 +288,34 @@ impl GroupConsumer {
             // Only the assignment changed; the member epoch is still valid.
             return;
         }
-        self.identity.generation_id = -1;
+        self.membership.generation_id = -1;
         if code == ErrorCode::UNKNOWN_MEMBER_ID {
-            self.identity.member_id.clear();
+            self.membership.member_id.clear();
         }
     }
 
     /// Makes one attempt to join and sync, then starts the heartbeat task.
     async fn join(&mut self) -> Result<(), ClientError> {
         if self.coordinator.config.protocol == GroupProtocol::Consumer {
-            let accepted = self.coordinator.reconcile(&mut self.identity).await?;
+            let accepted = self.coordinator.reconcile(&mut self.membership).await?;
             self.unpositioned = Some(accepted.assigned.clone());
-            let (coordinator, identity) = (Arc::clone(&self.coordinator), self.identity.clone());
+            let (coordinator, membership) = (Arc::clone(&self.coordinator), self.membership.clone());
             self.heartbeat = Some(HeartbeatTask::start(async move {
-                coordinator.heartbeat_until_reassigned(&identity, &accepted).await
+                coordinator.heartbeat_until_reassigned(&membership, &accepted).await
             }));
             return Ok(());
         }
-        let joined: JoinGroupResponse = self.coordinator.join(&self.identity.member_id).await?;
+        let joined: JoinGroupResponse = self.coordinator.join(&self.membership.member_id).await?;
         if !joined.member_id.is_empty() {
-            self.identity.member_id.clone_from(&joined.member_id);
+            self.membership.member_id.clone_from(&joined.member_id);
         }
         self.coordinator.check("JoinGroup", joined.error_code)?;
-        self.identity.generation_id = joined.generation_id;
+        self.membership.generation_id = joined.generation_id;
         let SyncResult { assigned, assigned_counts } = self.coordinator.sync(&joined).await?;
-        let (coordinator, identity) = (Arc::clone(&self.coordinator), self.identity.clone());
+        let (coordinator, membership) = (Arc::clone(&self.coordinator), self.membership.clone());
         self.heartbeat = Some(HeartbeatTask::start(async move {
             tokio::select! {
-                code = heartbeat_until_rebalance(&coordinator, &identity) => code,
+                code = heartbeat_until_rebalance(&coordinator, &membership) => code,
                 code = watch_topics(&coordinator, assigned_counts) => code,
             }
         }));
@@ -358,12 +358,12 @@ impl GroupConsumer {
         committed: BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let GroupConfig { start, needs_position, ref group_id, commit_interval, .. } = self.coordinator.config;
-        let fresh: Vec<_> =
+        let uncommitted: Vec<_> =
             assigned.iter().filter(|topic_partition| !committed.contains_key(*topic_partition)).cloned().collect();
-        if needs_position && let Some(topic_partition) = fresh.first() {
+        if needs_position && let Some(topic_partition) = uncommitted.first() {
             return Err(ClientError::NoPosition { group_id: group_id.clone(), place: topic_partition.clone() });
         }
-        let mut positions = list_offsets(&self.cluster, &fresh, start).await?;
+        let mut positions = list_offsets(&self.cluster, &uncommitted, start).await?;
         positions.extend(committed.iter().map(|(topic_partition, offset)| (topic_partition.clone(), *offset)));
         let can_reset = matches!(start, StartOffset::Earliest | StartOffset::Latest) && !needs_position;
         self.consumer.assign_at(positions, can_reset.then_some(start));
@@ -391,11 +391,11 @@ impl HeartbeatTask {
 }
 
 /// Sends heartbeats until the group rebalances or a heartbeat fails for good. Returns the reason.
-async fn heartbeat_until_rebalance(coordinator: &GroupCoordinatorClient, identity: &Membership) -> ErrorCode {
+async fn heartbeat_until_rebalance(coordinator: &GroupCoordinatorClient, membership: &Membership) -> ErrorCode {
     let mut retries = Retries::default();
     loop {
         tokio::time::sleep(coordinator.config.heartbeat_interval).await;
-        let Err(failure) = coordinator.heartbeat(identity).await else {
+        let Err(failure) = coordinator.heartbeat(membership).await else {
             retries.reset();
             continue;
         };
@@ -419,7 +419,7 @@ async fn watch_topics(
         // topics are not tracked.
         let names = assigned_counts.keys().chain(&coordinator.config.topics);
         match coordinator.partition_counts(names).await {
-            Ok(now) if now != assigned_counts => return ErrorCode::REBALANCE_IN_PROGRESS,
+            Ok(current_counts) if current_counts != assigned_counts => return ErrorCode::REBALANCE_IN_PROGRESS,
             Ok(_) => {}
             Err(error) => tracing::debug!(%error, "topic metadata refresh failed"),
         }

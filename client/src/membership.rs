@@ -27,7 +27,7 @@ const CONSUMER_PROTOCOL_VERSION: i16 = 0;
 /// The last OffsetCommit version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 9;
 /// The first LeaveGroup version with a list of members.
-const FIRST_BATCHED_LEAVE: i16 = 3;
+const FIRST_BATCHED_LEAVE_VERSION: i16 = 3;
 
 /// A member's handle to its group coordinator.
 pub(crate) struct GroupCoordinatorClient {
@@ -106,7 +106,7 @@ impl GroupCoordinatorClient {
         }
         let assignments = self.config.assignor.assign(members, assigned_counts.as_ref().unwrap_or(&BTreeMap::new()));
         let assignment =
-            |(member_id, assigned)| SyncGroupRequestAssignment { member_id, assignment: write_assignment(assigned) };
+            |(member_id, assigned)| SyncGroupRequestAssignment { member_id, assignment: encode_assignment(assigned) };
         let request = SyncGroupRequest {
             group_id: self.config.group_id.clone(),
             generation_id: joined.generation_id,
@@ -118,7 +118,7 @@ impl GroupCoordinatorClient {
         };
         let response = self.send(&request, i16::MAX, self.config.rebalance_timeout).await?;
         self.check("SyncGroup", response.error_code)?;
-        Ok(SyncResult { assigned: self.read_assignment(response.assignment)?, assigned_counts })
+        Ok(SyncResult { assigned: self.decode_assignment(response.assignment)?, assigned_counts })
     }
 
     /// Returns the partition count of each topic, omitting topics that do not exist yet.
@@ -141,7 +141,7 @@ impl GroupCoordinatorClient {
         Ok(counts)
     }
 
-    fn read_assignment(&self, bytes: Bytes) -> Result<Vec<TopicPartition>, ClientError> {
+    fn decode_assignment(&self, bytes: Bytes) -> Result<Vec<TopicPartition>, ClientError> {
         // The assignment is empty if the leader omitted this member.
         if bytes.is_empty() {
             return Ok(Vec::new());
@@ -159,11 +159,11 @@ impl GroupCoordinatorClient {
         Ok(assigned)
     }
 
-    pub(crate) async fn heartbeat(&self, identity: &Membership) -> Result<(), ClientError> {
+    pub(crate) async fn heartbeat(&self, membership: &Membership) -> Result<(), ClientError> {
         let request = HeartbeatRequest {
             group_id: self.config.group_id.clone(),
-            generation_id: identity.generation_id,
-            member_id: identity.member_id.clone(),
+            generation_id: membership.generation_id,
+            member_id: membership.member_id.clone(),
             group_instance_id: self.config.group_instance_id.clone(),
         };
         let response = self.send(&request, i16::MAX, Duration::ZERO).await?;
@@ -173,7 +173,7 @@ impl GroupCoordinatorClient {
     /// Commits the offsets of the next records to read.
     pub(crate) async fn commit(
         &self,
-        identity: &Membership,
+        membership: &Membership,
         offsets: &BTreeMap<TopicPartition, i64>,
     ) -> Result<(), ClientError> {
         let mut topics: BTreeMap<&str, OffsetCommitRequestTopic> = BTreeMap::new();
@@ -190,13 +190,13 @@ impl GroupCoordinatorClient {
             });
         }
         let generation_id_or_member_epoch = match self.config.protocol {
-            GroupProtocol::Classic => identity.generation_id,
+            GroupProtocol::Classic => membership.generation_id,
             GroupProtocol::Consumer => self.epoch.load(Ordering::Relaxed),
         };
         let request = OffsetCommitRequest {
             group_id: self.config.group_id.clone(),
             generation_id_or_member_epoch,
-            member_id: identity.member_id.clone(),
+            member_id: membership.member_id.clone(),
             group_instance_id: self.config.group_instance_id.clone(),
             topics: topics.into_values().collect(),
             ..Default::default()
@@ -212,22 +212,22 @@ impl GroupCoordinatorClient {
     }
 
     /// Leaves the group, so that the other members need not wait for the session timeout.
-    pub(crate) async fn leave(&self, identity: &Membership) -> Result<(), ClientError> {
+    pub(crate) async fn leave(&self, membership: &Membership) -> Result<(), ClientError> {
         let member = MemberIdentity {
-            member_id: identity.member_id.clone(),
+            member_id: membership.member_id.clone(),
             group_instance_id: self.config.group_instance_id.clone(),
             reason: None,
         };
         let request = LeaveGroupRequest {
             group_id: self.config.group_id.clone(),
-            member_id: identity.member_id.clone(),
+            member_id: membership.member_id.clone(),
             members: vec![member],
         };
         let connection = self.connection().await?;
         let version = connection.version_up_to::<LeaveGroupRequest>(i16::MAX)?;
         let response = connection.send_version(&request, version).await?;
         self.check("LeaveGroup", response.error_code)?;
-        if version >= FIRST_BATCHED_LEAVE {
+        if version >= FIRST_BATCHED_LEAVE_VERSION {
             response.members.iter().try_for_each(|member| self.check("LeaveGroup", member.error_code))?;
         }
         Ok(())
@@ -293,7 +293,7 @@ fn subscribers(joined: &JoinGroupResponse) -> Result<Vec<Subscriber>, ClientErro
     Ok(members)
 }
 
-fn write_assignment(assigned: Vec<TopicPartition>) -> Bytes {
+fn encode_assignment(assigned: Vec<TopicPartition>) -> Bytes {
     let mut topics: BTreeMap<Arc<str>, Vec<i32>> = BTreeMap::new();
     assigned
         .into_iter()

@@ -18,7 +18,7 @@ const TIMEOUT_MS: i32 = 20_000;
 /// The last version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 12;
 /// The last version before Produce implicitly adds partitions to the transaction (KIP-890).
-const LAST_VERIFIED_VERSION: i16 = 11;
+const LAST_EXPLICIT_ADD_VERSION: i16 = 11;
 
 /// The acknowledgment that the producer waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -250,8 +250,8 @@ impl Producer {
         let Some(slices) = pending.get_mut(&topic_partition.partition) else { return Ok(()) };
         let Some(records) = slices.pop_front() else { return Ok(()) };
         let code = result.as_ref().err().and_then(ClientError::code);
-        let done = match result {
-            Ok(done) => done,
+        let ack = match result {
+            Ok(ack) => ack,
             Err(_) if code == Some(ErrorCode::DUPLICATE_SEQUENCE_NUMBER) && self.identity.is_some() => {
                 ProduceAck { base_offset: -1, log_append_time_ms: -1 }
             }
@@ -274,7 +274,7 @@ impl Producer {
                 return Err(error);
             }
         };
-        written.entry(topic_partition.partition).or_insert(done);
+        written.entry(topic_partition.partition).or_insert(ack);
         if slices.is_empty() {
             pending.remove(&topic_partition.partition);
         }
@@ -314,7 +314,7 @@ impl Producer {
         let connection = self.cluster.broker(leader).await?;
         let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
         let max_version = match &self.transactions {
-            Some(transactions) if !transactions.adds_partitions_implicitly => LAST_VERIFIED_VERSION,
+            Some(transactions) if !transactions.adds_partitions_implicitly => LAST_EXPLICIT_ADD_VERSION,
             _ => max_version,
         };
         let version = connection.version_up_to::<ProduceRequest>(max_version)?;

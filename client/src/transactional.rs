@@ -55,7 +55,7 @@ impl TransactionalProducer {
             .send_with_retries(&request, i16::MAX, |response| (context.clone(), response.error_code))
             .await?;
         let (produce, end) = IMPLICIT_ADD_VERSIONS;
-        let supports = |version: Option<i16>, wanted| version.is_some_and(|version| version >= wanted);
+        let supports = |version: Option<i16>, min_version| version.is_some_and(|version| version >= min_version);
         let adds_partitions_implicitly = supports(connection.version_of::<ProduceRequest>(), produce)
             && supports(connection.version_of::<EndTxnRequest>(), end);
         let identity = IdempotenceState::new(response.producer_id, response.producer_epoch);

@@ -54,12 +54,12 @@ impl Call {
     }
 
     /// Responds to ApiVersions and Metadata as a broker with a single-partition topic `t`, and passes other requests
-    /// to `others`.
-    fn respond_or(&self, others: impl FnOnce(&Call) -> Reply) -> Reply {
+    /// to `fallback`.
+    fn respond_or(&self, fallback: impl FnOnce(&Call) -> Reply) -> Reply {
         match self.header.api_key {
             ApiVersionsRequest::KEY => self.respond(&versions()),
             MetadataRequest::KEY => self.respond(&metadata(self.port)),
-            _ => others(self),
+            _ => fallback(self),
         }
     }
 }
@@ -92,15 +92,15 @@ async fn serve(mut stream: TcpStream, port: u16, script: impl Fn(&Call) -> Reply
 }
 
 fn versions() -> ApiVersionsResponse {
-    let of = |api_key, max_version| ApiVersion { api_key, min_version: 0, max_version };
+    let api_version = |api_key, max_version| ApiVersion { api_key, min_version: 0, max_version };
     let api_keys = vec![
-        of(ProduceRequest::KEY, 12),
-        of(ListOffsetsRequest::KEY, 7),
-        of(MetadataRequest::KEY, 9),
-        of(ApiVersionsRequest::KEY, 3),
-        of(InitProducerIdRequest::KEY, 4),
-        of(SaslHandshakeRequest::KEY, 1),
-        of(SaslAuthenticateRequest::KEY, 2),
+        api_version(ProduceRequest::KEY, 12),
+        api_version(ListOffsetsRequest::KEY, 7),
+        api_version(MetadataRequest::KEY, 9),
+        api_version(ApiVersionsRequest::KEY, 3),
+        api_version(InitProducerIdRequest::KEY, 4),
+        api_version(SaslHandshakeRequest::KEY, 1),
+        api_version(SaslAuthenticateRequest::KEY, 2),
     ];
     ApiVersionsResponse { api_keys, ..Default::default() }
 }
@@ -112,7 +112,7 @@ fn metadata(port: u16) -> MetadataResponse {
     MetadataResponse { brokers: vec![broker], controller_id: 1, topics: vec![topic], ..Default::default() }
 }
 
-fn produced(code: ErrorCode, base_offset: i64) -> ProduceResponse {
+fn produce_response(code: ErrorCode, base_offset: i64) -> ProduceResponse {
     let partition = PartitionProduceResponse { error_code: code, base_offset, ..Default::default() };
     let topic = TopicProduceResponse { name: "t".into(), partition_responses: vec![partition], ..Default::default() };
     ProduceResponse { responses: vec![topic], ..Default::default() }
@@ -206,8 +206,8 @@ async fn a_batch_is_sent_again_with_the_same_sequence_after_a_lost_connection() 
                 seen.push(batch_of(call));
                 match seen.len() {
                     1 => Reply::Hangup,
-                    2 => call.respond(&produced(ErrorCode::NOT_LEADER_OR_FOLLOWER, -1)),
-                    count => call.respond(&produced(ErrorCode::NONE, count as i64)),
+                    2 => call.respond(&produce_response(ErrorCode::NOT_LEADER_OR_FOLLOWER, -1)),
+                    count => call.respond(&produce_response(ErrorCode::NONE, count as i64)),
                 }
             }
         })
@@ -230,7 +230,7 @@ async fn oversized_batch_is_split_down_to_single_records() {
             let (count, _) = batch_of(call);
             seen.lock().unwrap().push(count);
             let code = if count > 1 { ErrorCode::MESSAGE_TOO_LARGE } else { ErrorCode::NONE };
-            call.respond(&produced(code, 0))
+            call.respond(&produce_response(code, 0))
         })
     })
     .await;

@@ -61,7 +61,7 @@ async fn respond_to_api_versions(stream: &mut (impl AsyncRead + AsyncWrite + Unp
     stream.flush().await
 }
 
-fn trusting(certificate: &str) -> Arc<ClientSecurity> {
+fn security_trusting(certificate: &str) -> Arc<ClientSecurity> {
     let get = |key: &str| match key {
         "security.protocol" => Some("SSL".to_owned()),
         "ssl.truststore.type" => Some("PEM".to_owned()),
@@ -74,7 +74,7 @@ fn trusting(certificate: &str) -> Arc<ClientSecurity> {
 #[tokio::test]
 async fn buffered_tls_writes_are_flushed_while_polling_for_reads() {
     let (address, certificate) = start_echo_server("127.0.0.1").await;
-    let (mut socket, session) = Socket::open(&address, "test", &trusting(&certificate)).await.unwrap();
+    let (mut socket, session) = Socket::open(&address, "test", &security_trusting(&certificate)).await.unwrap();
     assert_eq!(session, None);
     let sent: Vec<u8> = (0..PAYLOAD_BYTES).map(|index| (index / 7) as u8).collect();
     let (mut written, mut read) = (0, BytesMut::new());
@@ -107,7 +107,7 @@ async fn untrusted_or_misnamed_certificate_is_a_non_retriable_error() {
     for (certificate, reason) in
         [(certificate, "is for somewhere.else, not for 127.0.0.1"), (other_ca, "is not signed with")]
     {
-        let rejected = Connection::connect_as(&address, "test", &trusting(&certificate)).await.err().unwrap();
+        let rejected = Connection::connect_as(&address, "test", &security_trusting(&certificate)).await.err().unwrap();
         assert!(matches!(rejected, ClientError::Tls { .. }) && !rejected.is_retriable(), "{rejected:?}");
         assert!(rejected.to_string().contains(reason), "{rejected}");
     }

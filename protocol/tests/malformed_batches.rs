@@ -95,17 +95,17 @@ fn mutated_compressed_streams_do_not_panic_or_overallocate() {
         let mut random = fastrand::Rng::with_seed(seed);
         let codec = Codec::ALL[1 + (seed % 4) as usize];
         let plain: Vec<u8> = (0..random.usize(0..3_000)).map(|_| random.u8(b'a'..b'd')).collect();
-        let mut packed = match seed % 3 {
+        let mut compressed = match seed % 3 {
             0 if codec == Codec::Snappy => snap::raw::Encoder::new().compress_vec(&plain).unwrap(),
             _ => compress(codec, None, &plain),
         };
         for _ in 0..random.usize(1..4) {
             // Half of the time near the front, where the headers are.
-            let end = if random.bool() { packed.len().min(40) } else { packed.len() };
+            let end = if random.bool() { compressed.len().min(40) } else { compressed.len() };
             let at = random.usize(..end);
-            packed[at] = random.u8(..);
+            compressed[at] = random.u8(..);
         }
-        let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, &packed, LIMIT_BYTES));
+        let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, &compressed, LIMIT_BYTES));
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "seed {seed}: {codec:?} held {peak} bytes");
         if let Ok(out) = result {
             assert!(out.len() <= LIMIT_BYTES, "seed {seed}");
@@ -143,10 +143,10 @@ fn declared_sizes_are_not_preallocated() {
     let zstd_window_of_128_mib = [0x28, 0xb5, 0x2f, 0xfd, 0x00, 0x88, 0x01, 0x00, 0x00];
     let zstd_content_of_1_gib = [0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0, 0x40, 0x01, 0x00, 0x00];
     let lz4_blocks_of_4_mib = {
-        let mut packed = compress(Codec::Lz4, None, b"x");
-        packed[5] = 0x70;
-        packed[6] = 0x73;
-        packed
+        let mut compressed = compress(Codec::Lz4, None, b"x");
+        compressed[5] = 0x70;
+        compressed[6] = 0x73;
+        compressed
     };
     let snappy_of_1_gib = [0x80, 0x80, 0x80, 0x80, 0x04, 0x00, b'x'];
     let check = |codec: Codec, bytes: &[u8]| {

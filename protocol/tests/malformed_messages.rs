@@ -65,8 +65,8 @@ fn truncated_message_is_an_error() {
                 let whole = sample::<M>(version, seed);
                 let describe = |end| format!("{end} of {} bytes, seed {seed}", whole.len());
                 for end in 0..whole.len() {
-                    let read = decodes_within_limit::<M>(whole.slice(..end), version, &|| describe(end));
-                    assert!(!read, "{} v{version}: decoded from only {}", M::INFO.name, describe(end));
+                    let is_decoded = decodes_within_limit::<M>(whole.slice(..end), version, &|| describe(end));
+                    assert!(!is_decoded, "{} v{version}: decoded from only {}", M::INFO.name, describe(end));
                 }
                 assert!(decodes_within_limit::<M>(whole.clone(), version, &|| describe(whole.len())));
             }

@@ -40,23 +40,23 @@ async fn measure(base_dir: &Path) {
     let (quorum, _) = start(&dir).await;
     report("resident, idle", resident_kib(), "KiB");
     let epoch = register(&quorum).await;
-    let mut created = Vec::new();
+    let mut create_times = Vec::new();
     let started = Instant::now();
     for number in 0..TOPICS {
-        created.push(timed(&quorum, topic(number)).await);
+        create_times.push(time_proposal(&quorum, create_topic_command(number)).await);
     }
     report("1,000 topics one by one", started.elapsed().as_millis(), "ms");
-    report_percentiles("a topic", created);
-    let mut proposed = Vec::new();
+    report_percentiles("a topic", create_times);
+    let mut propose_times = Vec::new();
     for _ in 0..PROPOSALS {
-        proposed.push(timed(&quorum, producer_ids(epoch)).await);
+        propose_times.push(time_proposal(&quorum, allocate_producer_ids_command(epoch)).await);
     }
-    report_percentiles("a proposal", proposed);
+    report_percentiles("a proposal", propose_times);
     let started = Instant::now();
     let mut running = tokio::task::JoinSet::new();
     for _ in 0..CONCURRENT_PROPOSALS {
         let quorum = quorum.clone();
-        running.spawn(async move { quorum.propose(producer_ids(epoch)).await.is_ok() });
+        running.spawn(async move { quorum.propose(allocate_producer_ids_command(epoch)).await.is_ok() });
     }
     assert!(running.join_all().await.into_iter().all(|ok| ok));
     report("20,000 proposals at once", started.elapsed().as_millis(), "ms");
@@ -76,16 +76,16 @@ async fn start(dir: &Path) -> (Quorum, Duration) {
 }
 
 async fn restarts(dir: &Path) -> Vec<Duration> {
-    let mut all = Vec::new();
+    let mut durations = Vec::new();
     for _ in 0..STARTS {
         let (quorum, elapsed) = start(dir).await;
-        all.push(elapsed);
+        durations.push(elapsed);
         quorum.shutdown().await;
     }
-    all
+    durations
 }
 
-async fn timed(quorum: &Quorum, command: Command) -> Duration {
+async fn time_proposal(quorum: &Quorum, command: Command) -> Duration {
     let started = Instant::now();
     quorum.propose(command).await.expect("the proposal commits");
     started.elapsed()
@@ -105,20 +105,20 @@ async fn register(quorum: &Quorum) -> i64 {
     quorum.propose(command).await.expect("the proposal commits").into_broker_epoch().expect("the first registration")
 }
 
-fn topic(number: u32) -> Command {
+fn create_topic_command(number: u32) -> Command {
     let mut id = [1; 16];
     id[..4].copy_from_slice(&number.to_be_bytes());
     let name = format!("measured.topic.{number}");
     Command::CreateTopics(vec![NewTopic { name, id: Uuid(id), assignments: vec![vec![1]], configs: [].into() }])
 }
 
-fn producer_ids(broker_epoch: i64) -> Command {
+fn allocate_producer_ids_command(broker_epoch: i64) -> Command {
     Command::AllocateProducerIds { broker_id: 1, broker_epoch, count: 1000 }
 }
 
-fn report_percentiles(label: &str, mut all: Vec<Duration>) {
-    all.sort();
-    let percentile = |percent: usize| all[(all.len() - 1) * percent / 100].as_micros();
+fn report_percentiles(label: &str, mut durations: Vec<Duration>) {
+    durations.sort();
+    let percentile = |percent: usize| durations[(durations.len() - 1) * percent / 100].as_micros();
     println!("{label:32} p50 {:>7} p99 {:>7} max {:>7} µs", percentile(50), percentile(99), percentile(100));
 }
 

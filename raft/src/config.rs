@@ -33,9 +33,9 @@ pub struct QuorumConfig {
     /// How long a follower waits to campaign after its leader's lease has expired, in milliseconds. Longer than the heartbeat
     /// interval.
     pub election_timeout_min_ms: u64,
-    /// The leader's lease: how long after its last message a follower refuses to vote, in milliseconds. Longer than the above.
+    /// The leader's lease: how long after its last message a follower rejects votes, in ms. Exceeds the minimum.
     pub election_timeout_max_ms: u64,
-    /// How long a candidate waits for votes, in milliseconds. It doubles with each failed election, up to eight times.
+    /// How long a candidate waits for votes, in milliseconds. It doubles with each failed election, up to 8x.
     pub vote_timeout_ms: u64,
     /// The longest random delay before an election is retried, in milliseconds.
     pub election_backoff_max_ms: u64,
@@ -50,7 +50,7 @@ pub struct QuorumConfig {
     /// The number of entries between snapshots, and the number retained in the log before a snapshot.
     pub snapshot_interval_entries: u64,
     /// The multi-node configuration; `None` on a single node.
-    pub members: Option<MultiNodeConfig>,
+    pub multi_node: Option<MultiNodeConfig>,
     /// Receives the reason while [`Quorum::start`](crate::Quorum::start) waits for other nodes.
     pub wait_reason: watch::Sender<Option<String>>,
     /// The timeouts after which the active controller fences an unresponsive broker.
@@ -70,11 +70,11 @@ pub struct MultiNodeConfig {
     /// The host and port advertised to other nodes.
     pub advertised: (String, u16),
     /// The configured voters, which may include this node. The list must be the same on every node.
-    pub nodes: Vec<MemberAddress>,
+    pub voters: Vec<MemberAddress>,
     /// `ottla.cluster.secret`. Every peer must prove that it knows the secret.
     pub secret: Option<Secret>,
     /// How peers are authenticated without `secret`, and while it is being added to a running cluster.
-    pub peer_check: PeerCheck,
+    pub peer_authn: PeerAuthn,
     /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.
     pub tls: Option<MemberTls>,
 }
@@ -96,10 +96,10 @@ impl fmt::Debug for MemberTls {
 
 /// How a peer is authenticated if there is no cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum PeerCheck {
+pub enum PeerAuthn {
     /// Any peer that reaches the port and completes TLS, if there is TLS, is admitted.
     None,
-    /// The peer must answer at the address of a configured node or an existing member.
+    /// The peer must be reachable at the address of a configured node or an existing member.
     Address,
     /// The peer must prove the SASL credentials of the controller listener.
     Password(Secret),
@@ -135,7 +135,7 @@ impl QuorumConfig {
             disk_stall_timeout_ms: 5_000,
             propose_timeout_ms: 30_000,
             snapshot_interval_entries: 10_000,
-            members: None,
+            multi_node: None,
             wait_reason: watch::Sender::new(None),
             liveness: LivenessConfig {
                 heartbeat_interval_ms: 250,
@@ -160,7 +160,7 @@ impl QuorumConfig {
         Ok(())
     }
 
-    pub(crate) fn openraft(&self) -> Result<openraft::Config, RaftError> {
+    pub(crate) fn to_openraft_config(&self) -> Result<openraft::Config, RaftError> {
         self.check_node_id()?;
         let config = openraft::Config {
             cluster_name: "ottla".to_owned(),

@@ -13,54 +13,54 @@ use crate::meta_properties::MetaProperties;
 use crate::node_state::NodeState;
 use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
-use crate::{format_version, listing, runtime};
+use crate::{dir_listing, format_version, runtime};
 
 /// A directory lock, released on drop.
-pub(crate) type Lock = Box<dyn Send + Sync>;
+pub(crate) type DirectoryLock = Box<dyn Send + Sync>;
 
 /// The metadata log and its newest snapshot.
 pub(crate) struct MetadataLog {
     pub(crate) wal: WalStore,
-    pub(crate) machine: StateMachine,
+    pub(crate) state_machine: StateMachine,
 }
 
 impl MetadataLog {
     /// Opens the log in `dir`, or creates an empty one.
     pub(crate) fn open(config: &QuorumConfig, dir: &Path) -> Result<MetadataLog, RaftError> {
-        let machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
-        if machine.last_applied().is_some() && listing::list(&*config.disk, dir, ".log")?.is_empty() {
+        let state_machine = StateMachine::open(Arc::clone(&config.disk), dir.to_owned())?;
+        if state_machine.last_applied().is_some() && dir_listing::list(&*config.disk, dir, ".log")?.is_empty() {
             let reason = "a snapshot exists, but the log files are missing".to_owned();
             return Err(RaftError::Corrupt { path: dir.to_owned(), position: 0, reason });
         }
         let wal = WalStore::open(Arc::clone(&config.disk), dir.to_owned())?;
-        check_no_gap(dir.to_owned(), &wal, &machine)?;
-        Ok(MetadataLog { wal, machine })
+        check_no_gap(dir.to_owned(), &wal, &state_machine)?;
+        Ok(MetadataLog { wal, state_machine })
     }
 
     /// Whether the log belongs to a quorum. The first entry of every log is the membership.
     pub(crate) fn has_entries(&self) -> bool {
-        self.wal.end() > 0 || self.machine.last_applied().is_some()
+        self.wal.next_index() > 0 || self.state_machine.last_applied().is_some()
     }
 }
 
 /// The state loaded from disk before openraft starts.
 pub(crate) struct OpenedDirectory {
     pub(crate) state: NodeState,
-    pub(crate) lock: Lock,
+    pub(crate) lock: DirectoryLock,
     pub(crate) wal: WalStore,
-    pub(crate) machine: StateMachine,
+    pub(crate) state_machine: StateMachine,
 }
 
 impl OpenedDirectory {
     pub(crate) fn new(directory: Directory, log: MetadataLog) -> OpenedDirectory {
-        OpenedDirectory { state: directory.state, lock: directory.lock, wal: log.wal, machine: log.machine }
+        OpenedDirectory { state: directory.state, lock: directory.lock, wal: log.wal, state_machine: log.state_machine }
     }
 
     /// Opens the directory of a single node, which has no peer to recover from.
     pub(crate) fn open(config: &QuorumConfig) -> Result<OpenedDirectory, RaftError> {
         let directory = Directory::open(config)?;
         let log = MetadataLog::open(config, &directory.dir)?;
-        // With an empty log, every partition directory would be set aside as a stray.
+        // With an empty log, every partition directory would be moved aside as an orphan.
         if !log.has_entries()
             && let Some(partition) =
                 LogDir::any_partition(&*config.disk, &config.dir).map_err(RaftError::not_started)?
@@ -156,7 +156,7 @@ pub(crate) fn read_identity(config: &QuorumConfig) -> Result<Option<MetaProperti
         return read_or_format(config).map(Some);
     }
     let has_log =
-        listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
+        dir_listing::list(&*config.disk, &config.dir.join(METADATA_DIR), ".log").is_ok_and(|logs| !logs.is_empty());
     if has_log {
         let reason = "the directory has a metadata log but no meta.properties: restore that file from a backup, \
                       or empty the directory";
@@ -181,7 +181,7 @@ pub(crate) struct Directory {
     /// The directory of the log and the snapshots.
     pub(crate) dir: PathBuf,
     pub(crate) state: NodeState,
-    pub(crate) lock: Lock,
+    pub(crate) lock: DirectoryLock,
 }
 
 impl Directory {
@@ -215,8 +215,8 @@ impl Directory {
 }
 
 /// Checks that there is no gap between the snapshot and the log.
-pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, machine: &StateMachine) -> Result<(), RaftError> {
-    let (purged, applied) = (wal.purged(), machine.last_applied());
+pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, state_machine: &StateMachine) -> Result<(), RaftError> {
+    let (purged, applied) = (wal.purged(), state_machine.last_applied());
     if purged <= applied {
         return Ok(());
     }
@@ -226,7 +226,7 @@ pub(crate) fn check_no_gap(dir: PathBuf, wal: &WalStore, machine: &StateMachine)
     Err(RaftError::Corrupt { path: dir, position: 0, reason })
 }
 
-pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
+pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<DirectoryLock, RaftError> {
     let path: PathBuf = dir.join(".lock");
     disk.lock(&path).map_err(|error| match error.kind() {
         ErrorKind::WouldBlock => RaftError::InUse { path: dir.to_owned() },
@@ -236,7 +236,7 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<Lock, RaftError> {
 
 /// Removes temporary files left by a crash.
 fn remove_temp_files(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    for path in listing::list(disk, dir, files::TEMP_SUFFIX)? {
+    for path in dir_listing::list(disk, dir, files::TEMP_SUFFIX)? {
         // A quorum that this process just shut down may have renamed its last snapshot since the listing.
         files::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;
     }

@@ -35,21 +35,21 @@ enum ProbeOutcome {
 /// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
 /// repeats it.
 pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
-    let Some(core) = node.core() else { return };
+    let Some(handles) = node.handles() else { return };
     let member = peer.member();
     {
         let mut probing = lock(&node.probing);
-        if let Some(again) = probing.get_mut(&member.directory_id) {
-            *again = true;
+        if let Some(probe_again) = probing.get_mut(&member.directory_id) {
+            *probe_again = true;
             return;
         }
         probing.insert(member.directory_id.clone(), false);
     }
     loop {
-        check_member(node, core, &member, true).await;
+        check_member(node, handles, &member, true).await;
         let mut probing = lock(&node.probing);
         match probing.get_mut(&member.directory_id) {
-            Some(again) if *again => *again = false,
+            Some(probe_again) if *probe_again => *probe_again = false,
             _ => {
                 probing.remove(&member.directory_id);
                 return;
@@ -60,19 +60,19 @@ pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
 
 /// Probes all members when this node becomes the controller. Only brokers whose process has exited are fenced; a
 /// broker that is merely slow keeps its full session timeout.
-pub(crate) fn probe_all_members(node: &Arc<Node>, core: &RaftHandles) {
-    let metrics = core.raft.metrics();
+pub(crate) fn probe_all_members(node: &Arc<Node>, handles: &RaftHandles) {
+    let metrics = handles.raft.metrics();
     let members: Vec<Member> =
         metrics.borrow().membership_config.membership().nodes().map(|(_, m)| m.clone()).collect();
     for member in members.into_iter().filter(|member| member.node_id != node.me.node_id) {
-        let (node, core) = (Arc::clone(node), core.clone());
-        tokio::spawn(async move { check_member(&node, &core, &member, false).await });
+        let (node, handles) = (Arc::clone(node), handles.clone());
+        tokio::spawn(async move { check_member(&node, &handles, &member, false).await });
     }
 }
 
-async fn check_member(node: &Node, core: &RaftHandles, member: &Member, has_disconnected: bool) {
+async fn check_member(node: &Node, handles: &RaftHandles, member: &Member, has_disconnected: bool) {
     // Read the broker epoch before probing, so that a broker that restarts and registers meanwhile is not fenced.
-    let incarnation = broker_incarnation(core, member);
+    let incarnation = broker_incarnation(handles, member);
     let has_exited = match probe(node, member).await {
         ProbeOutcome::Exited => true,
         ProbeOutcome::Unresponsive if has_disconnected => false,
@@ -84,12 +84,12 @@ async fn check_member(node: &Node, core: &RaftHandles, member: &Member, has_disc
         node.broker_sessions.record_disconnect(incarnation, has_exited);
     }
     if has_exited {
-        elect_if_leader_exited(node, core, member).await;
+        elect_if_leader_exited(node, handles, member).await;
     }
 }
 
-fn broker_incarnation(core: &RaftHandles, member: &Member) -> Option<BrokerIncarnation> {
-    let (image, membership) = (core.published.image(), core.membership());
+fn broker_incarnation(handles: &RaftHandles, member: &Member) -> Option<BrokerIncarnation> {
+    let (image, membership) = (handles.published.image(), handles.membership());
     let broker = image.broker(member.node_id)?;
     // The failure of an earlier generation of the node must not fence the current broker.
     let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
@@ -104,7 +104,7 @@ async fn probe(node: &Node, member: &Member) -> ProbeOutcome {
             // A rejected handshake still shows that the process is alive.
             Ok(Ok(()) | Err(CallError::HandshakeRejected(_))) => return ProbeOutcome::Alive,
             Ok(Err(error)) if error.is_connection_refused() => return ProbeOutcome::Exited,
-            Ok(Err(CallError::Unreachable(error))) if is_broken(error.kind()) => {}
+            Ok(Err(CallError::Unreachable(error))) if is_connection_broken(error.kind()) => {}
             Ok(Err(_)) | Err(_) => return ProbeOutcome::Unresponsive,
         }
         tokio::time::sleep(PROBE_BACKOFF).await;
@@ -112,13 +112,13 @@ async fn probe(node: &Node, member: &Member) -> ProbeOutcome {
     ProbeOutcome::Unresponsive
 }
 
-fn is_broken(error: ErrorKind) -> bool {
+fn is_connection_broken(error: ErrorKind) -> bool {
     matches!(error, ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
 }
 
 /// Starts an election if `exited` was the leader.
-async fn elect_if_leader_exited(node: &Node, core: &RaftHandles, exited: &Member) {
+async fn elect_if_leader_exited(node: &Node, handles: &RaftHandles, exited: &Member) {
     if node.leader().is_some_and(|(_, leader)| leader.directory_id == exited.directory_id) {
-        election::on_leader_exit(node, core).await;
+        election::on_leader_exit(node, handles).await;
     }
 }

@@ -209,14 +209,14 @@ mod tests {
             let mut bytes = good.clone();
             bytes[bit / 8] ^= 1 << (bit % 8);
             let mut reader = FrameReader::new(&bytes[..]);
-            let ended = loop {
+            let read_error = loop {
                 match reader.next() {
                     Ok(Some(_)) => {}
                     Ok(None) => break None,
                     Err(error) => break Some(error),
                 }
             };
-            assert!(matches!(ended, Some(ReadError::Invalid(_))), "bit {bit}");
+            assert!(matches!(read_error, Some(ReadError::Invalid(_))), "bit {bit}");
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::proposals::Proposals;
+use crate::proposals::ProposalQueue;
 use crate::state_machine::PublishedImage;
 use crate::types::{Membership, Raft, RaftId};
 use crate::wal::WalStore;
@@ -13,7 +13,7 @@ pub(crate) struct RaftHandles {
     pub(crate) id: RaftId,
     pub(crate) raft: Raft,
     pub(crate) wal: WalStore,
-    pub(crate) proposals: Proposals,
+    pub(crate) proposals: ProposalQueue,
     pub(crate) published: Arc<PublishedImage>,
 }
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use security::{Mechanism, ScramCredential};
-use state::cluster::{Image, ScramAlteration, StoredScram};
+use state::cluster::{Image, ScramAlteration, StoredScramCredential};
 use storage::files;
 
 use crate::config::QuorumConfig;
@@ -40,7 +40,9 @@ pub fn write_initial_users(config: &QuorumConfig, users: Vec<InitialUser>) -> Re
         let ScramCredential { salt, stored_key, server_key, iterations } = credential;
         let new = || ScramAlteration { user: name.clone(), changes: BTreeMap::new() };
         let alteration = alterations.entry(name.clone()).or_insert_with(new);
-        alteration.changes.insert(mechanism_id, Some(StoredScram { salt, stored_key, server_key, iterations }));
+        alteration
+            .changes
+            .insert(mechanism_id, Some(StoredScramCredential { salt, stored_key, server_key, iterations }));
     }
     let alterations: Vec<ScramAlteration> = alterations.into_values().collect();
     for alteration in &alterations {

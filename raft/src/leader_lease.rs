@@ -13,12 +13,12 @@ use crate::types::{LeaderId, LogId, Membership, RaftId};
 /// An openraft leader remains leader until it learns of another. Without this check, a partitioned or paused leader
 /// would keep telling its own broker that it may serve.
 #[derive(Default)]
-pub(crate) struct LeaderLease(Mutex<Option<Acks>>);
+pub(crate) struct LeaderLease(Mutex<Option<LeaderAcks>>);
 
-struct Acks {
+struct LeaderAcks {
     leader: LeaderId,
     /// The send time of the last accepted request, which is a lower bound on when it was accepted.
-    sent: BTreeMap<RaftId, Instant>,
+    last_ack_sent_at: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,
 }
@@ -27,7 +27,7 @@ impl LeaderLease {
     /// Records that a member accepted a request sent at `sent_at`.
     pub(crate) fn record_ack(&self, leader: LeaderId, member: RaftId, sent_at: Instant) {
         self.update(leader, |acks| {
-            let latest = acks.sent.entry(member).or_insert(sent_at);
+            let latest = acks.last_ack_sent_at.entry(member).or_insert(sent_at);
             *latest = sent_at.max(*latest);
         });
     }
@@ -45,10 +45,10 @@ impl LeaderLease {
     }
 
     /// Applies `change`, unless `leader` is older than the newest leader recorded.
-    fn update(&self, leader: LeaderId, change: impl FnOnce(&mut Acks)) {
+    fn update(&self, leader: LeaderId, change: impl FnOnce(&mut LeaderAcks)) {
         let mut newest = lock(&self.0);
         if newest.as_ref().is_none_or(|acks| acks.leader < leader) {
-            *newest = Some(Acks { leader, sent: BTreeMap::new(), matched: BTreeMap::new() });
+            *newest = Some(LeaderAcks { leader, last_ack_sent_at: BTreeMap::new(), matched: BTreeMap::new() });
         }
         if let Some(acks) = newest.as_mut().filter(|acks| acks.leader == leader) {
             change(acks);
@@ -57,20 +57,20 @@ impl LeaderLease {
 
     /// Time since each member last accepted a request from the newest leader.
     pub(crate) fn idle_times(&self) -> BTreeMap<RaftId, std::time::Duration> {
-        lock(&self.0).iter().flat_map(|acks| &acks.sent).map(|(id, sent)| (*id, sent.elapsed())).collect()
+        lock(&self.0).iter().flat_map(|acks| &acks.last_ack_sent_at).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
-    /// Returns the latest time at which a majority of each configuration accepted `me` as `leader`.
+    /// Returns the latest time at which a majority of each configuration accepted `own_id` as `leader`.
     pub(crate) fn last_majority_ack(
         &self,
         leader: LeaderId,
-        me: RaftId,
+        own_id: RaftId,
         membership: &Membership,
         now: Instant,
     ) -> Option<Instant> {
         let acks = lock(&self.0);
-        let sent = acks.as_ref().filter(|acks| acks.leader == leader).map(|acks| &acks.sent);
-        let member_ack_time = |id: &RaftId| if *id == me { Some(now) } else { sent?.get(id).copied() };
+        let sent = acks.as_ref().filter(|acks| acks.leader == leader).map(|acks| &acks.last_ack_sent_at);
+        let member_ack_time = |id: &RaftId| if *id == own_id { Some(now) } else { sent?.get(id).copied() };
         let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();
             times.sort_unstable();

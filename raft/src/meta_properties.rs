@@ -23,9 +23,9 @@ const RECOVERY: &str = "ottla.quorum.recovery";
 /// The number of leading bytes that every member id of a directory shares with its directory.id.
 const DIRECTORY_PREFIX_BYTES: usize = 10;
 
-/// The last `ottla cluster recover` that a directory descends from. Nodes with different ones refuse each other.
+/// The last `ottla cluster recover` that a directory descends from. Nodes with different ids reject each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Recovery {
+pub(crate) struct RecoveryId {
     /// The number of recoveries so far; 0 for most clusters.
     pub(crate) count: u32,
     /// Random, to tell apart two recoveries of the same cluster.
@@ -49,7 +49,7 @@ pub(crate) struct MetaProperties {
     /// The node's id in the quorum after it rejoined with a new metadata log. The partitions are kept, so directory.id
     /// does not change.
     pub(crate) member_id: Option<Uuid>,
-    pub(crate) recovery: Recovery,
+    pub(crate) recovery: RecoveryId,
 }
 
 impl MetaProperties {
@@ -61,7 +61,7 @@ impl MetaProperties {
             directory_id,
             generation: 0,
             member_id: None,
-            recovery: Recovery::default(),
+            recovery: RecoveryId::default(),
         }
     }
 
@@ -158,12 +158,12 @@ impl MetaProperties {
     /// Validates the parsed properties. The directory id is zero if the file has none.
     fn check(
         path: &Path,
-        found: &BTreeMap<&str, &str>,
+        entries: &BTreeMap<&str, &str>,
         node_id: i32,
         cluster_id: Option<&str>,
     ) -> Result<MetaProperties, RaftError> {
         let mismatch = |reason| Err(RaftError::Mismatch { path: path.to_owned(), reason });
-        match found.get("version") {
+        match entries.get("version") {
             Some(&VERSION) => {}
             Some(other) => {
                 return mismatch(format!(
@@ -176,48 +176,49 @@ impl MetaProperties {
                 );
             }
         }
-        let Some(found_node) = found.get("node.id").and_then(|id| id.parse::<i32>().ok()) else {
+        let Some(stored_node_id) = entries.get("node.id").and_then(|id| id.parse::<i32>().ok()) else {
             return mismatch(
                 "node.id is missing: restore the file from a backup, or move the directory aside".to_owned(),
             );
         };
-        if found_node != node_id {
+        if stored_node_id != node_id {
             return mismatch(format!(
-                "the directory belongs to node.id={found_node}, but this is node.id={node_id}: set node.id={found_node}, \
+                "the directory belongs to node.id={stored_node_id}, but this is node.id={node_id}: set node.id={stored_node_id}, \
                  or choose another data directory (log.dirs)"
             ));
         }
-        let Some(found_cluster) = found.get("cluster.id").filter(|id| !id.is_empty()) else {
+        let Some(stored_cluster_id) = entries.get("cluster.id").filter(|id| !id.is_empty()) else {
             return mismatch(
                 "cluster.id is missing: restore the file from a backup, or move the directory aside".to_owned(),
             );
         };
-        let found_cluster = unescape(found_cluster);
+        let stored_cluster_id = unescape(stored_cluster_id);
         if let Some(configured) = cluster_id
-            && configured != found_cluster
+            && configured != stored_cluster_id
         {
             return mismatch(format!(
-                "the directory belongs to cluster {found_cluster}, but cluster {configured} is configured: remove \
+                "the directory belongs to cluster {stored_cluster_id}, but cluster {configured} is configured: remove \
                  the cluster id from the configuration, or choose another data directory (log.dirs)"
             ));
         }
-        let generation = match found.get(GENERATION).map(|generation| generation.parse()) {
+        let generation = match entries.get(GENERATION).map(|generation| generation.parse()) {
             None => 0,
             Some(Ok(generation)) => generation,
             Some(Err(_)) => return mismatch(format!("{GENERATION} is not a number: restore the file from a backup")),
         };
-        let mut properties = MetaProperties { generation, ..MetaProperties::new(found_cluster, node_id, Uuid::ZERO) };
-        match found.get(MEMBER_ID).map(|id| id.parse()).transpose() {
+        let mut properties =
+            MetaProperties { generation, ..MetaProperties::new(stored_cluster_id, node_id, Uuid::ZERO) };
+        match entries.get(MEMBER_ID).map(|id| id.parse()).transpose() {
             Ok(member_id) => properties.member_id = member_id,
             Err(_) => return mismatch(format!("{MEMBER_ID} is not a valid id: restore the file from a backup")),
         }
-        if let Some(recovery) = found.get(RECOVERY) {
+        if let Some(recovery) = entries.get(RECOVERY) {
             match recovery.split_once('.').map(|(count, id)| (count.parse(), id.to_owned())) {
-                Some((Ok(count), id)) => properties.recovery = Recovery { count, id },
+                Some((Ok(count), id)) => properties.recovery = RecoveryId { count, id },
                 _ => return mismatch(format!("{RECOVERY} is damaged: restore the file from a backup")),
             }
         }
-        if let Some(id) = found.get("directory.id") {
+        if let Some(id) = entries.get("directory.id") {
             match id.parse() {
                 Ok(id) => properties.directory_id = id,
                 Err(error) => return mismatch(format!("directory.id={id} is not a valid id: {error}")),
@@ -226,19 +227,19 @@ impl MetaProperties {
         Ok(properties)
     }
 
-    /// Writes the file durably, including the keys in `others`.
-    fn write(&self, disk: &dyn Disk, path: &Path, others: &BTreeMap<&str, &str>) -> Result<(), RaftError> {
-        files::write_file(disk, path, self.render(others).as_bytes()).map_err(RaftError::io("write", path))
+    /// Writes the file durably, including `other_keys`.
+    fn write(&self, disk: &dyn Disk, path: &Path, other_keys: &BTreeMap<&str, &str>) -> Result<(), RaftError> {
+        files::write_file(disk, path, self.render(other_keys).as_bytes()).map_err(RaftError::io("write", path))
     }
 
-    fn render(&self, others: &BTreeMap<&str, &str>) -> String {
+    fn render(&self, other_keys: &BTreeMap<&str, &str>) -> String {
         let (node_id, directory_id) = (self.node_id.to_string(), self.directory_id.to_string());
-        let mut all = others.clone();
+        let mut all = other_keys.clone();
         all.insert("version", VERSION);
         all.insert("cluster.id", &self.cluster_id);
         all.insert("node.id", &node_id);
         all.insert("directory.id", &directory_id);
-        let Recovery { count, id } = &self.recovery;
+        let RecoveryId { count, id } = &self.recovery;
         let optional = [
             (GENERATION, (self.generation > 0).then(|| self.generation.to_string())),
             (MEMBER_ID, self.member_id.map(|id| id.to_string())),

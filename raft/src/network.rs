@@ -156,16 +156,16 @@ fn unreachable<E: std::error::Error>(error: io::Error) -> PeerError<E> {
 }
 
 /// A vote that is higher than every real vote of `term`, and makes a leader of that term step down.
-fn deposing_vote(term: u64) -> Vote {
+fn step_down_vote(term: u64) -> Vote {
     Vote::new(term, RaftId::MAX)
 }
 
 /// Adjusts a follower's vote before it is reported to the leader. The follower may have voted for the same node in a
 /// later term, during a campaign that overlapped the election. openraft would adopt that vote without stepping down,
 /// and never campaign again.
-fn as_deposing(leader: Vote, follower: Vote) -> Vote {
+fn to_step_down_vote(leader: Vote, follower: Vote) -> Vote {
     let is_own_later_vote = follower > leader && follower.leader_id.node_id == leader.leader_id.node_id;
-    if is_own_later_vote { deposing_vote(follower.leader_id.term) } else { follower }
+    if is_own_later_vote { step_down_vote(follower.leader_id.term) } else { follower }
 }
 
 fn unexpected_response() -> NetworkError {
@@ -232,7 +232,7 @@ impl RaftNetwork<TypeConfig> for Peer {
                 if response.vote == vote {
                     self.replicator.record_match(vote, last_log_id);
                 }
-                Ok(SnapshotResponse::new(as_deposing(vote, response.vote)))
+                Ok(SnapshotResponse::new(to_step_down_vote(vote, response.vote)))
             }
             Ok(PeerReply::Snapshot(Err(fatal))) => Err(RemoteError::new(self.link.target, fatal).into()),
             Ok(_) => Err(unexpected_response().into()),

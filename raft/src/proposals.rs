@@ -42,23 +42,23 @@ struct QueuedCommand {
 
 /// The queue of commands.
 #[derive(Clone)]
-pub(crate) struct Proposals {
+pub(crate) struct ProposalQueue {
     queue: mpsc::Sender<QueuedCommand>,
     /// The memory budget, with one permit per byte.
     budget: Arc<Semaphore>,
 }
 
-impl Proposals {
-    /// Spawns the proposer task, which ends when the last `Proposals` is dropped.
-    pub(crate) fn spawn(raft: Raft, timeout: Duration, metrics: Arc<LatencyMetrics>) -> Proposals {
-        let (proposals, queue) = Proposals::queue();
+impl ProposalQueue {
+    /// Spawns the proposer task, which ends when the last `ProposalQueue` is dropped.
+    pub(crate) fn spawn(raft: Raft, timeout: Duration, metrics: Arc<LatencyMetrics>) -> ProposalQueue {
+        let (proposals, queue) = ProposalQueue::queue();
         tokio::spawn(run(raft, timeout, queue, metrics));
         proposals
     }
 
-    fn queue() -> (Proposals, mpsc::Receiver<QueuedCommand>) {
+    fn queue() -> (ProposalQueue, mpsc::Receiver<QueuedCommand>) {
         let (queue, waiting) = mpsc::channel(QUEUED_COMMANDS_MAX);
-        (Proposals { queue, budget: Arc::new(Semaphore::new(PENDING_BYTES_MAX)) }, waiting)
+        (ProposalQueue { queue, budget: Arc::new(Semaphore::new(PENDING_BYTES_MAX)) }, waiting)
     }
 
     /// Appends the command to the log and waits for its outcome. Fails unless this node is the leader.
@@ -70,7 +70,7 @@ impl Proposals {
     }
 }
 
-impl Proposals {
+impl ProposalQueue {
     /// Returns the command's size and a permit that reserves that much of the memory budget.
     pub(crate) fn reserve(&self, command: &Command) -> Result<(usize, OwnedSemaphorePermit), ProposeError> {
         let bytes = size_bytes(command);
@@ -190,10 +190,10 @@ mod tests {
         Command::AlterConfigs(vec![ConfigAlteration { resource: ConfigResource::DefaultBroker, change }])
     }
 
-    type Proposed<'a> = Pin<Box<dyn Future<Output = Result<ProposalOutcome, ProposeError>> + 'a>>;
+    type PendingProposal<'a> = Pin<Box<dyn Future<Output = Result<ProposalOutcome, ProposeError>> + 'a>>;
 
     /// Polls the proposal once.
-    fn outcome(proposed: &mut Proposed<'_>) -> Option<Result<ProposalOutcome, ProposeError>> {
+    fn outcome(proposed: &mut PendingProposal<'_>) -> Option<Result<ProposalOutcome, ProposeError>> {
         match proposed.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             std::task::Poll::Ready(outcome) => Some(outcome),
             std::task::Poll::Pending => None,
@@ -202,8 +202,8 @@ mod tests {
 
     #[tokio::test]
     async fn pending_commands_are_bounded_in_bytes() {
-        let (proposals, mut queue) = Proposals::queue();
-        let propose = |bytes| -> Proposed<'_> { Box::pin(proposals.propose(command(bytes))) };
+        let (proposals, mut queue) = ProposalQueue::queue();
+        let propose = |bytes| -> PendingProposal<'_> { Box::pin(proposals.propose(command(bytes))) };
         let mut waiting: Vec<_> = (0..4).map(|_| propose(MAX_COMMAND_BYTES)).collect();
         assert!(waiting.iter_mut().all(|proposed| outcome(proposed).is_none()));
         assert_eq!(outcome(&mut propose(MAX_COMMAND_BYTES)), Some(Err(ProposeError::Busy)));

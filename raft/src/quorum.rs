@@ -14,19 +14,19 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::{MultiNodeConfig, QuorumConfig};
-use crate::description::QuorumDescription;
-use crate::directory::{self, Lock, OpenedDirectory, run_blocking};
+use crate::directory::{self, DirectoryLock, OpenedDirectory, run_blocking};
 use crate::error::{ProposeError, RaftError};
 use crate::handles::RaftHandles;
 use crate::initial_users;
-use crate::membership::startup::Admitted;
+use crate::membership::startup::AdmittedNode;
 use crate::meta_properties::MetaProperties;
 use crate::metrics::{LatencyMetrics, QuorumMetrics};
 use crate::mutex::lock;
 use crate::network::{Network, NoPeers, Transport};
 use crate::node::Node;
 use crate::node_state::NodeState;
-use crate::proposals::Proposals;
+use crate::proposals::ProposalQueue;
+use crate::quorum_description::QuorumDescription;
 use crate::server;
 use crate::status::QuorumStatus;
 use crate::types::{Member, Raft, RaftId, node_id};
@@ -34,14 +34,14 @@ use crate::types::{Member, Raft, RaftId, node_id};
 /// The startup timeout. It is generous, because the disk may be slow and the log long.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long shutdown waits for a voter change in progress, which takes a few flushes.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
+const VOTER_CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A handle to this node's member of the metadata quorum. Clones refer to the same member.
 #[derive(Clone)]
 pub struct Quorum(Arc<Inner>);
 
 struct Inner {
-    core: RaftHandles,
+    handles: RaftHandles,
     /// The multi-node state; `None` on a single node.
     node: Option<Arc<Node>>,
     /// Stops the listener and the background tasks when signalled or dropped.
@@ -55,7 +55,7 @@ struct Inner {
     was_restored: bool,
     stopping: AtomicBool,
     /// The directory lock, held until everything is flushed.
-    lock: Mutex<Option<Lock>>,
+    lock: Mutex<Option<DirectoryLock>>,
 }
 
 impl Quorum {
@@ -65,7 +65,7 @@ impl Quorum {
     /// node elects itself immediately; a node of a cluster waits indefinitely for a majority.
     pub async fn start(mut config: QuorumConfig) -> Result<Quorum, RaftError> {
         config.check_node_id()?;
-        match config.members.take() {
+        match config.multi_node.take() {
             None => Quorum::start_single_node(config).await,
             Some(multi_node) => Quorum::start_multi_node(config, multi_node).await,
         }
@@ -84,7 +84,7 @@ impl Quorum {
         }
         quorum.commit_initial_users(&config, true).await?;
         if quorum.0.was_stale || quorum.0.was_restored {
-            quorum.write_state(false).await?;
+            quorum.write_node_state(false).await?;
         }
         Ok(quorum)
     }
@@ -94,20 +94,20 @@ impl Quorum {
         let (stop, stopped) = watch::channel(false);
         let identity = run_blocking(&config, directory::read_identity).await?;
         let node = server::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
-        let Admitted { opened, initial_voters, is_original } = node.start_up(&config, identity.is_some()).await?;
-        let quorum = Quorum::run(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;
-        let core = &quorum.0.core;
-        server::start_tasks(&node, core.clone(), &stopped);
+        let AdmittedNode { opened, initial_voters, keeps_own_log } = node.start_up(&config, identity.is_some()).await?;
+        let quorum = Quorum::start_raft(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;
+        let handles = &quorum.0.handles;
+        server::start_tasks(&node, handles.clone(), &stopped);
         let started = async {
             if let Some(voters) = initial_voters {
-                core.raft.initialize(voters).await.map_err(RaftError::not_started)?;
+                handles.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
-            node.catch_up(core).await?;
+            node.catch_up(handles).await?;
             // Always written, so that the file has a new identity: an older copy that overwrites it in place is then detected.
-            quorum.write_state(quorum.0.was_restored).await?;
+            quorum.write_node_state(quorum.0.was_restored).await?;
             node.mark_intact();
             // A node that joins an existing cluster must not add initial users.
-            quorum.commit_initial_users(&config, is_original).await
+            quorum.commit_initial_users(&config, keeps_own_log).await
         };
         if let Err(error) = started.await {
             quorum.shutdown().await;
@@ -124,23 +124,23 @@ impl Quorum {
 
     /// Durably clears the restored flag, once the controller knows that this node's partitions may lack records.
     pub async fn clear_restored_flag(&self) -> Result<(), RaftError> {
-        if self.was_restored() { self.write_state(false).await } else { Ok(()) }
+        if self.was_restored() { self.write_node_state(false).await } else { Ok(()) }
     }
 
     /// Records that the metadata log is up to date.
-    async fn write_state(&self, is_restored: bool) -> Result<(), RaftError> {
+    async fn write_node_state(&self, is_restored: bool) -> Result<(), RaftError> {
         let state = NodeState { meta: self.0.meta.clone(), is_stale: false, is_restored };
         run_blocking(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
     }
 
     /// Returns the metadata image as of the last applied command. Lock-free; hold the image for one request at most.
     pub fn image(&self) -> Arc<Image> {
-        self.0.core.published.image()
+        self.0.handles.published.image()
     }
 
     /// Subscribes to image changes. A slow receiver skips intermediate images.
     pub fn watch_image(&self) -> watch::Receiver<Arc<Image>> {
-        self.0.core.published.subscribe()
+        self.0.handles.published.subscribe()
     }
 
     /// Proposes a command and waits until it is applied.
@@ -150,7 +150,7 @@ impl Quorum {
     /// future does not cancel the command.
     pub async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
         match &self.0.node {
-            None => self.0.core.proposals.propose(command).await.map(|outcome| outcome.applied),
+            None => self.0.handles.proposals.propose(command).await.map(|outcome| outcome.applied),
             Some(node) => node.propose(command).await,
         }
     }
@@ -195,14 +195,14 @@ impl Quorum {
 
     /// The leader of the quorum, which is the controller, if there is one.
     pub fn leader_id(&self) -> Option<i32> {
-        self.0.core.raft.metrics().borrow().current_leader.map(node_id)
+        self.0.handles.raft.metrics().borrow().current_leader.map(node_id)
     }
 
     /// Whether this node is the active controller: it is the leader, and a majority has recently confirmed that.
     pub fn is_controller(&self) -> bool {
         match &self.0.node {
             None => self.leader_id() == Some(self.0.meta.node_id),
-            Some(node) => node.is_active_controller(&self.0.core),
+            Some(node) => node.is_active_controller(&self.0.handles),
         }
     }
 
@@ -214,21 +214,21 @@ impl Quorum {
 
     /// Returns this node's view of the quorum.
     pub fn status(&self) -> QuorumStatus {
-        QuorumStatus::from_metrics(&self.0.core.raft.metrics().borrow())
+        QuorumStatus::from_metrics(&self.0.handles.raft.metrics().borrow())
     }
 
     /// The quorum as its leader sees it, on any node. `None` if no active controller responds.
     pub async fn describe(&self) -> Option<QuorumDescription> {
         match &self.0.node {
-            None => Some(QuorumDescription::from_leader(&self.0.core, &BTreeMap::new())),
-            Some(node) => node.describe(&self.0.core).await,
+            None => Some(QuorumDescription::from_leader(&self.0.handles, &BTreeMap::new())),
+            Some(node) => node.describe(&self.0.handles).await,
         }
     }
 
     /// Returns this node's metrics since startup.
     pub fn metrics(&self) -> QuorumMetrics {
-        let appended = self.0.core.wal.end().saturating_sub(self.0.end_index_at_start);
-        self.0.metrics.totals(appended, self.0.core.published.applied_at_ms())
+        let appended = self.0.handles.wal.next_index().saturating_sub(self.0.end_index_at_start);
+        self.0.metrics.totals(appended, self.0.handles.published.applied_at_ms())
     }
 
     /// Waits until the quorum fails, for example on a write error, and returns the reason. Never resolves after a
@@ -239,17 +239,17 @@ impl Quorum {
     pub fn failed(&self) -> impl Future<Output = String> + Send + use<> {
         let inner = Arc::clone(&self.0);
         async move {
-            let mut metrics = inner.core.raft.metrics();
-            let core_failed = async {
+            let mut metrics = inner.handles.raft.metrics();
+            let raft_failed = async {
                 match metrics.wait_for(|metrics| metrics.running_state.is_err()).await {
                     Ok(metrics) => metrics.running_state.as_ref().err().map(ToString::to_string).unwrap_or_default(),
                     Err(_) => "no cause was reported".to_owned(),
                 }
             };
             let reason = match &inner.node {
-                None => core_failed.await,
+                None => raft_failed.await,
                 Some(node) => tokio::select! {
-                    reason = core_failed => reason,
+                    reason = raft_failed => reason,
                     reason = node.wait_for_failure() => reason,
                 },
             };
@@ -270,15 +270,15 @@ impl Quorum {
         if let Some(node) = &self.0.node {
             node.close();
         }
-        if let Err(error) = self.0.core.raft.shutdown().await {
+        if let Err(error) = self.0.handles.raft.shutdown().await {
             tracing::warn!(%error, "the metadata quorum did not stop cleanly");
         }
-        if let Err(error) = self.0.core.wal.flush().await {
+        if let Err(error) = self.0.handles.wal.flush().await {
             tracing::warn!(%error, "failed to flush the metadata log");
         }
         let holds_lock = lock(&self.0.lock).is_some();
         if let Some(node) = self.0.node.as_ref().filter(|_| holds_lock) {
-            node.save_positions(&self.0.core).await;
+            node.save_peer_state(&self.0.handles).await;
         }
         drop(lock(&self.0.lock).take());
     }
@@ -286,9 +286,9 @@ impl Quorum {
     /// Waits for a voter change to finish. A joint configuration also needs a majority of the old voters, so stopping
     /// in the middle could block elections until this node returns.
     async fn await_voter_change(&self) {
-        let mut metrics = self.0.core.raft.metrics();
+        let mut metrics = self.0.handles.raft.metrics();
         let complete = metrics.wait_for(|metrics| metrics.membership_config.membership().get_joint_config().len() < 2);
-        let _ = tokio::time::timeout(CHANGE_TIMEOUT, complete).await;
+        let _ = tokio::time::timeout(VOTER_CHANGE_TIMEOUT, complete).await;
     }
 
     #[cfg(test)]
@@ -299,7 +299,7 @@ impl Quorum {
     async fn open_shared(config: &Arc<QuorumConfig>, transport: Arc<dyn Transport>) -> Result<Quorum, RaftError> {
         let opened = run_blocking(config, OpenedDirectory::open).await?;
         let network = Network::new(transport, Arc::default());
-        Quorum::run(config, opened, network, None, watch::Sender::new(false)).await
+        Quorum::start_raft(config, opened, network, None, watch::Sender::new(false)).await
     }
 
     /// Commits the initial users that the directory was formatted with if `should_commit`, then deletes their file.
@@ -318,26 +318,26 @@ impl Quorum {
         run_blocking(config, initial_users::remove_file).await
     }
 
-    async fn run(
+    async fn start_raft(
         config: &Arc<QuorumConfig>,
         opened: OpenedDirectory,
         network: Network,
         node: Option<Arc<Node>>,
         stop: watch::Sender<bool>,
     ) -> Result<Quorum, RaftError> {
-        let OpenedDirectory { state: NodeState { meta, is_stale, is_restored }, lock, wal, machine } = opened;
+        let OpenedDirectory { state: NodeState { meta, is_stale, is_restored }, lock, wal, state_machine } = opened;
         let id = meta.raft_id();
         // A node of a cluster runs its own election timer: see `consensus/election.rs`.
-        let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.openraft()? };
+        let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.to_openraft_config()? };
         let (published, end_index_at_start, metrics) =
-            (machine.published(), wal.end(), Arc::new(LatencyMetrics::default()));
-        let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), machine)
+            (state_machine.published(), wal.next_index(), Arc::new(LatencyMetrics::default()));
+        let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), state_machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
         let propose_timeout = Duration::from_millis(config.propose_timeout_ms);
-        let proposals = Proposals::spawn(raft.clone(), propose_timeout, Arc::clone(&metrics));
+        let proposals = ProposalQueue::spawn(raft.clone(), propose_timeout, Arc::clone(&metrics));
         Ok(Quorum(Arc::new(Inner {
-            core: RaftHandles { id, raft, wal, proposals, published },
+            handles: RaftHandles { id, raft, wal, proposals, published },
             node,
             stop,
             config: Arc::clone(config),
@@ -353,7 +353,7 @@ impl Quorum {
 
     #[cfg(test)]
     pub(crate) fn raft(&self) -> &Raft {
-        &self.0.core.raft
+        &self.0.handles.raft
     }
 
     /// Makes this node the sole voter of a new quorum, or resumes an existing one. Returns the election's start time
@@ -361,16 +361,16 @@ impl Quorum {
     async fn initialize(&self) -> Result<Option<Instant>, RaftError> {
         // Check first, because openraft logs an error if an initialized node is initialized again.
         let initialized =
-            self.0.core.raft.is_initialized().await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
+            self.0.handles.raft.is_initialized().await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
         if initialized {
             self.check_single_node()?;
             return self.resume_leadership().await;
         }
         let meta = &self.0.meta;
         let member = Member { node_id: meta.node_id, directory_id: meta.member_id().to_string(), address: None };
-        let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.core.id, member)]);
+        let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.handles.id, member)]);
         let started = Instant::now();
-        self.0.core.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
+        self.0.handles.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;
         Ok(Some(started))
     }
 
@@ -393,20 +393,20 @@ impl Quorum {
     /// Starts an election, unless the node was the leader when it stopped; openraft then resumes leadership.
     async fn resume_leadership(&self) -> Result<Option<Instant>, RaftError> {
         let not_started = |fatal: openraft::error::Fatal<RaftId>| RaftError::NotStarted(fatal.to_string());
-        let state = self.0.core.raft.with_raft_state(|state| state.server_state).await.map_err(not_started)?;
+        let state = self.0.handles.raft.with_raft_state(|state| state.server_state).await.map_err(not_started)?;
         if state == ServerState::Leader {
             return Ok(None);
         }
         let started = Instant::now();
         // This node is the only voter, so there is no need to wait for the election timeout.
-        self.0.core.raft.trigger().elect().await.map_err(not_started)?;
+        self.0.handles.raft.trigger().elect().await.map_err(not_started)?;
         Ok(Some(started))
     }
 
     /// Waits until this node is the leader and its first commands are applied, which implies that all earlier entries
     /// are too.
     async fn become_controller(&self, election_start: Option<Instant>) -> Result<(), RaftError> {
-        let mut metrics = self.0.core.raft.metrics();
+        let mut metrics = self.0.handles.raft.metrics();
         let running = metrics
             .wait_for(|metrics| metrics.state == ServerState::Leader || metrics.running_state.is_err())
             .await

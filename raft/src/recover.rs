@@ -1,7 +1,7 @@
 //! `ottla cluster recover`: restarts a cluster from one data directory, offline.
 //!
 //! The readable metadata becomes a new snapshot in which this node is the only voter. The directory gets a new
-//! [`Recovery`](crate::meta_properties::Recovery) id, which fences the other members. Nothing is deleted, and an interrupted
+//! [`RecoveryId`](crate::meta_properties::Recovery) id, which fences the other members. Nothing is deleted, and an interrupted
 //! recovery can be run again.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +13,10 @@ use storage::salvage::{self, PartitionPlan};
 use storage::{Disk, files};
 
 use crate::config::METADATA_DIR;
-use crate::directory::{self, Lock};
+use crate::dir_listing::list;
+use crate::directory::{self, DirectoryLock};
 use crate::error::RaftError;
-use crate::listing::list;
-use crate::meta_properties::{MetaProperties, Recovery, random_uuid};
+use crate::meta_properties::{MetaProperties, RecoveryId, random_uuid};
 use crate::node_state::NodeState;
 use crate::set_aside::set_aside;
 use crate::transport::peer_positions;
@@ -39,8 +39,8 @@ pub struct RecoveryPlan {
     pub unreadable_entries: u64,
     /// Every partition of the cluster.
     pub partitions: Vec<RecoveredPartition>,
-    /// Partition directories whose topic the metadata does not have. The broker sets them aside.
-    pub strays: Vec<String>,
+    /// Partition directories whose topic the metadata does not have. The broker moves them aside.
+    pub orphaned_dirs: Vec<String>,
     /// The new location of the old metadata log, once the recovery has been executed.
     pub old_metadata: Option<PathBuf>,
 }
@@ -55,7 +55,7 @@ pub struct RecoveredPartition {
     /// The broker ids of the replicas.
     pub replicas: Vec<i32>,
     /// Whether this node becomes the partition's leader.
-    pub takeover: RecoveryOutcome,
+    pub outcome: RecoveryOutcome,
     /// The first offset that this directory keeps.
     pub start_offset: i64,
     /// The offset after the last record that this directory keeps.
@@ -93,7 +93,7 @@ struct SalvagedMetadata {
     last: LogId,
     term: u64,
     unreadable_entries: u64,
-    _lock: Lock,
+    _lock: DirectoryLock,
 }
 
 impl SalvagedMetadata {
@@ -150,13 +150,14 @@ impl SalvagedMetadata {
             for (partition, state) in (0..).zip(&topic.partitions) {
                 let name = format!("{}-{partition}", topic.name);
                 // A log with another id belongs to an earlier or later topic of the same name.
-                let is_own = logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
-                let log = if is_own { logs.remove(&name) } else { None };
+                let is_same_topic =
+                    logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
+                let log = if is_same_topic { logs.remove(&name) } else { None };
                 partitions.push(RecoveredPartition {
                     topic: topic.name.to_string(),
                     partition,
                     replicas: state.replicas.clone(),
-                    takeover: state.recovery_outcome(own_id, &voters),
+                    outcome: state.recovery_outcome(own_id, &voters),
                     start_offset: log.as_ref().map_or(0, |log| log.first_offset),
                     end_offset: log.as_ref().map_or(0, |log| log.end_offset),
                     known_end_offset: log.as_ref().map_or(0, |log| log.claimed_offset.max(log.end_offset)),
@@ -172,7 +173,7 @@ impl SalvagedMetadata {
             last_entry: self.last.index,
             unreadable_entries: self.unreadable_entries,
             partitions,
-            strays: logs.into_iter().filter(|(_, log)| log.end_offset > 0).map(|(name, _)| name).collect(),
+            orphaned_dirs: logs.into_iter().filter(|(_, log)| log.end_offset > 0).map(|(name, _)| name).collect(),
             old_metadata: None,
         }
     }
@@ -181,17 +182,17 @@ impl SalvagedMetadata {
     fn rewrite(mut self, disk: &dyn Disk, data_dir: &Path) -> Result<PathBuf, RaftError> {
         let (dir, id, voters) = (data_dir.join(METADATA_DIR), self.meta.raft_id(), self.voters());
         // Write the recovery id first, so that the new history never appears under the old one.
-        self.meta.recovery = Recovery { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
+        self.meta.recovery = RecoveryId { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
         format_version::upgrade(disk, data_dir)?;
         directory::write_identity(disk, data_dir, &self.meta)?;
 
         self.image.recover(self.meta.node_id, &voters);
-        let address = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
+        let own_member = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
         let member = Member {
             node_id: self.meta.node_id,
             directory_id: self.meta.member_id().to_string(),
-            address: address.and_then(|(_, member)| member.address.clone()),
+            address: own_member.and_then(|(_, member)| member.address.clone()),
         };
         let last = LogId::new(CommittedLeaderId::new(self.term + 1, id), self.last.index + 1);
         let members = openraft::Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, member)]));
@@ -203,11 +204,11 @@ impl SalvagedMetadata {
         // Written before the old log moves, so that one of the two is always in place.
         let snapshot = snapshot::write_without_cleanup(disk, &dir, &meta, &self.image)
             .map_err(RaftError::io("write a snapshot to", &dir))?;
-        let old = set_aside(disk, &dir, Some(&snapshot))?;
+        let old_log_dir = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
         let positions = dir.join(peer_positions::FILE_NAME);
         files::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
         NodeState::intact(self.meta).write(disk, data_dir)?;
-        Ok(old)
+        Ok(old_log_dir)
     }
 }

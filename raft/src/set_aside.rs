@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use storage::{Disk, files};
 
+use crate::dir_listing::list;
 use crate::error::RaftError;
-use crate::listing::list;
 
 const PREFIX: &str = "set-aside-";
 /// The number of set-aside logs to keep, so that repeated restores do not fill the disk.

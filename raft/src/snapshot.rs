@@ -14,9 +14,9 @@ use state::cluster::Image;
 use storage::Disk;
 use storage::files::{self, FileReader};
 
+use crate::dir_listing::list;
 use crate::error::RaftError;
 use crate::frame::{self, FrameReader, ReadError};
-use crate::listing::list;
 use crate::types::{SnapshotFile, SnapshotMeta};
 
 /// The number of snapshots to keep. The older one is a fallback in case the newest is unreadable.
@@ -137,8 +137,8 @@ pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<LoadedSn
             Ok(loaded) => return Ok(Some(loaded)),
             Err(RaftError::Corrupt { path, position, reason }) => {
                 tracing::error!(path = %path.display(), position, reason, "metadata snapshot is corrupt");
-                let aside = path.with_extension("corrupt");
-                disk.rename(&path, &aside).map_err(RaftError::io("rename", &path))?;
+                let corrupt_path = path.with_extension("corrupt");
+                disk.rename(&path, &corrupt_path).map_err(RaftError::io("rename", &path))?;
             }
             Err(other) => return Err(other),
         }
@@ -162,22 +162,22 @@ pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<LoadedSnapshot, RaftE
             Err(ReadError::Invalid(reason)) => return Err(corrupt(reason.to_owned())),
             Err(ReadError::Io(source)) => return Err(RaftError::io("read", path)(source)),
         };
-        let json = |error: serde_json::Error| corrupt(error.to_string());
+        let json_error = |error: serde_json::Error| corrupt(error.to_string());
         match (frame.kind, &meta) {
             (HEADER, None) => {
                 // Check the version first, because another release may use a different header.
-                let Version { version } = serde_json::from_slice(frame.payload).map_err(json)?;
+                let Version { version } = serde_json::from_slice(frame.payload).map_err(json_error)?;
                 check_version(path, version)?;
-                let header: Header = serde_json::from_slice(frame.payload).map_err(json)?;
+                let header: Header = serde_json::from_slice(frame.payload).map_err(json_error)?;
                 meta = Some(header.meta);
             }
             (RECORD, Some(_)) => {
-                let record = serde_json::from_slice(frame.payload).map_err(json)?;
+                let record = serde_json::from_slice(frame.payload).map_err(json_error)?;
                 image.add_record(record).map_err(|invalid| corrupt(invalid.to_string()))?;
                 records += 1;
             }
             (FOOTER, Some(meta)) => {
-                let footer: Footer = serde_json::from_slice(frame.payload).map_err(json)?;
+                let footer: Footer = serde_json::from_slice(frame.payload).map_err(json_error)?;
                 if (footer.records, footer.crc32c) != (records, crc) {
                     return Err(corrupt("the snapshot footer does not match the contents".to_owned()));
                 }

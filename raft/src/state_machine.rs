@@ -17,7 +17,7 @@ use crate::mutex::lock;
 use crate::runtime;
 use crate::snapshot;
 use crate::types::{
-    Entry, LogId, Member, Membership, Outcomes, RaftId, RaftStorageError, SnapshotFile, SnapshotMeta, TypeConfig,
+    CommandResults, Entry, LogId, Member, Membership, RaftId, RaftStorageError, SnapshotFile, SnapshotMeta, TypeConfig,
     snapshot_failed,
 };
 
@@ -66,7 +66,7 @@ pub(crate) struct StateMachine {
     last_applied: Option<LogId>,
     membership: Membership,
     /// The newest snapshot on disk. Its file may be older than `last_applied`.
-    newest: NewestSnapshot,
+    newest_snapshot: NewestSnapshot,
     is_snapshot_verified: bool,
     published: Arc<PublishedImage>,
 }
@@ -82,7 +82,7 @@ impl StateMachine {
             image: Image::default(),
             last_applied: None,
             membership: Membership::default(),
-            newest: NewestSnapshot::default(),
+            newest_snapshot: NewestSnapshot::default(),
             is_snapshot_verified: false,
             published: Arc::new(PublishedImage::new(Image::default())),
         };
@@ -90,9 +90,9 @@ impl StateMachine {
             machine.image = loaded.image;
             machine.is_snapshot_verified = true;
             machine.last_applied = loaded.meta.last_log_id;
-            machine.image.set_applied_index(index(machine.last_applied));
+            machine.image.set_applied_index(index_or_zero(machine.last_applied));
             machine.membership = loaded.meta.last_membership.clone();
-            set_newest(&machine.newest, loaded.meta, loaded.path);
+            set_newest(&machine.newest_snapshot, loaded.meta, loaded.path);
             machine.published.set(machine.image.clone());
         }
         Ok(machine)
@@ -108,27 +108,27 @@ impl StateMachine {
         self.last_applied
     }
 
-    fn apply_entry(&mut self, entry: Entry) -> Outcomes {
+    fn apply_entry(&mut self, entry: Entry) -> CommandResults {
         self.last_applied = Some(entry.log_id);
         match entry.payload {
-            EntryPayload::Blank => Outcomes::default(),
+            EntryPayload::Blank => CommandResults::default(),
             EntryPayload::Normal(proposal) => {
-                Outcomes(proposal.0.iter().map(|command| self.image.apply(command)).collect())
+                CommandResults(proposal.0.iter().map(|command| self.image.apply(command)).collect())
             }
             EntryPayload::Membership(membership) => {
                 self.membership = Membership::new(Some(entry.log_id), membership);
-                Outcomes::default()
+                CommandResults::default()
             }
         }
     }
 }
 
-fn index(last: Option<LogId>) -> u64 {
+fn index_or_zero(last: Option<LogId>) -> u64 {
     last.map_or(0, |last| last.index)
 }
 
-fn set_newest(newest: &NewestSnapshot, meta: SnapshotMeta, path: PathBuf) {
-    *lock(newest) = Some((meta, path));
+fn set_newest(newest_snapshot: &NewestSnapshot, meta: SnapshotMeta, path: PathBuf) {
+    *lock(newest_snapshot) = Some((meta, path));
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
@@ -138,13 +138,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok((self.last_applied, self.membership.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Outcomes>, RaftStorageError>
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<CommandResults>, RaftStorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let outcomes: Vec<Outcomes> = entries.into_iter().map(|entry| self.apply_entry(entry)).collect();
-        self.image.set_applied_index(index(self.last_applied));
+        let outcomes: Vec<CommandResults> = entries.into_iter().map(|entry| self.apply_entry(entry)).collect();
+        self.image.set_applied_index(index_or_zero(self.last_applied));
         self.published.applied_at_ms.store(wall_ms(), Ordering::Relaxed);
         // Publish before returning the outcomes, so that a proposer always sees its own change.
         self.published.set(self.image.clone());
@@ -162,7 +162,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             dir: Arc::clone(&self.dir),
             image: self.image.clone(),
             meta,
-            newest: Arc::clone(&self.newest),
+            newest_snapshot: Arc::clone(&self.newest_snapshot),
         }
     }
 
@@ -185,16 +185,16 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let (meta, image, path) = installed.await.map_err(snapshot_failed)?.map_err(snapshot_failed)?;
         self.image = image;
         self.last_applied = meta.last_log_id;
-        self.image.set_applied_index(index(self.last_applied));
+        self.image.set_applied_index(index_or_zero(self.last_applied));
         self.membership = meta.last_membership.clone();
-        set_newest(&self.newest, meta, path);
+        set_newest(&self.newest_snapshot, meta, path);
         self.published.set(self.image.clone());
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, RaftStorageError> {
-        let newest = lock(&self.newest).clone();
-        let Some((meta, path)) = newest else { return Ok(None) };
+        let newest_snapshot = lock(&self.newest_snapshot).clone();
+        let Some((meta, path)) = newest_snapshot else { return Ok(None) };
         // openraft calls this once at startup, when the file has just been verified, and later to send the snapshot to
         // a follower.
         if !std::mem::take(&mut self.is_snapshot_verified) {
@@ -216,7 +216,7 @@ pub(crate) struct SnapshotBuilder {
     dir: Arc<Path>,
     image: Image,
     meta: SnapshotMeta,
-    newest: NewestSnapshot,
+    newest_snapshot: NewestSnapshot,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
@@ -229,7 +229,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             let signature = Some(self.meta.signature());
             RaftStorageError::from(StorageIOError::write_snapshot(signature, AnyError::new(&error)))
         })?;
-        set_newest(&self.newest, self.meta.clone(), path.clone());
+        set_newest(&self.newest_snapshot, self.meta.clone(), path.clone());
         Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(SnapshotFile { path }) })
     }
 }

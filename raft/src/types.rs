@@ -38,7 +38,7 @@ pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) 
 }
 
 /// Whether two entries cannot be in the same log, in which terms never decrease.
-pub(crate) fn diverge(first: LogId, other: LogId) -> bool {
+pub(crate) fn log_ids_conflict(first: LogId, other: LogId) -> bool {
     (first.index <= other.index && first.leader_id > other.leader_id)
         || (other.index <= first.index && other.leader_id > first.leader_id)
 }
@@ -47,7 +47,7 @@ openraft::declare_raft_types!(
     /// The openraft type configuration.
     pub(crate) TypeConfig:
         D = Proposal,
-        R = Outcomes,
+        R = CommandResults,
         NodeId = RaftId,
         Node = Member,
         SnapshotData = SnapshotFile,
@@ -113,26 +113,26 @@ const PROPOSAL_VERSION: u16 = 1;
 pub(crate) struct Proposal(pub(crate) Arc<[Command]>);
 
 #[derive(Serialize)]
-struct ProposalOut<'a> {
+struct EncodedProposal<'a> {
     version: u16,
     commands: &'a [Command],
 }
 
 #[derive(Deserialize)]
-struct ProposalIn {
+struct DecodedProposal {
     version: u16,
     commands: Vec<Command>,
 }
 
 impl Serialize for Proposal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        ProposalOut { version: PROPOSAL_VERSION, commands: &self.0 }.serialize(serializer)
+        EncodedProposal { version: PROPOSAL_VERSION, commands: &self.0 }.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Proposal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Proposal, D::Error> {
-        let ProposalIn { version, commands } = ProposalIn::deserialize(deserializer)?;
+        let DecodedProposal { version, commands } = DecodedProposal::deserialize(deserializer)?;
         if version > PROPOSAL_VERSION {
             return Err(serde::de::Error::custom(format!(
                 "it was written by a newer release (version {version}); this release supports versions up to \
@@ -152,7 +152,7 @@ impl fmt::Debug for Proposal {
 
 /// The outcome of each command of a proposal; empty for openraft's own entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outcomes(pub(crate) Vec<CommandResult>);
+pub(crate) struct CommandResults(pub(crate) Vec<CommandResult>);
 
 pub(crate) fn write_failed(error: impl std::error::Error + 'static) -> RaftStorageError {
     StorageIOError::write_logs(AnyError::new(&error)).into()

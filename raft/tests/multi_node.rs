@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use protocol::{ErrorCode, Uuid};
-use raft::{MemberAddress, MemberTls, MultiNodeConfig, PeerCheck, ProposeError, Quorum, QuorumConfig, RaftError};
+use raft::{MemberAddress, MemberTls, MultiNodeConfig, PeerAuthn, ProposeError, Quorum, QuorumConfig, RaftError};
 use security::{CertificateAuthority, ClientTls, Secret, ServerTls, TlsSettings};
 use state::cluster::{
     BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image,
@@ -30,7 +30,7 @@ struct Cluster {
     dir: TempDir,
     ports: BTreeMap<i32, u16>,
     /// The voter list that every node is configured with.
-    list: Vec<i32>,
+    voter_ids: Vec<i32>,
     nodes: BTreeMap<i32, Quorum>,
     snapshot_interval_entries: u64,
     /// The CA of each node's certificate. Nodes without an entry use plaintext.
@@ -42,11 +42,11 @@ impl Cluster {
         // Bind all sockets at once, so that the ports are distinct.
         let sockets: BTreeMap<i32, TcpListener> = ids.into_iter().map(|id| (id, bind(0))).collect();
         let ports = sockets.iter().map(|(id, socket)| (*id, socket.local_addr().unwrap().port())).collect();
-        let list = sockets.keys().copied().collect();
+        let voter_ids = sockets.keys().copied().collect();
         Cluster {
             dir: tempfile::tempdir().unwrap(),
             ports,
-            list,
+            voter_ids,
             nodes: BTreeMap::new(),
             snapshot_interval_entries: 10_000,
             cas: BTreeMap::new(),
@@ -62,14 +62,14 @@ impl Cluster {
         let members = MultiNodeConfig {
             sockets: vec![bind(self.ports[&id])],
             advertised: ("localhost".to_owned(), self.ports[&id]),
-            nodes: self.list.iter().map(address).collect(),
+            voters: self.voter_ids.iter().map(address).collect(),
             secret: Some(Secret::new("between us")),
-            peer_check: PeerCheck::None,
+            peer_authn: PeerAuthn::None,
             tls: self.cas.get(&id).map(|ca| tls(ca)),
         };
         assert!(!format!("{members:?}").contains("between us"));
         QuorumConfig {
-            members: Some(members),
+            multi_node: Some(members),
             liveness: LivenessConfig {
                 heartbeat_interval_ms: 100,
                 session_timeout_ms: 1_000,
@@ -182,23 +182,23 @@ fn contents(image: &Image) -> Vec<state::cluster::Record> {
 }
 
 /// Builds a command that succeeds on any image.
-fn set(key: &str, value: String) -> Command {
+fn set_config_command(key: &str, value: String) -> Command {
     let change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), ConfigOperation::Set(value))]));
     Command::AlterConfigs(vec![ConfigAlteration { resource: ConfigResource::DefaultBroker, change }])
 }
 
-fn has(image: &Image, key: &str) -> bool {
+fn has_config(image: &Image, key: &str) -> bool {
     image.config(&ConfigResource::DefaultBroker, key).is_some()
 }
 
-fn count(image: &Image) -> usize {
+fn config_count(image: &Image) -> usize {
     image.configs(&ConfigResource::DefaultBroker).map_or(0, |configs| configs.len())
 }
 
 async fn propose(quorum: &Quorum, key: &str) {
-    let applied = with_timeout(quorum.propose(set(key, "1".to_owned())), "a proposal").await;
+    let applied = with_timeout(quorum.propose(set_config_command(key, "1".to_owned())), "a proposal").await;
     assert_eq!(applied, Ok(CommandResult::Items(vec![Ok(())])));
-    assert!(has(&quorum.image(), key), "not visible when acknowledged");
+    assert!(has_config(&quorum.image(), key), "not visible when acknowledged");
 }
 
 async fn register(quorum: &Quorum, broker_id: i32) -> BrokerIncarnation {
@@ -239,7 +239,7 @@ async fn three_nodes_bootstrap_survive_leader_loss_and_the_old_leader_rejoins() 
         propose(&cluster.nodes[&id], &format!("from-{id}")).await;
     }
     let image = cluster.await_same_image().await;
-    assert_eq!(count(&image), 4);
+    assert_eq!(config_count(&image), 4);
     assert_eq!(image.controller_id(), Some(cluster.leader()));
     let cluster_ids: Vec<&str> = cluster.nodes.values().map(Quorum::cluster_id).collect();
     assert!(cluster_ids.iter().all(|id| Some(*id) == image.cluster_id()));
@@ -254,13 +254,13 @@ async fn three_nodes_bootstrap_survive_leader_loss_and_the_old_leader_rejoins() 
     cluster.start([first]).await;
     propose(&cluster.nodes[&first], "with-it").await;
     let image = cluster.await_same_image().await;
-    assert_eq!((count(&image), image.controller_id()), (6, Some(cluster.leader())));
+    assert_eq!((config_count(&image), image.controller_id()), (6, Some(cluster.leader())));
     cluster.stop_all().await;
 
     // Restart all nodes at once, as after a power cut.
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&2], "again").await;
-    assert_eq!(count(&cluster.await_same_image().await), 7);
+    assert_eq!(config_count(&cluster.await_same_image().await), 7);
     cluster.stop_all().await;
 }
 
@@ -274,7 +274,7 @@ async fn mutual_tls_admits_only_certificates_from_the_same_ca() {
     cluster.cas = (1..=3).map(|id| (id, Arc::clone(&cluster_ca))).collect();
     cluster.start(1..=3).await;
     propose(&cluster.nodes[&2], "in secret").await;
-    assert!(has(&cluster.await_same_image().await, "in secret"));
+    assert!(has_config(&cluster.await_same_image().await, "in secret"));
 
     let server = ("127.0.0.1", cluster.ports[&1]);
     let rejected = tokio::task::spawn_blocking(move || {
@@ -310,7 +310,7 @@ async fn node_that_lost_its_disk_replaces_its_old_voter() {
     assert_ne!(cluster.nodes[&lost].directory_id(), directory_id);
     assert_eq!(cluster.nodes[&lost].cluster_id(), cluster_id);
     cluster.await_voters(&[1, 2, 3]).await;
-    assert!(has(&cluster.await_same_image().await, "kept"));
+    assert!(has_config(&cluster.await_same_image().await, "kept"));
 
     // The node is a voter again: it forms a majority with one other node.
     cluster.stop(2).await;
@@ -326,7 +326,7 @@ async fn node_that_lost_its_disk_replaces_its_old_voter() {
     std::fs::rename(cluster.path(lost), &old).unwrap();
     std::fs::rename(cluster.dir.path().join("new"), cluster.path(lost)).unwrap();
     cluster.start([lost]).await;
-    assert!(has(&cluster.await_same_image().await, "by-two"));
+    assert!(has_config(&cluster.await_same_image().await, "by-two"));
     cluster.stop_all().await;
 }
 
@@ -358,7 +358,7 @@ async fn single_node_grows_to_three_and_keeps_its_metadata() {
     cluster.start([3]).await;
     cluster.await_voters(&[1, 2, 3]).await;
     let image = cluster.await_same_image().await;
-    assert_eq!((count(&image), image.cluster_id()), (4, Some(cluster_id.as_str())));
+    assert_eq!((config_count(&image), image.cluster_id()), (4, Some(cluster_id.as_str())));
 
     cluster.stop(1).await;
     propose(&cluster.nodes[&3], "without-the-first").await;
@@ -370,7 +370,7 @@ async fn single_node_grows_to_three_and_keeps_its_metadata() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unlisted_node_joins_as_an_observer() {
     let mut cluster = Cluster::new(1..=2);
-    cluster.list = vec![1];
+    cluster.voter_ids = vec![1];
     cluster.start(1..=2).await;
     propose(&cluster.nodes[&2], "from-a-follower").await;
     let status = cluster.nodes[&1].status();
@@ -382,7 +382,7 @@ async fn unlisted_node_joins_as_an_observer() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_of_another_cluster_is_rejected_with_a_remedy() {
     let mut cluster = Cluster::new(1..=3);
-    cluster.list = vec![1];
+    cluster.voter_ids = vec![1];
     cluster.start([1]).await;
     let config = QuorumConfig { cluster_id: Some("another".to_owned()), ..cluster.config(2) };
     let configured = with_timeout(Quorum::start(config), "a start").await.err().unwrap();
@@ -480,7 +480,7 @@ async fn large_command_commits_from_any_node() {
     for quorum in cluster.nodes.values() {
         let proposed = async {
             loop {
-                match quorum.propose(set("log.retention.ms", value.clone())).await {
+                match quorum.propose(set_config_command("log.retention.ms", value.clone())).await {
                     // The load may cause an election; retry if the outcome is unknown.
                     Err(ProposeError::OutcomeUnknown) => {}
                     other => break other,
@@ -533,7 +533,7 @@ fn snapshots(dir: &Path) -> Vec<PathBuf> {
 }
 
 /// Three nodes that have all purged their logs, with the key "early" in their snapshots.
-async fn with_snapshots() -> Cluster {
+async fn cluster_with_snapshots() -> Cluster {
     let mut cluster = Cluster::new(1..=3);
     cluster.snapshot_interval_entries = 10;
     cluster.start(1..=3).await;
@@ -549,7 +549,7 @@ async fn with_snapshots() -> Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metadata() {
-    let mut cluster = with_snapshots().await;
+    let mut cluster = cluster_with_snapshots().await;
     cluster.stop(3).await;
     propose(&cluster.nodes[&1], "without-it").await;
     snapshots(&cluster.path(3)).iter().for_each(|path| forge_snapshot(path, "early", "other"));
@@ -564,19 +564,19 @@ async fn a_node_whose_image_differs_stops_and_is_repaired_by_removing_its_metada
     assert!(reason.contains("differs from the cluster's"), "{reason}");
     std::fs::remove_dir_all(cluster.path(3).join(raft::METADATA_DIR)).unwrap();
     cluster.start([3]).await;
-    assert!(has(&cluster.await_same_image().await, "early"));
+    assert!(has_config(&cluster.await_same_image().await, "early"));
     cluster.stop_all().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_is_damaged_on_the_leader_is_rewritten_before_it_is_sent() {
-    let mut cluster = with_snapshots().await;
+    let mut cluster = cluster_with_snapshots().await;
     let leader = cluster.leader();
     let replaced = leader % 3 + 1;
     cluster.stop(replaced).await;
     std::fs::remove_dir_all(cluster.path(replaced)).unwrap();
     snapshots(&cluster.path(leader)).iter().for_each(|path| std::fs::write(path, "damaged").unwrap());
     cluster.start([replaced]).await;
-    assert!(has(&cluster.await_same_image().await, "early"));
+    assert!(has_config(&cluster.await_same_image().await, "early"));
     cluster.stop_all().await;
 }

@@ -36,7 +36,7 @@ async fn register(quorum: &Quorum, incarnation: u8) -> i64 {
     quorum.propose(command).await.unwrap().into_broker_epoch().unwrap()
 }
 
-fn topic(number: u32) -> Command {
+fn create_topic_command(number: u32) -> Command {
     let mut id = [1; 16];
     id[..4].copy_from_slice(&number.to_be_bytes());
     Command::CreateTopics(vec![NewTopic {
@@ -48,7 +48,7 @@ fn topic(number: u32) -> Command {
 }
 
 async fn create_topic(quorum: &Quorum, number: u32) {
-    let outcome = quorum.propose(topic(number)).await.unwrap().into_items();
+    let outcome = quorum.propose(create_topic_command(number)).await.unwrap().into_items();
     assert_eq!(outcome, [Ok(())]);
     assert!(quorum.image().topic(&format!("topic-{number}")).is_some(), "not visible when acknowledged");
 }
@@ -67,7 +67,7 @@ fn contents(image: &Image) -> Vec<state::cluster::Record> {
 }
 
 /// Copies the directory as a process kill would leave it. Retries if a concurrent snapshot renames or deletes files.
-fn copy(from: &Path) -> TempDir {
+fn copy_data_dir(from: &Path) -> TempDir {
     let names = || -> BTreeSet<_> {
         fs::read_dir(from.join(METADATA_DIR)).unwrap().map(|file| file.unwrap().file_name()).collect()
     };
@@ -86,7 +86,7 @@ fn copy(from: &Path) -> TempDir {
     panic!("the files of {} keep changing", from.display());
 }
 
-fn files_with(dir: &Path, extension: &str) -> usize {
+fn count_files_with_extension(dir: &Path, extension: &str) -> usize {
     let files = fs::read_dir(dir.join(METADATA_DIR)).unwrap();
     files.filter(|file| file.as_ref().unwrap().path().extension().is_some_and(|found| found == extension)).count()
 }
@@ -104,7 +104,7 @@ async fn new_directory_becomes_a_single_node_cluster() {
     let voter = QuorumMember { node_id: 1, directory_id: quorum.directory_id(), last_log_index: status.last_log_index };
     assert_eq!((status.node_id, status.voters, status.observers), (1, vec![voter], vec![]));
     quorum.shutdown().await;
-    assert_eq!(quorum.propose(topic(1)).await, Err(ProposeError::Stopped));
+    assert_eq!(quorum.propose(create_topic_command(1)).await, Err(ProposeError::Stopped));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,7 +133,7 @@ async fn acknowledged_commands_survive_clean_shutdown_and_kill() {
             quorum.shutdown().await;
         } else {
             // Simulate a kill: there is no final flush.
-            dir = copy(dir.path());
+            dir = copy_data_dir(dir.path());
         }
     }
     assert_eq!(blocks, (0..24).collect());
@@ -156,11 +156,11 @@ async fn snapshot_plus_remaining_log_restore_the_same_image() {
         assert!(number < 20_000, "no snapshot was taken: {:?}", quorum.status());
     }
     let expected = contents(&quorum.image());
-    let killed = copy(dir.path());
+    let killed = copy_data_dir(dir.path());
     quorum.shutdown().await;
     // A snapshot in progress at shutdown finishes on its own thread, which then deletes the oldest one.
     let started = std::time::Instant::now();
-    while files_with(dir.path(), "snapshot") > 2 {
+    while count_files_with_extension(dir.path(), "snapshot") > 2 {
         assert!(started.elapsed().as_secs() < 30, "obsolete snapshots were not deleted");
         tokio::task::yield_now().await;
     }
@@ -184,7 +184,7 @@ async fn concurrent_proposals_are_batched_and_applied_serially() {
         let quorum = quorum.clone();
         running.spawn(async move {
             // The same topic name with two hundred different ids: only one creation may succeed.
-            let Command::CreateTopics(mut topics) = topic(i) else { unreachable!() };
+            let Command::CreateTopics(mut topics) = create_topic_command(i) else { unreachable!() };
             topics[0].name = "wanted".to_owned();
             let created = quorum.propose(Command::CreateTopics(topics)).await.unwrap().into_items().remove(0);
             let block = Command::AllocateProducerIds { broker_id: 1, broker_epoch: epoch, count: 10 };
@@ -266,7 +266,7 @@ async fn corrupt_snapshot_falls_back_to_the_previous_one() {
     let quorum = Quorum::start(config()).await.unwrap();
     register(&quorum, 0).await;
     let mut number = 0;
-    while files_with(dir.path(), "snapshot") < 2 {
+    while count_files_with_extension(dir.path(), "snapshot") < 2 {
         create_topic(&quorum, number).await;
         number += 1;
         assert!(number < 20_000, "fewer than two snapshots were taken: {:?}", quorum.status());
@@ -288,7 +288,7 @@ async fn corrupt_snapshot_falls_back_to_the_previous_one() {
     let quorum = Quorum::start(config()).await.unwrap();
     assert_eq!(contents(&quorum.image()), expected);
     quorum.shutdown().await;
-    assert_eq!(files_with(dir.path(), "corrupt"), 1);
+    assert_eq!(count_files_with_extension(dir.path(), "corrupt"), 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

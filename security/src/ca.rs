@@ -180,7 +180,7 @@ fn sign(key: &dyn SigningKey, issuer: &[u8], fields: &CertificateFields<'_>) -> 
     // Use the same clock that rustls validates certificates with.
     let now = i64::try_from(UnixTime::now().as_secs()).unwrap_or(i64::MAX);
     let not_after = now.saturating_add(i64::from(fields.days) * SECONDS_PER_DAY);
-    let signed = sequence(&[
+    let tbs = sequence(&[
         &element(EXPLICIT_0, &[&integer(&[2])]),
         &integer(&serial),
         &algorithm,
@@ -190,17 +190,17 @@ fn sign(key: &dyn SigningKey, issuer: &[u8], fields: &CertificateFields<'_>) -> 
         fields.key,
         &element(0xa3, &[&sequence(&[fields.extensions])]),
     ]);
-    let signature = signer.sign(&signed).map_err(|error| format!("signing with the CA key failed: {error}"))?;
-    Ok(sequence(&[&signed, &algorithm, &element(BIT_STRING, &[&[0], &signature])]))
+    let signature = signer.sign(&tbs).map_err(|error| format!("signing with the CA key failed: {error}"))?;
+    Ok(sequence(&[&tbs, &algorithm, &element(BIT_STRING, &[&[0], &signature])]))
 }
 
-fn extension(name: &[u8], value: &[u8]) -> Vec<u8> {
-    sequence(&[&element(OID, &[name]), &element(OCTET_STRING, &[value])])
+fn extension(oid: &[u8], value: &[u8]) -> Vec<u8> {
+    sequence(&[&element(OID, &[oid]), &element(OCTET_STRING, &[value])])
 }
 
 /// An extension that a peer must understand to accept the certificate.
-fn critical_extension(name: &[u8], value: &[u8]) -> Vec<u8> {
-    sequence(&[&element(OID, &[name]), &[0x01, 1, 0xff], &element(OCTET_STRING, &[value])])
+fn critical_extension(oid: &[u8], value: &[u8]) -> Vec<u8> {
+    sequence(&[&element(OID, &[oid]), &[0x01, 1, 0xff], &element(OCTET_STRING, &[value])])
 }
 
 fn key_identifier(public: &[u8]) -> Result<Vec<u8>, String> {

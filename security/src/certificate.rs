@@ -202,7 +202,7 @@ impl<'a> Certificate<'a> {
     fn lists_purpose(&self, purpose: &[u8]) -> bool {
         let value = self.extension(EXTENDED_KEY_USAGE).unwrap_or_default();
         let mut purposes = Reader::new(value).enter(SEQUENCE).unwrap_or(Reader::new(&[]));
-        std::iter::from_fn(|| purposes.take(OID)).any(|named| named == purpose)
+        std::iter::from_fn(|| purposes.take(OID)).any(|listed| listed == purpose)
     }
 
     /// Whether all critical extensions are recognized.
@@ -210,9 +210,9 @@ impl<'a> Certificate<'a> {
         const KNOWN: [&[u8]; 4] = [SUBJECT_ALTERNATIVE_NAMES, KEY_USAGE, BASIC_CONSTRAINTS, EXTENDED_KEY_USAGE];
         let mut extensions = self.extensions;
         while let Some(mut extension) = extensions.enter(SEQUENCE) {
-            let Some(name) = extension.take(OID) else { return false };
+            let Some(oid) = extension.take(OID) else { return false };
             let is_critical = extension.take(0x01).is_some_and(|is_critical| is_critical != [0]);
-            if is_critical && !KNOWN.contains(&name) {
+            if is_critical && !KNOWN.contains(&oid) {
                 return false;
             }
         }
@@ -235,10 +235,10 @@ impl<'a> Certificate<'a> {
         value.is_some_and(|value| value.windows(CA_ISSUERS.len()).any(|part| part == CA_ISSUERS))
     }
 
-    fn extension(&self, wanted: &[u8]) -> Option<&'a [u8]> {
+    fn extension(&self, oid: &[u8]) -> Option<&'a [u8]> {
         let mut extensions = self.extensions;
         while let Some(mut extension) = extensions.enter(SEQUENCE) {
-            if extension.take(OID)? == wanted {
+            if extension.take(OID)? == oid {
                 extension.take(0x01); // Skip the critical flag.
                 return extension.take(OCTET_STRING);
             }

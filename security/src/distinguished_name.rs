@@ -57,18 +57,18 @@ pub(crate) fn encode_common_name(name: &str) -> Vec<u8> {
     der::sequence(&[&element(SET, &[&assertion])])
 }
 
-fn write_assertion(out: &mut String, kind: &[u8], value: der::Element<'_>) {
+fn write_assertion(out: &mut String, oid: &[u8], value: der::Element<'_>) {
     // The string types that Java recognizes: UTF8, Printable, Teletex, IA5, General and BMP. Java decodes them all as
     // UTF-8, so this code does too.
     let is_text = matches!(value.tag, 0x0c | 0x13 | 0x14 | 0x16 | 0x1b | 0x1e);
-    match KEYWORDS.iter().find(|(known, _)| *known == kind) {
+    match KEYWORDS.iter().find(|(known, _)| *known == oid) {
         Some((_, keyword)) if is_text => {
             out.push_str(keyword);
             out.push('=');
             write_escaped(out, &String::from_utf8_lossy(value.content));
         }
         keyword => {
-            out.push_str(&keyword.map_or_else(|| dotted(kind), |(_, keyword)| (*keyword).into()));
+            out.push_str(&keyword.map_or_else(|| dotted(oid), |(_, keyword)| (*keyword).into()));
             out.push_str("=#");
             for byte in value.der {
                 let _ = write!(out, "{byte:02x}");

@@ -11,7 +11,7 @@ pub(crate) fn authenticate(message: &[u8], credentials: &dyn CredentialStore) ->
         std::str::from_utf8(message).map_err(|_| invalid_credentials("the message is not valid UTF-8".to_owned()))?;
     // Kafka also splits into at most four tokens.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
-    let [authorization, user, password] = parts[..] else {
+    let [authorization_id, user, password] = parts[..] else {
         let client_message = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());
         return Err(AuthnFailure::new(&client_message, "the message is malformed".to_owned()));
     };
@@ -34,7 +34,7 @@ pub(crate) fn authenticate(message: &[u8], credentials: &dyn CredentialStore) ->
         }
         PasswordCheck::Correct => {}
     }
-    if !authorization.is_empty() && authorization != user {
+    if !authorization_id.is_empty() && authorization_id != user {
         return Err(AuthnFailure::mismatched_authorization_id(user));
     }
     Ok(SaslStep::Done {

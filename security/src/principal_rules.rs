@@ -86,9 +86,9 @@ impl PrincipalRules {
 impl Rule {
     /// Parses the text after `RULE:`. Also returns the remaining input.
     fn parse(text: &str) -> Result<(Option<Rule>, &str), String> {
-        let wrong = |reason: &str| format!("{KEY} has the rule RULE:{text}, {reason}: {SYNTAX_HINT}");
-        let (pattern, rest) = split_at_slash(text).ok_or_else(|| wrong("which has no replacement"))?;
-        let (replacement, rest) = split_at_slash(rest).ok_or_else(|| wrong("which lacks the last slash"))?;
+        let invalid = |reason: &str| format!("{KEY} has the rule RULE:{text}, {reason}: {SYNTAX_HINT}");
+        let (pattern, rest) = split_at_slash(text).ok_or_else(|| invalid("which has no replacement"))?;
+        let (replacement, rest) = split_at_slash(rest).ok_or_else(|| invalid("which lacks the last slash"))?;
         let (case, rest) = match rest.as_bytes().first() {
             Some(b'L') => (Case::Lower, &rest[1..]),
             Some(b'U') => (Case::Upper, &rest[1..]),
@@ -105,7 +105,7 @@ impl Rule {
         let unanchored = compile(pattern)?;
         let anchored = compile(&format!(r"\A(?:{pattern})\z"))?;
         let replacement = parse_replacement(replacement, &unanchored)
-            .ok_or_else(|| wrong("which refers to a capture group that its pattern does not define"))?;
+            .ok_or_else(|| invalid("which refers to a capture group that its pattern does not define"))?;
         Ok((Some(Rule::Rewrite { anchored, unanchored, replacement, case }), rest))
     }
 

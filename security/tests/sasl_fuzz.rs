@@ -4,7 +4,7 @@ use test_support::fuzz::sasl;
 
 #[test]
 fn mutated_sasl_messages_and_settings_never_panic() {
-    const EDGES: &[u8] = b"\0\x01 \"'\\/*=,;{}$.\n\x80\xff";
+    const SPECIAL_BYTES: &[u8] = b"\0\x01 \"'\\/*=,;{}$.\n\x80\xff";
     let seeds = sasl::seeds();
     let good = seeds.iter().filter(|seed| sasl::check(seed)).count();
     assert_eq!(good, 6, "the other seeds have no valid password");
@@ -14,7 +14,7 @@ fn mutated_sasl_messages_and_settings_never_panic() {
         for _ in 0..random.usize(1..5) {
             let index = random.usize(1..=bytes.len());
             match random.u8(..4) {
-                0 => bytes.insert(index, EDGES[random.usize(..EDGES.len())]),
+                0 => bytes.insert(index, SPECIAL_BYTES[random.usize(..SPECIAL_BYTES.len())]),
                 1 => bytes.insert(index, random.u8(..)),
                 2 => bytes.truncate(index),
                 _ => drop(bytes.splice(1..index, bytes[index..].to_vec())),

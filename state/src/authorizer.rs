@@ -128,11 +128,11 @@ impl PatternIndex {
         for ((pattern, name), mut hosts) in pending {
             let any_host = hosts.remove(&None).unwrap_or_default();
             let hosts = hosts.into_iter().filter_map(|(host, bits)| Some((host?, bits))).collect();
-            let grants = HostPermissions { any_host, hosts };
+            let permissions = HostPermissions { any_host, hosts };
             match pattern {
-                PatternType::Literal if name == WILDCARD => wildcard = grants,
-                PatternType::Literal => literals.push((name, grants)),
-                PatternType::Prefixed => prefixes.push((name, grants)),
+                PatternType::Literal if name == WILDCARD => wildcard = permissions,
+                PatternType::Literal => literals.push((name, permissions)),
+                PatternType::Prefixed => prefixes.push((name, permissions)),
             }
         }
         let lengths: BTreeSet<usize> = prefixes.iter().map(|(name, _)| name.len()).collect();
@@ -146,14 +146,14 @@ impl PatternIndex {
 
     #[inline]
     fn literal_bits(&self, host: IpAddr, name: &[u8]) -> OperationBits {
-        self.literals.get(name).map_or(OperationBits::NONE, |grants| grants.for_host(host))
+        self.literals.get(name).map_or(OperationBits::NONE, |permissions| permissions.for_host(host))
     }
 
     #[inline]
     fn prefix_bits(&self, host: IpAddr, name: &[u8]) -> OperationBits {
         let lengths = self.prefix_lengths.iter().take_while(|length| **length <= name.len());
         let found = lengths.filter_map(|length| self.prefixes.get(&name[..*length]));
-        found.fold(OperationBits::NONE, |bits, grants| bits | grants.for_host(host))
+        found.fold(OperationBits::NONE, |bits, permissions| bits | permissions.for_host(host))
     }
 
     #[inline]
@@ -198,7 +198,7 @@ impl AclIndex {
 #[derive(Debug)]
 struct PrincipalAcls {
     is_super_user: bool,
-    rules: AclIndex,
+    index: AclIndex,
 }
 
 /// An immutable index of all ACLs, rebuilt whenever they change.
@@ -215,10 +215,10 @@ impl Authorizer {
     pub fn new<'a>(
         acls: impl Iterator<Item = &'a AclBinding>,
         super_users: &BTreeSet<String>,
-        everyone_if_no_acl_found: bool,
+        allow_everyone_if_no_acl_found: bool,
     ) -> Authorizer {
         let mut acls: Vec<&AclBinding> = acls.collect();
-        let patterns = everyone_if_no_acl_found.then(|| {
+        let patterns = allow_everyone_if_no_acl_found.then(|| {
             let mut patterns = PendingAclsByType::default();
             for acl in &acls {
                 let hosts = patterns[acl.kind as usize].entry((acl.pattern, acl.name.as_str())).or_default();
@@ -240,7 +240,7 @@ impl Authorizer {
         }
         let principals = principals
             .into_iter()
-            .map(|(name, rules)| (name, PrincipalAcls { is_super_user: super_users.contains(name), rules }));
+            .map(|(name, rules)| (name, PrincipalAcls { is_super_user: super_users.contains(name), index: rules }));
         Authorizer { principals: StringTable::new(principals.collect()), any_principal, patterns }
     }
 
@@ -254,16 +254,17 @@ impl Authorizer {
     /// canonical: IPv4 rather than IPv4-mapped IPv6.
     #[inline]
     pub fn operations(&self, principal: &str, host: IpAddr, resource: Resource<'_>) -> u16 {
-        let own = self.principals.get(principal.as_bytes());
-        if own.is_some_and(|own| own.is_super_user) {
+        let principal_acls = self.principals.get(principal.as_bytes());
+        if principal_acls.is_some_and(|principal_acls| principal_acls.is_super_user) {
             return ALL_OPERATIONS;
         }
-        let bits = own.map_or(OperationBits::NONE, |own| own.rules.resource_bits(host, resource))
+        let bits = principal_acls
+            .map_or(OperationBits::NONE, |principal_acls| principal_acls.index.resource_bits(host, resource))
             | self.any_principal.resource_bits(host, resource);
-        let is_open = |patterns: &AclIndex| {
+        let has_no_acl = |patterns: &AclIndex| {
             bits == OperationBits::NONE && patterns.resource_bits(host, resource) == OperationBits::NONE
         };
-        if self.patterns.as_ref().is_some_and(is_open) { ALL_OPERATIONS } else { bits.allowed & !bits.denied }
+        if self.patterns.as_ref().is_some_and(has_no_acl) { ALL_OPERATIONS } else { bits.allowed & !bits.denied }
     }
 
     /// Whether `principal` may perform `operation` on at least one possible resource of type `kind`.
@@ -274,18 +275,21 @@ impl Authorizer {
         operation: Operation,
         kind: ResourceType,
     ) -> bool {
-        let own = self.principals.get(principal.as_bytes());
-        if own.is_some_and(|own| own.is_super_user) {
+        let principal_acls = self.principals.get(principal.as_bytes());
+        if principal_acls.is_some_and(|principal_acls| principal_acls.is_super_user) {
             return true;
         }
         // Unless there is a wildcard ACL, some name is always covered by no ACL.
-        let is_open = |patterns: &AclIndex| {
+        let has_no_acl = |patterns: &AclIndex| {
             patterns.for_type(kind).is_none_or(|all| all.wildcard.for_host(host) == OperationBits::NONE)
         };
-        if self.patterns.as_ref().is_some_and(is_open) {
+        if self.patterns.as_ref().is_some_and(has_no_acl) {
             return true;
         }
-        let sets = [own.and_then(|own| own.rules.for_type(kind)), self.any_principal.for_type(kind)];
+        let sets = [
+            principal_acls.and_then(|principal_acls| principal_acls.index.for_type(kind)),
+            self.any_principal.for_type(kind),
+        ];
         let sets = || sets.iter().copied().flatten();
         let combined = |of: &dyn Fn(&PatternIndex) -> OperationBits| {
             sets().fold(OperationBits::NONE, |bits, rules| bits | of(rules))
@@ -294,14 +298,14 @@ impl Authorizer {
         if (wildcard.allowed | wildcard.denied) & operation.bit() != 0 {
             return wildcard.denied & operation.bit() == 0;
         }
-        let is_allowed = |grants: &HostPermissions| grants.for_host(host).allowed & operation.bit() != 0;
+        let is_allowed = |permissions: &HostPermissions| permissions.for_host(host).allowed & operation.bit() != 0;
         let is_denied = |bits: OperationBits| bits.denied & operation.bit() != 0;
-        let any_prefix = sets().flat_map(|rules| rules.prefixes.iter()).any(|(prefix, grants)| {
-            is_allowed(grants) && !is_denied(combined(&|rules| rules.prefix_bits(host, prefix)))
+        let any_prefix = sets().flat_map(|rules| rules.prefixes.iter()).any(|(prefix, permissions)| {
+            is_allowed(permissions) && !is_denied(combined(&|rules| rules.prefix_bits(host, prefix)))
         });
         any_prefix
-            || sets()
-                .flat_map(|rules| rules.literals.iter())
-                .any(|(name, grants)| is_allowed(grants) && !is_denied(combined(&|rules| rules.name_bits(host, name))))
+            || sets().flat_map(|rules| rules.literals.iter()).any(|(name, permissions)| {
+                is_allowed(permissions) && !is_denied(combined(&|rules| rules.name_bits(host, name)))
+            })
     }
 }

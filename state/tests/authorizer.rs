@@ -10,7 +10,7 @@ use state::acl::{CLUSTER_NAME, Operation, PatternType, Permission, Resource, Res
 use state::authorizer::Authorizer;
 use state::cluster::{
     ACL_FILTERS_MAX, ACLS_PER_DELETION_MAX, AclBinding, AclFilter, Command, DelegationToken, Image, PatternFilter,
-    ScramAlteration, StoredScram,
+    ScramAlteration, StoredScramCredential,
 };
 
 /// ACL names use only `a` and `b`, so no ACL names a resource that contains `c`.
@@ -37,11 +37,11 @@ fn random_acl(random: &mut fastrand::Rng) -> AclBinding {
 /// The reference implementation: Kafka's semantics as a linear scan of all ACLs.
 struct ReferenceAuthorizer<'a> {
     acls: &'a BTreeSet<AclBinding>,
-    everyone_if_no_acl_found: bool,
+    allow_everyone_if_no_acl_found: bool,
 }
 
 impl ReferenceAuthorizer<'_> {
-    fn is_allowed(&self, caller: &str, from: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
+    fn is_allowed(&self, caller: &str, client_host: IpAddr, operation: Operation, resource: Resource<'_>) -> bool {
         if caller == "User:root" {
             return true;
         }
@@ -54,18 +54,18 @@ impl ReferenceAuthorizer<'_> {
         };
         let matching: Vec<&AclBinding> = self.acls.iter().filter(matches_resource).collect();
         if matching.is_empty() {
-            return self.everyone_if_no_acl_found;
+            return self.allow_everyone_if_no_acl_found;
         }
         let (mut allowed, mut denied) = (false, false);
         for acl in matching {
-            let host = acl.host == "*" || acl.host.parse().is_ok_and(|host: IpAddr| host.to_canonical() == from);
+            let host = acl.host == "*" || acl.host.parse().is_ok_and(|host: IpAddr| host.to_canonical() == client_host);
             if !host || (acl.principal != "User:*" && acl.principal != caller) {
                 continue;
             }
-            let same = acl.operation == Operation::All || acl.operation == operation;
+            let matches_operation = acl.operation == Operation::All || acl.operation == operation;
             match acl.permission {
-                Permission::Deny => denied |= same,
-                Permission::Allow => allowed |= same || implies(acl.operation, operation),
+                Permission::Deny => denied |= matches_operation,
+                Permission::Allow => allowed |= matches_operation || implies(acl.operation, operation),
             }
         }
         allowed && !denied
@@ -115,21 +115,29 @@ fn authorizer_agrees_with_a_linear_scan_of_acls() {
                 acls.retain(|acl| !filter.matches(acl));
             }
             assert!(image.acls().eq(&acls), "seed {seed} step {step}");
-            let everyone_if_no_acl_found = random.bool();
-            let index = Authorizer::new(image.acls(), &super_users, everyone_if_no_acl_found);
-            let reference = ReferenceAuthorizer { acls: &acls, everyone_if_no_acl_found };
-            let from: IpAddr = CLIENT_HOSTS[random.usize(0..4)].parse().unwrap();
+            let allow_everyone_if_no_acl_found = random.bool();
+            let index = Authorizer::new(image.acls(), &super_users, allow_everyone_if_no_acl_found);
+            let reference = ReferenceAuthorizer { acls: &acls, allow_everyone_if_no_acl_found };
+            let client_host: IpAddr = CLIENT_HOSTS[random.usize(0..4)].parse().unwrap();
             let (kind, operation) = (ResourceType::ALL[random.usize(0..2)], Operation::ALL[random.usize(1..10)]);
             for caller in CALLER_PRINCIPALS {
-                let at = format!("seed {seed} step {step}: {caller} {operation:?} {kind:?} from {from}");
-                let mut any = false;
+                let context = format!("seed {seed} step {step}: {caller} {operation:?} {kind:?} from {client_host}");
+                let mut any_allowed = false;
                 for name in &names {
                     let resource = Resource { kind, name };
-                    let expected = reference.is_allowed(caller, from, operation, resource);
-                    assert_eq!(index.is_allowed(caller, from, operation, resource), expected, "{at}: {name}");
-                    any |= expected;
+                    let expected = reference.is_allowed(caller, client_host, operation, resource);
+                    assert_eq!(
+                        index.is_allowed(caller, client_host, operation, resource),
+                        expected,
+                        "{context}: {name}"
+                    );
+                    any_allowed |= expected;
                 }
-                assert_eq!(index.is_allowed_for_any_resource(caller, from, operation, kind), any, "{at}: any");
+                assert_eq!(
+                    index.is_allowed_for_any_resource(caller, client_host, operation, kind),
+                    any_allowed,
+                    "{context}: any"
+                );
             }
         }
     }
@@ -162,17 +170,17 @@ fn acl_filters_select_matching_acls() {
     assert!(image.apply(&Command::CreateAcls(acls.clone())).into_items().iter().all(Result::is_ok));
     image.apply(&Command::CreateAcls(acls));
     assert_eq!(image.acl_count(), 5, "duplicate ACLs are not added");
-    let found = |kind, name: Option<&str>, pattern| {
+    let matching = |kind, name: Option<&str>, pattern| {
         let filter = AclFilter { kind, name: name.map(str::to_owned), pattern, ..Default::default() };
         image.matching_acls(&filter).map(|acl| format!("{:?} {}", acl.kind, acl.name)).collect::<Vec<_>>()
     };
-    assert_eq!(found(None, None, PatternFilter::Any).len(), 5);
-    assert_eq!(found(None, Some("orders"), PatternFilter::Any), ["Topic orders", "Group orders"]);
-    assert_eq!(found(Some(Topic), Some("orders"), PatternFilter::Any), ["Topic orders"]);
-    assert_eq!(found(Some(Topic), Some("orders"), PatternFilter::Match), ["Topic *", "Topic ord", "Topic orders"]);
-    assert_eq!(found(Some(Topic), Some("orders"), PatternFilter::Only(Prefixed)), [""; 0]);
-    assert_eq!(found(Some(Topic), None, PatternFilter::Only(Prefixed)), ["Topic ord", "Topic other"]);
-    assert_eq!(found(Some(Group), None, PatternFilter::Match), ["Group orders"]);
+    assert_eq!(matching(None, None, PatternFilter::Any).len(), 5);
+    assert_eq!(matching(None, Some("orders"), PatternFilter::Any), ["Topic orders", "Group orders"]);
+    assert_eq!(matching(Some(Topic), Some("orders"), PatternFilter::Any), ["Topic orders"]);
+    assert_eq!(matching(Some(Topic), Some("orders"), PatternFilter::Match), ["Topic *", "Topic ord", "Topic orders"]);
+    assert_eq!(matching(Some(Topic), Some("orders"), PatternFilter::Only(Prefixed)), [""; 0]);
+    assert_eq!(matching(Some(Topic), None, PatternFilter::Only(Prefixed)), ["Topic ord", "Topic other"]);
+    assert_eq!(matching(Some(Group), None, PatternFilter::Match), ["Group orders"]);
 }
 
 #[test]
@@ -199,26 +207,30 @@ fn acl_deletion_has_a_limit() {
     let acls = (0..=ACLS_PER_DELETION_MAX).map(|n| acl(ResourceType::Topic, &n.to_string(), PatternType::Literal));
     image.apply(&Command::CreateAcls(acls.collect()));
     let all = AclFilter::default();
-    let one = AclFilter { kind: Some(ResourceType::Topic), name: Some("7".to_owned()), ..Default::default() };
-    for filters in [vec![all.clone()], vec![one.clone(); ACL_FILTERS_MAX + 1]] {
+    let single_acl_filter =
+        AclFilter { kind: Some(ResourceType::Topic), name: Some("7".to_owned()), ..Default::default() };
+    for filters in [vec![all.clone()], vec![single_acl_filter.clone(); ACL_FILTERS_MAX + 1]] {
         let rejected = image.apply(&Command::DeleteAcls(filters)).into_deleted_acls();
         assert_eq!(rejected.unwrap_err().error, ErrorCode::INVALID_REQUEST);
         assert_eq!(image.acl_count(), ACLS_PER_DELETION_MAX + 1);
     }
-    let deleted = image.apply(&Command::DeleteAcls(vec![one.clone(), one])).into_deleted_acls().unwrap();
+    let deleted = image
+        .apply(&Command::DeleteAcls(vec![single_acl_filter.clone(), single_acl_filter]))
+        .into_deleted_acls()
+        .unwrap();
     assert_eq!(deleted.iter().map(Vec::len).collect::<Vec<_>>(), [1, 1], "each filter reports its own matches");
     image.apply(&Command::DeleteAcls(vec![all])).into_deleted_acls().unwrap();
     assert_eq!(image.acl_count(), 0);
 }
 
-fn credential(iterations: u32) -> Option<StoredScram> {
-    Some(StoredScram { salt: vec![1, 255], stored_key: vec![2], server_key: vec![3], iterations })
+fn credential(iterations: u32) -> Option<StoredScramCredential> {
+    Some(StoredScramCredential { salt: vec![1, 255], stored_key: vec![2], server_key: vec![3], iterations })
 }
 
 #[test]
 fn credentials_are_set_and_removed_by_mechanism() {
     let mut image = Image::default();
-    let mut alter = |user: &str, changes: &[(i8, Option<StoredScram>)]| {
+    let mut alter = |user: &str, changes: &[(i8, Option<StoredScramCredential>)]| {
         let alteration = ScramAlteration { user: user.to_owned(), changes: changes.iter().cloned().collect() };
         let outcome = image.apply(&Command::AlterScramCredentials(vec![alteration])).into_items().remove(0);
         (outcome.map_err(|error| error.error).err(), image.scram_credentials("a=b,c%20").map(|all| all.len()))

@@ -236,7 +236,7 @@ impl World {
 
     fn client_heartbeat(&mut self, index: usize, with_faults: bool) {
         let request = self.clients[index].request(&self.topics);
-        let joined = request.member_epoch == 0;
+        let is_joining = request.member_epoch == 0;
         let response = self.heartbeat(request, with_faults);
         let client = &mut self.clients[index];
         let Some(response) = response else {
@@ -259,7 +259,7 @@ impl World {
             assignment.iter().flat_map(|(topic, partitions)| partitions.iter().map(|index| (*topic, *index))).collect();
         // The client reports revoked partitions in its next heartbeat.
         client.needs_full_request = !client.owned_partitions.is_subset(&assigned);
-        self.outcome.revocations += u64::from(!joined && client.needs_full_request);
+        self.outcome.revocations += u64::from(!is_joining && client.needs_full_request);
         client.owned_partitions = assigned;
     }
 
@@ -272,10 +272,10 @@ impl World {
     }
 
     fn check_exclusive_ownership(&self) {
-        let mut read = BTreeMap::new();
+        let mut owners = BTreeMap::new();
         for client in &self.clients {
             for partition in &client.owned_partitions {
-                let other = read.insert(partition, &client.member_id);
+                let other = owners.insert(partition, &client.member_id);
                 assert_eq!(other, None, "{partition:?} is also owned by {}", client.member_id);
             }
         }
@@ -301,10 +301,10 @@ impl World {
         let group = groups.remove(0).expect("the group exists");
         assert_eq!(group.state, ConsumerGroupState::Stable, "{group:?}");
         assert_eq!(group.members.len(), self.clients.len());
-        let mut read = BTreeSet::new();
+        let mut owned = BTreeSet::new();
         let mut subscribed = BTreeSet::new();
         for client in &self.clients {
-            read.extend(client.owned_partitions.iter().copied());
+            owned.extend(client.owned_partitions.iter().copied());
             let topics = client.topics();
             for &topic in &topics {
                 let partitions = self.image.topic(TOPICS[topic]).expect("the topic is never deleted").partition_count();
@@ -319,7 +319,7 @@ impl World {
                 );
             }
         }
-        assert_eq!(read, subscribed, "every subscribed partition is assigned");
+        assert_eq!(owned, subscribed, "every subscribed partition is assigned");
     }
 
     fn check_no_state_remains(&mut self) {
@@ -381,7 +381,7 @@ impl Client {
 }
 
 fn new_machine() -> GroupCoordinator {
-    GroupCoordinator::new(GroupConfig::default()).with_patterns(compile_prefix)
+    GroupCoordinator::new(GroupConfig::default()).with_pattern_compiler(compile_prefix)
 }
 
 fn run(seed: u64) -> Outcome {

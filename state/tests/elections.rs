@@ -34,7 +34,7 @@ impl Cluster {
         outcome.map_or_else(|error| error.error, |()| ErrorCode::NONE)
     }
 
-    fn register(&mut self, broker_id: i32, isr_change: impl Fn(&mut RegisterBroker)) {
+    fn register(&mut self, broker_id: i32, customize: impl Fn(&mut RegisterBroker)) {
         self.incarnations += 1;
         let mut new = RegisterBroker {
             broker_id,
@@ -46,7 +46,7 @@ impl Cluster {
             replaces_epoch: self.image.broker(broker_id).map_or(-1, |known| known.epoch),
             lost_records: false,
         };
-        isr_change(&mut new);
+        customize(&mut new);
         self.image.apply(&Command::RegisterBroker(new)).into_broker_epoch().unwrap();
     }
 
@@ -100,9 +100,9 @@ impl Cluster {
 
     fn configure(&mut self, resource: ConfigResource, key: &str, value: &str) {
         let operation = ConfigOperation::Set(value.to_owned());
-        let isr_change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), operation)]));
+        let config_change = ConfigChange::Update(BTreeMap::from([(key.to_owned(), operation)]));
         assert_eq!(
-            self.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change: isr_change }])),
+            self.apply(&Command::AlterConfigs(vec![ConfigAlteration { resource, change: config_change }])),
             ErrorCode::NONE
         );
     }
@@ -199,7 +199,7 @@ fn sole_replica_always_leads_after_a_restart() {
 }
 
 #[test]
-fn two_brokers_do_not_share_a_directory() {
+fn registration_with_another_brokers_directory_id_is_rejected() {
     let mut cluster = Cluster::new(&[0], "1");
     let copied = RegisterBroker {
         broker_id: 9,
@@ -472,8 +472,11 @@ fn serialized_replication_metadata_is_stable() {
     );
     assert_eq!(serde_json::to_string(&command).unwrap(), expected);
     assert_eq!(serde_json::from_str::<Command>(expected).unwrap(), command);
-    let kind = Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: Vec::new() };
-    assert_eq!(serde_json::to_string(&kind).unwrap(), r#"{"ElectLeaders":{"kind":"Unclean","partitions":[]}}"#);
+    let election_command = Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: Vec::new() };
+    assert_eq!(
+        serde_json::to_string(&election_command).unwrap(),
+        r#"{"ElectLeaders":{"kind":"Unclean","partitions":[]}}"#
+    );
     let incarnation = cluster.incarnation(2);
     for (command, name) in [
         (Command::FenceBroker(incarnation), "FenceBroker"),

@@ -64,7 +64,7 @@ impl Cluster {
         self.sessions.on_heartbeat(self.now_ms, &heartbeat).unwrap()
     }
 
-    /// Advances time while the `live_brokers` brokers heartbeat every 100 ms. Returns the proposed commands.
+    /// Advances time while `live_brokers` heartbeat every 100 ms. Returns the proposed commands.
     fn advance_ms(&mut self, ms: u64, live_brokers: &[i32]) -> Vec<Command> {
         let end_ms = self.now_ms + ms;
         let mut commands = Vec::new();
@@ -111,15 +111,15 @@ fn brokers_that_fail_together_are_fenced_by_separate_commands() {
 #[test]
 fn disconnect_shortens_the_timeout_and_connection_refused_fences_immediately() {
     let mut cluster = Cluster::new();
-    let (zero, one) = (cluster.incarnation(0), cluster.incarnation(1));
-    cluster.sessions.on_disconnected(cluster.now_ms, zero);
+    let (broker_0, broker_1) = (cluster.incarnation(0), cluster.incarnation(1));
+    cluster.sessions.on_disconnected(cluster.now_ms, broker_0);
     assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), [], "the broker is heartbeating");
-    cluster.sessions.on_disconnected(cluster.now_ms, zero);
-    assert_eq!(cluster.advance_ms(200, &[1, 2]), [Command::FenceBroker(zero)]);
-    cluster.sessions.on_connection_refused(cluster.now_ms, BrokerIncarnation { broker_epoch: 99, ..one });
+    cluster.sessions.on_disconnected(cluster.now_ms, broker_0);
+    assert_eq!(cluster.advance_ms(200, &[1, 2]), [Command::FenceBroker(broker_0)]);
+    cluster.sessions.on_connection_refused(cluster.now_ms, BrokerIncarnation { broker_epoch: 99, ..broker_1 });
     assert_eq!(cluster.poll_commands(), [], "a stale incarnation is ignored");
-    cluster.sessions.on_connection_refused(cluster.now_ms, one);
-    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(one)]);
+    cluster.sessions.on_connection_refused(cluster.now_ms, broker_1);
+    assert_eq!(cluster.poll_commands(), [Command::FenceBroker(broker_1)]);
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn heartbeat_of_an_unregistered_broker_is_rejected() {
 fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
     let mut cluster = Cluster::new();
     let stale_index = cluster.index;
-    let stale = |cluster: &mut Cluster, id: i32| {
+    let stale_heartbeat = |cluster: &mut Cluster, id: i32| {
         let heartbeat = Heartbeat {
             incarnation: cluster.incarnation(id),
             applied_index: stale_index,
@@ -259,12 +259,12 @@ fn a_broker_with_a_stale_image_gets_no_lease_after_losing_a_leadership() {
         };
         cluster.sessions.on_heartbeat(cluster.now_ms, &heartbeat).unwrap()
     };
-    assert!(stale(&mut cluster, 0).renews_lease());
+    assert!(stale_heartbeat(&mut cluster, 0).renews_lease());
     let partitions = vec![PartitionId { topic_id: Uuid([1; 16]), partition: 0 }];
     cluster.apply(&Command::GiveUpPartitions { replica: cluster.incarnation(0), partitions });
     assert_eq!(cluster.leaders(), [1, 1]);
-    assert!(!stale(&mut cluster, 0).renews_lease(), "the stale image still shows it as leader");
-    assert!(stale(&mut cluster, 2).renews_lease(), "broker 2 lost no leadership");
+    assert!(!stale_heartbeat(&mut cluster, 0).renews_lease(), "the stale image still shows it as leader");
+    assert!(stale_heartbeat(&mut cluster, 2).renews_lease(), "broker 2 lost no leadership");
     assert!(cluster.heartbeat(0, TargetState::Active).renews_lease());
 }
 

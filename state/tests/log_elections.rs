@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 
 use protocol::Uuid;
 use state::cluster::{
-    AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Finding, Image, IsrChange, LeaderlessReason,
+    AlterPartition, BrokerIncarnation, Command, ElectionKind, EpochStart, Image, IsrChange, LeaderlessReason,
     LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, NewTopic, PartitionId, PartitionState, RegisterBroker,
-    ReplicaReport,
+    ReplicaFinding, ReplicaReport,
 };
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
@@ -58,7 +58,7 @@ impl Cluster {
         assert_eq!(restored, self.image, "a snapshot keeps the election's state");
     }
 
-    fn restart_as(&mut self, broker_id: i32, change: impl Fn(&mut RegisterBroker)) {
+    fn restart_with(&mut self, broker_id: i32, change: impl Fn(&mut RegisterBroker)) {
         self.incarnations += 1;
         let mut new = RegisterBroker {
             broker_id,
@@ -76,7 +76,7 @@ impl Cluster {
     }
 
     fn restart(&mut self, broker_id: i32) {
-        self.restart_as(broker_id, |_| {});
+        self.restart_with(broker_id, |_| {});
     }
 
     fn incarnation(&self, broker_id: i32) -> BrokerIncarnation {
@@ -91,13 +91,16 @@ impl Cluster {
         &self.image.topic("t").unwrap().partitions[0]
     }
 
-    fn send(&mut self, broker_id: i32, finding: Finding) {
+    fn send_finding(&mut self, broker_id: i32, finding: ReplicaFinding) {
         let reports = vec![ReplicaReport { partition: PARTITION, finding }];
         self.apply(&Command::ReportReplicas { replica: self.incarnation(broker_id), reports });
     }
 
     fn send_report(&mut self, report: LogReport) {
-        self.send(report.broker_id, Finding::Log { leader_epoch: self.partition().leader_epoch, report });
+        self.send_finding(
+            report.broker_id,
+            ReplicaFinding::Log { leader_epoch: self.partition().leader_epoch, report },
+        );
     }
 
     fn report(&mut self, broker_id: i32, log: LogSummary) {
@@ -105,7 +108,10 @@ impl Cluster {
     }
 
     fn dispute(&mut self, broker_id: i32) {
-        self.send(broker_id, Finding::LeaderLacksRecords { leader_epoch: self.partition().leader_epoch });
+        self.send_finding(
+            broker_id,
+            ReplicaFinding::LeaderLacksRecords { leader_epoch: self.partition().leader_epoch },
+        );
     }
 
     fn alter_isr(&mut self, isr: &[i32]) {
@@ -145,7 +151,7 @@ fn a_restarted_leader_that_was_rolled_back_loses_the_comparison() {
 }
 
 #[test]
-fn replicas_that_start_together_are_waited_for() {
+fn election_waits_for_replicas_that_start_together() {
     let mut cluster = Cluster::stopped();
     cluster.restart(1);
     cluster.send_report(LogReport { broker_id: 1, log: records(100), is_damaged: false, has_waited: false });
@@ -155,7 +161,7 @@ fn replicas_that_start_together_are_waited_for() {
 }
 
 #[test]
-fn two_replicas_elect_a_leader_after_a_power_cut() {
+fn two_replicas_elect_a_leader_after_a_power_failure() {
     for min_isr in ["1", "2"] {
         let mut cluster = Cluster::new(&[1, 2, 3], min_isr);
         // The controller does not know yet that broker 3 is gone, and elects it.
@@ -179,29 +185,29 @@ fn restarted_replicas_do_not_lead_once_the_leader_has_committed_without_them() {
 }
 
 #[test]
-fn unflushed_records_need_a_majority_that_lost_power() {
+fn unflushed_loss_is_accepted_only_if_a_majority_lost_power() {
     let mut cluster = Cluster::stopped();
     [1, 3].into_iter().for_each(|id| cluster.restart(id));
-    cluster.send(1, Finding::Loss(Loss::Unflushed));
+    cluster.send_finding(1, ReplicaFinding::Loss(Loss::Unflushed));
     cluster.report(1, records(90));
     cluster.report(3, records(50));
     assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::ReplicasDown(vec![2])));
     cluster.fence(3);
     cluster.restart(2);
-    cluster.send(2, Finding::Loss(Loss::Unflushed));
+    cluster.send_finding(2, ReplicaFinding::Loss(Loss::Unflushed));
     cluster.report(2, records(95));
     assert_eq!(cluster.outcome(), (2, true));
 }
 
 #[test]
-fn restored_copies_elect_the_most_complete_log_once_all_have_reported() {
+fn replicas_restored_from_backups_elect_the_most_complete_log_once_all_have_reported() {
     let mut cluster = Cluster::stopped();
     for (id, log) in [(1, records(100)), (2, log(&[(0, 0), (2, 80)], 0, 90))] {
-        cluster.restart_as(id, |new| new.lost_records = true);
+        cluster.restart_with(id, |new| new.lost_records = true);
         cluster.report(id, log);
     }
     assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::ReplicasDown(vec![3])));
-    cluster.restart_as(3, |new| new.lost_records = true);
+    cluster.restart_with(3, |new| new.lost_records = true);
     cluster.report(3, records(10));
     assert_eq!(cluster.outcome(), (2, true));
 }
@@ -221,7 +227,7 @@ fn a_shorter_log_does_not_replace_a_damaged_one() {
         let mut cluster = Cluster::stopped();
         (1..=3).for_each(|id| cluster.restart(id));
         for broker_id in 1..=2 {
-            cluster.send(broker_id, Finding::Loss(Loss::Partial));
+            cluster.send_finding(broker_id, ReplicaFinding::Loss(Loss::Partial));
             cluster.send_report(LogReport { broker_id, log: records(100), is_damaged: true, has_waited: true });
         }
         cluster.report(3, records(intact_end));
@@ -234,7 +240,7 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     let mut cluster = Cluster::new(&[1], "1");
     cluster.restart(1);
     assert_eq!(cluster.outcome(), (1, false));
-    cluster.restart_as(1, |new| new.directory_id = Uuid([7; 16]));
+    cluster.restart_with(1, |new| new.directory_id = Uuid([7; 16]));
     cluster.report(1, records(0));
     assert_eq!(cluster.leaderless_reason(), Some(LeaderlessReason::AllDataLost));
     cluster.apply(&Command::ElectLeaders { kind: ElectionKind::Unclean, partitions: vec![PARTITION] });
@@ -244,7 +250,7 @@ fn a_sole_replica_on_a_new_disk_leads_only_after_an_unclean_election() {
 #[test]
 fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
     let mut cluster = Cluster::new(&[1, 2, 3], "3");
-    cluster.send(2, Finding::Loss(Loss::Partial));
+    cluster.send_finding(2, ReplicaFinding::Loss(Loss::Partial));
     let partition = cluster.partition();
     assert_eq!((partition.leader, partition.leader_epoch), (1, 1));
     assert_eq!((&partition.isr[..], &partition.elr[..]), (&[1, 3][..], &[][..]));

@@ -47,7 +47,7 @@ fn send_fetch(leader: &mut PartitionLeader, now_ms: u64, broker_id: i32, offset:
     assert_eq!(decision, FetchDecision::Read);
 }
 
-fn members(change: Option<IsrChange>) -> Vec<i32> {
+fn proposed_isr(change: Option<IsrChange>) -> Vec<i32> {
     change.map_or_else(Vec::new, |change| change.isr.iter().map(|incarnation| incarnation.broker_id).collect())
 }
 
@@ -112,7 +112,7 @@ fn pending_isr_shrink_does_not_advance_the_high_watermark() {
     send_fetch(&mut leader, 1, 2, 10);
     send_fetch(&mut leader, MAX_LAG_MS, 2, 10);
     let change = leader.next_isr_change(MAX_LAG_MS + 1);
-    assert_eq!(members(change.clone()), [1, 2]);
+    assert_eq!(proposed_isr(change.clone()), [1, 2]);
     assert_eq!(leader.high_watermark(), 4, "the controller may reject the shrink and elect broker 3");
     assert_eq!(leader.next_isr_change(MAX_LAG_MS + 2), None, "one proposal at a time");
     // After a timeout, the same proposal is resent.
@@ -130,7 +130,7 @@ fn isr_expansion_with_unknown_outcome_holds_back_the_high_watermark() {
     let mut leader = leader(&[1, 2]);
     send_fetch(&mut leader, 1, 2, 10);
     send_fetch(&mut leader, 1, 3, 10);
-    let propose = |leader: &mut PartitionLeader, now_ms| members(leader.next_isr_change(now_ms));
+    let propose = |leader: &mut PartitionLeader, now_ms| proposed_isr(leader.next_isr_change(now_ms));
     assert_eq!(propose(&mut leader, 2), [1, 2, 3]);
     leader.on_isr_response(3, 0, Err(ErrorCode::REQUEST_TIMED_OUT));
     // From here on broker 3 stops fetching and no longer counts as caught up.
@@ -152,7 +152,7 @@ fn definitive_rejection_clears_the_isr_proposal() {
     let mut leader = leader(&[1, 2]);
     send_fetch(&mut leader, 1, 2, 10);
     send_fetch(&mut leader, 1, 3, 10);
-    assert_eq!(members(leader.next_isr_change(2)), [1, 2, 3]);
+    assert_eq!(proposed_isr(leader.next_isr_change(2)), [1, 2, 3]);
     leader.on_isr_response(3, 7, Err(ErrorCode::INELIGIBLE_REPLICA));
     assert_eq!(leader.next_isr_change(100), None, "the response was for another proposal");
     leader.on_isr_response(4, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
@@ -174,7 +174,7 @@ fn follower_joins_the_isr_only_after_reaching_the_epoch_start() {
     send_fetch(&mut leader, 1, 3, 9);
     assert_eq!(leader.next_isr_change(2), None);
     send_fetch(&mut leader, 2, 3, 10);
-    assert_eq!(members(leader.next_isr_change(2)), [1, 2, 3]);
+    assert_eq!(proposed_isr(leader.next_isr_change(2)), [1, 2, 3]);
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn metadata_updates_keep_follower_progress() {
         leader.update_assignment(2, assignment(partition_epoch, &[1, 2]));
     }
     leader.update_assignment(3, assignment(0, &[1]));
-    assert_eq!(members(leader.next_isr_change(4)), [1, 2, 3], "older metadata is ignored");
+    assert_eq!(proposed_isr(leader.next_isr_change(4)), [1, 2, 3], "older metadata is ignored");
 }
 
 #[test]
@@ -230,7 +230,7 @@ fn lag_on_an_idle_partition_starts_with_the_next_write() {
     // Broker 3 has stopped fetching. Later writes do not give it more time.
     leader.on_log_changed(written_ms + MAX_LAG_MS, log(12));
     assert_eq!(leader.next_isr_change(written_ms + MAX_LAG_MS), None);
-    assert_eq!(members(leader.next_isr_change(written_ms + MAX_LAG_MS + 1)), [1, 2]);
+    assert_eq!(proposed_isr(leader.next_isr_change(written_ms + MAX_LAG_MS + 1)), [1, 2]);
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn constant_lag_stays_in_the_isr_but_growing_lag_does_not() {
         send_fetch(&mut leader, now_ms, 2, round * 10);
         send_fetch(&mut leader, now_ms, 3, 10 + round * 5);
     }
-    assert_eq!(members(leader.next_isr_change(10_000)), [1, 2]);
+    assert_eq!(proposed_isr(leader.next_isr_change(10_000)), [1, 2]);
 }
 
 #[test]
@@ -286,7 +286,7 @@ fn recovering_leader_proposes_an_unchanged_isr() {
     let config = LeaderConfig { broker_id: 1, max_lag_ms: MAX_LAG_MS };
     let recovering = Assignment { is_recovering: true, min_isr: 1, ..assignment(0, &[1]) };
     let mut leader = PartitionLeader::new(0, config, recovering, log(10), 0);
-    assert_eq!(members(leader.next_isr_change(1)), [1]);
+    assert_eq!(proposed_isr(leader.next_isr_change(1)), [1]);
 }
 
 #[test]
@@ -301,16 +301,16 @@ fn offset_above_the_high_watermark_gives_an_empty_read() {
 fn handle_response(
     follower: &mut PartitionFollower,
     request: LogRange,
-    now: LogRange,
+    current_log: LogRange,
     response: LeaderResponse,
 ) -> FollowerStep {
     let request = follower.fetch(incarnation(2), request);
     // The follower's log has epoch 1 up to offset 5, epoch 3 up to 8, and then epoch 4.
-    follower.on_response(&request, response, now, |epoch| match epoch {
+    follower.on_response(&request, response, current_log, |epoch| match epoch {
         ..1 => EpochEnd { epoch, end: 0 },
         1..3 => EpochEnd { epoch: 1, end: 5 },
         3 => EpochEnd { epoch: 3, end: 8 },
-        _ => EpochEnd { epoch: 4, end: now.end },
+        _ => EpochEnd { epoch: 4, end: current_log.end },
     })
 }
 
@@ -369,10 +369,10 @@ fn lagging_leader_high_watermark_does_not_lower_the_followers() {
 #[test]
 fn a_leader_commits_nothing_before_it_has_confirmed_its_isr() {
     let config = LeaderConfig { broker_id: 1, max_lag_ms: MAX_LAG_MS };
-    let held = Assignment { awaits_confirmation: true, ..assignment(0, &[1, 2]) };
-    let mut leader = PartitionLeader::new(0, config, held, log(10), 4);
+    let unconfirmed = Assignment { awaits_confirmation: true, ..assignment(0, &[1, 2]) };
+    let mut leader = PartitionLeader::new(0, config, unconfirmed, log(10), 4);
     send_fetch(&mut leader, 1, 2, 10);
-    assert_eq!((leader.high_watermark(), members(leader.next_isr_change(1))), (4, vec![1, 2]));
+    assert_eq!((leader.high_watermark(), proposed_isr(leader.next_isr_change(1))), (4, vec![1, 2]));
     leader.update_assignment(2, assignment(1, &[1, 2]));
     assert_eq!(leader.high_watermark(), 10);
 }
@@ -444,12 +444,12 @@ fn follower_that_gave_up_rejoins_the_isr_by_fetching() {
     assert_eq!(leader.high_watermark(), 12, "the leader does not wait for it");
     assert_eq!(leader.next_isr_change(4), None);
     send_fetch(&mut leader, 5, 3, 12);
-    assert_eq!(members(leader.next_isr_change(5)), [1, 2, 3]);
+    assert_eq!(proposed_isr(leader.next_isr_change(5)), [1, 2, 3]);
 }
 
 #[test]
 fn idle_follower_that_gave_up_rejoins_the_isr_after_the_lag_time() {
     let mut leader = leader_after_follower_left_isr();
     assert_eq!(leader.next_isr_change(MAX_LAG_MS), None);
-    assert_eq!(members(leader.next_isr_change(MAX_LAG_MS + 3)), [1, 2, 3]);
+    assert_eq!(proposed_isr(leader.next_isr_change(MAX_LAG_MS + 3)), [1, 2, 3]);
 }

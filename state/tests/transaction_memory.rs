@@ -27,14 +27,14 @@ fn apply_output(machine: &mut TransactionCoordinator, out: &Output<TransactionCo
 }
 
 /// A transactional ID in the style of Kafka Streams.
-fn name(number: i64) -> String {
+fn transactional_id(number: i64) -> String {
     format!("word-count-application-5f3e0a6c-{number:08}-1")
 }
 
 /// Creates an ID and runs one transaction over three partitions.
-fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
+fn run_transaction(machine: &mut TransactionCoordinator, now: Now, number: i64) {
     let init = InitProducerIdRequest {
-        transactional_id: name(number),
+        transactional_id: transactional_id(number),
         timeout_ms: 60_000,
         producer_id: -1,
         producer_epoch: -1,
@@ -44,7 +44,7 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
     let out = machine.handle(now, ReplyTo(0), TransactionRequest::InitProducerId(init));
     apply_output(machine, &out);
     let add = AddPartitionsRequest {
-        transactional_id: name(number),
+        transactional_id: transactional_id(number),
         producer_id: number,
         producer_epoch: 0,
         partitions: Partitions::from([("counts".to_owned(), BTreeSet::from([1, 2, 3]))]),
@@ -54,7 +54,7 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
     let out = machine.handle(now, ReplyTo(0), TransactionRequest::AddPartitions(add));
     apply_output(machine, &out);
     let end = EndTxnRequest {
-        transactional_id: name(number),
+        transactional_id: transactional_id(number),
         producer_id: number,
         producer_epoch: 0,
         committed: true,
@@ -67,7 +67,7 @@ fn transact(machine: &mut TransactionCoordinator, now: Now, number: i64) {
     let [TransactionEffect::WriteMarkers(markers)] = &out.effects[..] else { panic!("{:?}", out.effects) };
     let written = MarkerResult::Response(ErrorCode::NONE);
     let results = MarkersWritten {
-        transactional_id: name(number),
+        transactional_id: transactional_id(number),
         attempt: markers.attempt,
         results: (1..=3).map(|partition| ("counts".to_owned(), partition, written)).collect(),
     };
@@ -81,7 +81,7 @@ fn idle_transactional_ids_take_at_most_300_bytes_each() {
     let before = ALLOCATOR.live_bytes();
     let mut machine = TransactionCoordinator::new(TransactionConfig::default(), 0, 1);
     machine.on_loaded(now);
-    (0..IDS).for_each(|number| transact(&mut machine, now, number));
+    (0..IDS).for_each(|number| run_transaction(&mut machine, now, number));
     let allocated = usize::try_from(ALLOCATOR.live_bytes() - before).expect("the coordinator holds memory");
     let idle = TransactionCounts { transactional_ids: IDS as usize, ongoing: 0, prepared: 0 };
     assert_eq!(machine.counts(), idle, "every transaction has completed");

@@ -68,24 +68,24 @@ pub(crate) fn prepare(
     check_header(&batch)?;
     let is_non_blocking = origin == AppendOrigin::ClientNonBlocking;
     let max_bytes = if is_non_blocking { NON_BLOCKING_MAX_BYTES } else { UNCOMPRESSED_MAX_BYTES };
-    let walked = match check_records(&batch, config, now_ms, max_bytes) {
+    let summary = match check_records(&batch, config, now_ms, max_bytes) {
         Err(AppendError::UncompressedTooLarge { .. }) if is_non_blocking => {
             return Err(AppendError::NeedsBlockingThread(bytes));
         }
-        walked => walked?,
+        summary => summary?,
     };
 
     let claims_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
-    let has_correct_timestamps = !claims_append_time && batch.max_timestamp() == walked.max_timestamp;
-    let mut owned = match rewrite_codec(&batch, &walked, config) {
+    let has_correct_timestamps = !claims_append_time && batch.max_timestamp() == summary.max_timestamp;
+    let mut owned = match rewrite_codec(&batch, &summary, config) {
         Some(_) if is_non_blocking => return Err(AppendError::NeedsBlockingThread(bytes)),
-        Some(codec) => into_mutable(rewrite_batch(&batch, &walked, codec, config)?),
+        Some(codec) => into_mutable(rewrite_batch(&batch, &summary, codec, config)?),
         None => into_mutable(bytes),
     };
     if config.timestamp_type == TimestampType::LogAppendTime {
         patch::set_log_append_time(&mut owned, now_ms);
     } else if !has_correct_timestamps {
-        patch::set_create_time(&mut owned, walked.max_timestamp);
+        patch::set_create_time(&mut owned, summary.max_timestamp);
     }
     Ok(owned)
 }
@@ -134,19 +134,19 @@ fn check_records(
 ) -> Result<WalkSummary, AppendError> {
     let rules = RecordRules::new(batch, config, now_ms);
     let mut violations = Violations::default();
-    let walked = walk_records(batch, max_bytes, |record| {
+    let summary = walk_records(batch, max_bytes, |record| {
         if let Some(violation) = rules.violation(record) {
             violations.add(record, violation);
         }
     });
-    let walked = walked.map_err(|error| match error {
+    let summary = summary.map_err(|error| match error {
         BatchError::Compression(CodecError::TooLarge { max_bytes }) => {
             AppendError::UncompressedTooLarge { limit: max_bytes }
         }
         error => error.into(),
     })?;
     violations.into_result()?;
-    Ok(walked)
+    Ok(summary)
 }
 
 /// The topic's requirements for each record.
@@ -182,7 +182,7 @@ impl RecordRules {
             return Some(RecordViolation::NoKey);
         }
         if self.has_invalid_append_time {
-            return Some(RecordViolation::AppendTime);
+            return Some(RecordViolation::LogAppendTime);
         }
         if !self.has_create_time || record.timestamp == NO_TIMESTAMP {
             return None;
@@ -199,7 +199,7 @@ impl RecordRules {
 enum RecordViolation {
     NoKey,
     Timestamp(i64),
-    AppendTime,
+    LogAppendTime,
 }
 
 impl fmt::Display for RecordViolation {
@@ -211,7 +211,7 @@ impl fmt::Display for RecordViolation {
                 "Timestamp {timestamp} is outside the range that message.timestamp.before.max.ms and \
                  message.timestamp.after.max.ms allow"
             ),
-            RecordViolation::AppendTime => write!(f, "Producers must not set the timestamp type to LogAppendTime"),
+            RecordViolation::LogAppendTime => write!(f, "Producers must not set the timestamp type to LogAppendTime"),
         }
     }
 }
@@ -220,26 +220,26 @@ impl fmt::Display for RecordViolation {
 struct Violations {
     reported: Vec<(u32, RecordViolation)>,
     count: usize,
-    has_timestamps: bool,
+    has_timestamp_violation: bool,
 }
 
 impl Violations {
     fn add(&mut self, record: &RecordOutline, violation: RecordViolation) {
         self.count += 1;
-        self.has_timestamps |= violation != RecordViolation::NoKey;
+        self.has_timestamp_violation |= violation != RecordViolation::NoKey;
         if self.reported.len() < RECORD_ERRORS_MAX {
             self.reported.push((record.index, violation));
         }
     }
 
-    /// Rejects the batch if any record is invalid. A single timestamp fault makes the error `InvalidTimestamp`.
+    /// Rejects the batch if any record is invalid. Any timestamp violation makes the error `InvalidTimestamp`.
     fn into_result(self) -> Result<(), AppendError> {
         let Some((index, first)) = self.reported.first() else { return Ok(()) };
         let reason = format!("{} records in the batch were rejected; record {index}: {first}", self.count);
         let to_error =
             |(index, violation): &(u32, RecordViolation)| RecordError { index: *index, reason: violation.to_string() };
         let records = self.reported.iter().map(to_error).collect();
-        Err(match self.has_timestamps {
+        Err(match self.has_timestamp_violation {
             true => AppendError::InvalidTimestamp { reason, records },
             false => AppendError::InvalidRecord { reason, records },
         })
@@ -248,19 +248,19 @@ impl Violations {
 
 /// Returns the codec and level for a rewrite, if the batch needs one: the topic requires another codec, or some
 /// consumers could not read the batch as it is.
-fn rewrite_codec(batch: &Batch<'_>, walked: &WalkSummary, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
+fn rewrite_codec(batch: &Batch<'_>, summary: &WalkSummary, config: &LogConfig) -> Option<(Codec, Option<i32>)> {
     let wanted = config.compression.unwrap_or((batch.codec(), None));
-    let is_storable = wanted.0 == batch.codec() && walked.is_in_order && walked.is_common;
+    let is_storable = wanted.0 == batch.codec() && summary.is_in_order && summary.is_common;
     (!is_storable).then_some(wanted)
 }
 
 fn rewrite_batch(
     batch: &Batch<'_>,
-    walked: &WalkSummary,
+    summary: &WalkSummary,
     codec: (Codec, Option<i32>),
     config: &LogConfig,
 ) -> Result<Bytes, AppendError> {
-    rewrite(batch, walked, codec, config.max_message_bytes).map_err(|error| match error {
+    rewrite(batch, summary, codec, config.max_message_bytes).map_err(|error| match error {
         RewriteError::TooLarge { max_bytes } => AppendError::RecompressedTooLarge { limit: max_bytes },
         RewriteError::Batch(error) => error.into(),
     })

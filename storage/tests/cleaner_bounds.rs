@@ -9,8 +9,8 @@ use std::collections::BTreeMap;
 use protocol::records::BatchBuilder;
 use storage::{LogConfig, PartitionLog, Throttler};
 use test_support::allocator::{CountingAllocator, Scope};
-use test_support::compaction_model::{NoLimit, read};
-use test_support::log_fixture::{FaultyDisk, append, open_one, tempdir};
+use test_support::compaction_model::{NoThrottle, read};
+use test_support::log_fixture::{FaultyDisk, append, open_first_partition, tempdir};
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
@@ -54,7 +54,7 @@ fn roll(log: &PartitionLog) {
 #[test]
 fn keys_beyond_the_offset_map_take_several_passes_in_bounded_memory() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     (1..=2).for_each(|round| write_round(&log, round));
     roll(&log);
     assert!(log.size_bytes() as usize > 2 * BUFFERS_BYTES, "the log must not fit into the buffers");
@@ -62,7 +62,7 @@ fn keys_beyond_the_offset_map_take_several_passes_in_bounded_memory() {
     let map_bytes = 128 << 10;
     let (mut passes, mut end) = (0, 0);
     loop {
-        let (peak, stats) = ALLOCATOR.peak_bytes(|| log.compact(1_000, map_bytes, &NoLimit).unwrap());
+        let (peak, stats) = ALLOCATOR.peak_bytes(|| log.compact(1_000, map_bytes, &NoThrottle).unwrap());
         assert!(peak <= map_bytes + BUFFERS_BYTES, "a pass took {peak} bytes");
         let Some(stats) = stats else { break };
         assert!(stats.keys * 24 <= map_bytes && stats.end_offset > end, "{stats:?} after {end}");
@@ -97,16 +97,16 @@ impl Throttler for ByteCounter {
 #[test]
 fn all_compaction_io_is_reported_to_the_throttle_in_small_steps() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     (1..=2).for_each(|round| write_round(&log, round));
     roll(&log);
     let (before, counter) = (disk.io_bytes(), ByteCounter::default());
     let stats = log.compact(1_000, 1 << 20, &counter).unwrap().unwrap();
-    let (moved, reported) = (disk.io_bytes() - before, counter.total.get());
+    let (io_bytes, reported) = (disk.io_bytes() - before, counter.total.get());
     // Read once for the map and once to rewrite.
     assert!(reported >= 2 * stats.before_bytes + stats.after_bytes, "{reported} for {stats:?}");
     // The tolerance covers indexes, checkpoints and block ends that are read twice.
-    assert!(moved.abs_diff(reported) <= reported / 20, "{moved} bytes of I/O, {reported} reported");
+    assert!(io_bytes.abs_diff(reported) <= reported / 20, "{io_bytes} bytes of I/O, {reported} reported");
     let batch_bytes = log.size_bytes() / (KEYS / RECORDS_PER_BATCH) as u64;
     assert!(
         counter.largest.get() <= 3 * batch_bytes,

@@ -23,8 +23,8 @@ fn open_all(dir: &LogDir) -> (Vec<PartitionLog>, isize) {
     let before = ALLOCATOR.live_bytes();
     let logs: Vec<PartitionLog> =
         (0..LOGS).map(|index| dir.open_log(&partition(index), topic_id(1), config()).unwrap()).collect();
-    let each = (ALLOCATOR.live_bytes() - before) / LOGS as isize;
-    (logs, each)
+    let bytes_per_log = (ALLOCATOR.live_bytes() - before) / LOGS as isize;
+    (logs, bytes_per_log)
 }
 
 #[test]

@@ -75,7 +75,7 @@ async fn paused_leader_is_replaced_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// A new controller has not yet heard from the broker and may find it slow. That alone must not cost the broker its
+/// A new controller has not yet heard from the broker and may find it slow. That alone must not move the broker's
 /// leaderships.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_broker_keeps_leadership_during_controller_failover() {

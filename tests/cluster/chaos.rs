@@ -52,7 +52,7 @@ async fn random_faults_lose_no_acknowledged_data() {
 
 async fn run_seed(seed: u64) {
     let mut rng = Rng::with_seed(seed);
-    let start = if seed.is_multiple_of(2) { TestCluster::secured } else { TestCluster::start };
+    let start = if seed.is_multiple_of(2) { TestCluster::start_secured } else { TestCluster::start };
     let mut nodes = start(3, SETTINGS);
     let (cluster, load) = start_load(&nodes).await;
     create_topic(&cluster, NUMBERS_TOPIC, PARTITIONS, 3).await;
@@ -73,18 +73,18 @@ async fn run_seed(seed: u64) {
         }
     }
     stop.store(true, Ordering::Release);
-    let (written, ledger) = (load.stop().await, writer.await.unwrap());
+    let (written, txn_outcomes) = (load.stop().await, writer.await.unwrap());
     check_acknowledged(&cluster, LOAD_TOPIC, &written).await;
-    let mut all = Vec::new();
+    let mut consumed = Vec::new();
     for reader in readers {
-        all.push(reader.await.unwrap());
+        consumed.push(reader.await.unwrap());
     }
-    ledger.check(&all);
+    txn_outcomes.check(&consumed);
     // A consumer that starts afterwards sees the same records.
     for partition in 0..PARTITIONS {
         assert_eq!(
             consume_committed(cluster.clone(), partition, Arc::clone(&last)).await,
-            all[0],
+            consumed[0],
             "partition {partition}"
         );
     }
@@ -139,22 +139,22 @@ async fn inject_fault(nodes: &mut TestCluster, rng: &mut Rng) {
 
 /// The known transaction outcomes.
 #[derive(Debug, Default)]
-struct Ledger {
+struct TxnOutcomes {
     committed: Vec<u64>,
     /// Transactions for which no commit was requested.
     aborted: BTreeSet<u64>,
 }
 
-impl Ledger {
+impl TxnOutcomes {
     /// Checks the numbers that each partition's consumer received, in order.
-    fn check(&self, all: &[Vec<u64>]) {
-        for (partition, seen) in all.iter().enumerate() {
+    fn check(&self, consumed: &[Vec<u64>]) {
+        for (partition, seen) in consumed.iter().enumerate() {
             assert!(seen.is_sorted_by(|a, b| a < b), "partition {partition}: duplicate or reordered: {seen:?}");
-            assert_eq!(*seen, all[0], "partition {partition} and partition 0 have different transactions");
+            assert_eq!(*seen, consumed[0], "partition {partition} and partition 0 have different transactions");
         }
-        let lost: Vec<_> = self.committed.iter().filter(|number| all[0].binary_search(number).is_err()).collect();
+        let lost: Vec<_> = self.committed.iter().filter(|number| consumed[0].binary_search(number).is_err()).collect();
         assert!(lost.is_empty(), "committed but missing: {lost:?}");
-        let visible_aborted: Vec<_> = all[0].iter().filter(|number| self.aborted.contains(number)).collect();
+        let visible_aborted: Vec<_> = consumed[0].iter().filter(|number| self.aborted.contains(number)).collect();
         assert!(visible_aborted.is_empty(), "aborted but visible: {visible_aborted:?}");
     }
 }
@@ -165,33 +165,33 @@ async fn write_transactions_until_stopped(
     mut rng: Rng,
     stop: Arc<AtomicBool>,
     last: Arc<AtomicU64>,
-) -> Ledger {
-    let (mut ledger, mut writer) = (Ledger::default(), new_writer(&cluster).await);
-    let mut ended = Instant::now();
+) -> TxnOutcomes {
+    let (mut txn_outcomes, mut writer) = (TxnOutcomes::default(), new_writer(&cluster).await);
+    let mut last_completed = Instant::now();
     for number in 0.. {
         let is_last = stop.load(Ordering::Acquire);
-        assert!(ended.elapsed() < DEADLINE, "transactions no longer complete");
+        assert!(last_completed.elapsed() < DEADLINE, "transactions no longer complete");
         let commits = is_last || rng.u8(0..4) > 0;
-        let has_all = write_number(&mut writer, number).await;
-        let has_ended = has_all && writer.end(commits).await.is_ok();
-        match (has_all && commits, has_ended) {
-            (true, true) => ledger.committed.push(number),
+        let is_fully_written = write_number(&mut writer, number).await;
+        let has_ended = is_fully_written && writer.end(commits).await.is_ok();
+        match (is_fully_written && commits, has_ended) {
+            (true, true) => txn_outcomes.committed.push(number),
             // The outcome is unknown.
             (true, false) => {}
-            (false, _) => drop(ledger.aborted.insert(number)),
+            (false, _) => drop(txn_outcomes.aborted.insert(number)),
         }
         if !has_ended {
             // The new producer instance ends any open transaction.
             writer = new_writer(&cluster).await;
             continue;
         }
-        ended = Instant::now();
+        last_completed = Instant::now();
         if is_last {
             last.store(number, Ordering::Release);
             break;
         }
     }
-    ledger
+    txn_outcomes
 }
 
 async fn write_number(writer: &mut TransactionalProducer, number: u64) -> bool {

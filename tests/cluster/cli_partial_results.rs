@@ -16,28 +16,28 @@ struct CommandOutput {
     stderr: String,
 }
 
-fn run_with_stdin(nodes: &TestCluster, line: &str, input: &str) -> CommandOutput {
+fn run_with_stdin(nodes: &TestCluster, command_line: &str, input: &str) -> CommandOutput {
     let mut command = Command::new(ottla_path());
-    command.args(line.split(' ')).args(["-b", &nodes.bootstrap]).env("OTTLA_REGISTRY_URL", "none");
+    command.args(command_line.split(' ')).args(["-b", &nodes.bootstrap]).env("OTTLA_REGISTRY_URL", "none");
     let output = run_to_completion(command, input);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     CommandOutput { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
 }
 
-fn run(nodes: &TestCluster, line: &str) -> CommandOutput {
-    run_with_stdin(nodes, line, "")
+fn run(nodes: &TestCluster, command_line: &str) -> CommandOutput {
+    run_with_stdin(nodes, command_line, "")
 }
 
-fn run_ok(nodes: &TestCluster, line: &str) -> String {
-    let output = run(nodes, line);
-    assert_eq!(output.code, Some(0), "{line}: {output:?}");
+fn run_ok(nodes: &TestCluster, command_line: &str) -> String {
+    let output = run(nodes, command_line);
+    assert_eq!(output.code, Some(0), "{command_line}: {output:?}");
     output.stdout
 }
 
-/// Runs a command that must fail and explain itself with `reason`.
-fn run_failing(nodes: &TestCluster, line: &str, reason: &str) -> String {
-    let output = run(nodes, line);
-    assert!(output.code == Some(1) && output.stderr.contains(reason), "{line}: {output:?}");
+/// Runs a command that must fail with `reason` in its error output.
+fn run_failing(nodes: &TestCluster, command_line: &str, reason: &str) -> String {
+    let output = run(nodes, command_line);
+    assert!(output.code == Some(1) && output.stderr.contains(reason), "{command_line}: {output:?}");
     output.stdout
 }
 
@@ -81,8 +81,8 @@ async fn an_offline_partition_is_reported() {
     kill_and_settle(&mut nodes, leader).await;
 
     let reason = "partition single-1 is unavailable";
-    for line in ["consume single -e", "consume single -e -n 50", "consume single --newest 50"] {
-        assert_eq!(run_failing(&nodes, line, reason).lines().count(), 4, "{line}");
+    for command_line in ["consume single -e", "consume single -e -n 50", "consume single --newest 50"] {
+        assert_eq!(run_failing(&nodes, command_line, reason).lines().count(), 4, "{command_line}");
     }
     run_failing(&nodes, "consume single -e -g other", reason);
     assert_eq!(run_ok(&nodes, "consume single -e -p 0"), "a\nb\n");
@@ -122,7 +122,7 @@ async fn a_missing_coordinator_makes_the_group_list_incomplete() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_quorum_is_named_as_the_cause() {
+async fn lost_quorum_is_reported_as_the_cause() {
     let mut nodes = start(&[]).await;
     let survivor = nodes.controller().await;
     // Stopped together, so that the controller cannot fence the first before it loses its majority.

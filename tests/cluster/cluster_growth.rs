@@ -1,4 +1,4 @@
-//! Internal topics that were created before all brokers had joined.
+//! Internal topics that were created before all brokers had joined gain replicas as the cluster grows.
 
 use std::time::Duration;
 
@@ -104,7 +104,7 @@ async fn assert_survives_loss_of_node_1(mut nodes: TestCluster, schema_id: u64) 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn single_node_grown_to_three_survives_loss_of_first_node() {
-    let mut nodes = TestCluster::prepared(3).join(vec![(1, FEW_PARTITIONS.to_vec())]);
+    let mut nodes = TestCluster::prepared(3).add_nodes(vec![(1, FEW_PARTITIONS.to_vec())]);
     let schema_id = use_internal_topics(&nodes).await;
     let voters =
         format!("controller.quorum.voters={}", [1, 2, 3].map(|id| format!("{id}@{}:9093", nodes.host(id))).join(","));
@@ -115,7 +115,7 @@ async fn single_node_grown_to_three_survives_loss_of_first_node() {
     until_doctor_reports(&nodes, 1, "warn", "node 2 is listed as a controller but is not a voter yet").await;
     until_doctor_reports(&nodes, 1, "warn", "schemas in _schemas").await;
     let settings = [&[voters.as_str()][..], &FEW_PARTITIONS].concat();
-    let nodes = nodes.join(vec![(2, settings.clone()), (3, settings)]);
+    let nodes = nodes.add_nodes(vec![(2, settings.clone()), (3, settings)]);
     until_doctor_reports(&nodes, 1, "ok", "voters 1, 2, 3 are caught up").await;
     nodes.up[&1].await_line(&["raising min.insync.replicas", "__transaction_state", "min_isr=2"]);
     assert_survives_loss_of_node_1(nodes, schema_id).await;
@@ -127,8 +127,8 @@ async fn brokers_that_register_later_get_replicas() {
     let voters = format!("controller.quorum.voters=9@{}:9093", nodes.host(9));
     let role = |role| [&[voters.as_str(), role][..], &FEW_PARTITIONS].concat();
     let broker = role("process.roles=broker");
-    let nodes = nodes.join(vec![(9, role("process.roles=controller")), (1, broker.clone())]);
+    let nodes = nodes.add_nodes(vec![(9, role("process.roles=controller")), (1, broker.clone())]);
     let schema_id = use_internal_topics(&nodes).await;
-    let nodes = nodes.join(vec![(2, broker.clone()), (3, broker)]);
+    let nodes = nodes.add_nodes(vec![(2, broker.clone()), (3, broker)]);
     assert_survives_loss_of_node_1(nodes, schema_id).await;
 }

@@ -21,7 +21,7 @@ fn get(nodes: &TestCluster, path: &str) -> Value {
     serde_json::from_str(api(nodes, "GET", path, "").body.lines().last().unwrap()).unwrap()
 }
 
-async fn get_when(nodes: &TestCluster, path: &str, is_ready: impl Fn(&Value) -> bool) -> Value {
+async fn poll_until(nodes: &TestCluster, path: &str, is_ready: impl Fn(&Value) -> bool) -> Value {
     let started = Instant::now();
     loop {
         let response = get(nodes, path);
@@ -64,7 +64,7 @@ async fn create_orders(nodes: &TestCluster) -> i64 {
 async fn kill_broker_3(nodes: &mut TestCluster) {
     nodes.kill(3);
     let is_settled = |cluster: &Value| cluster["stale"] == false && find(&cluster["nodes"], "id", 3)["fenced"] == true;
-    get_when(nodes, "cluster", is_settled).await;
+    poll_until(nodes, "cluster", is_settled).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,13 +76,13 @@ async fn searches_exports_and_totals_report_an_offline_partition() {
     let search = "topics/orders/messages?contains=needle";
     assert_eq!(get(&nodes, search)["end"], json!({ "scanned": 3, "complete": true }));
     assert_eq!(get(&nodes, "topics/orders/groups")["groups"][0]["lag"], 3);
-    let topics = get_when(&nodes, "topics", |list| find(&list["topics"], "name", "replicated")["bytes"] == 0).await;
+    let topics = poll_until(&nodes, "topics", |list| find(&list["topics"], "name", "replicated")["bytes"] == 0).await;
     assert_eq!(find(&topics["topics"], "name", "orders")["written"], 3);
 
     kill_broker_3(&mut nodes).await;
     for (query, scanned) in [(String::new(), 2), ("&since_ms=1".to_owned(), 2), (format!("&partition={lost}"), 0)] {
         let expected = json!({ "scanned": scanned, "complete": false, "unavailable_partitions": [lost] });
-        get_when(&nodes, &format!("{search}{query}"), |last| last["end"] == expected).await;
+        poll_until(&nodes, &format!("{search}{query}"), |last| last["end"] == expected).await;
     }
     for format in ["csv", "jsonl"] {
         let export = api(&nodes, "GET", &format!("{search}&format={format}"), "");
@@ -93,11 +93,11 @@ async fn searches_exports_and_totals_report_an_offline_partition() {
     assert_eq!((available.status, available.body.lines().count()), (200, 2), "{}", available.body);
 
     let is_lower_bound = |row: &Value| row["lag"].is_null() && row["lag_at_least"] == 2;
-    let group = get_when(&nodes, "groups/g?behind=true", is_lower_bound).await;
+    let group = poll_until(&nodes, "groups/g?behind=true", is_lower_bound).await;
     assert!(group["behind_ms"].is_null(), "{group}");
     assert_eq!(find(&group["partitions"], "partition", lost)["available"], false);
     for path in ["groups?lag=true", "topics/orders/groups"] {
-        get_when(&nodes, path, |list| list["complete"] == true && is_lower_bound(&list["groups"][0])).await;
+        poll_until(&nodes, path, |list| list["complete"] == true && is_lower_bound(&list["groups"][0])).await;
     }
     assert!(is_lower_bound(&get(&nodes, "lag")["topics"]["orders"]));
     let history = get(&nodes, "groups/g/history");
@@ -114,8 +114,8 @@ async fn searches_exports_and_totals_report_an_offline_partition() {
     assert!(findings.contains("replicated-0, replicated-1, __consumer_offsets-0"), "{findings}");
 
     nodes.restart_all();
-    get_when(&nodes, search, |last| last["end"] == json!({ "scanned": 3, "complete": true })).await;
-    get_when(&nodes, "groups/g", |group| group["lag"] == 3 && group.get("lag_at_least").is_none()).await;
+    poll_until(&nodes, search, |last| last["end"] == json!({ "scanned": 3, "complete": true })).await;
+    poll_until(&nodes, "groups/g", |group| group["lag"] == 3 && group.get("lag_at_least").is_none()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -150,15 +150,15 @@ async fn the_group_list_reports_a_missing_coordinator() {
     for group in ["a", "b", "c"] {
         post(&nodes, &format!("groups/{group}/offsets"), json!({ "to": "earliest", "topic": "events" })).await;
     }
-    let before = get_when(&nodes, "groups?lag=true", |list| list["complete"] == true).await;
+    let before = poll_until(&nodes, "groups?lag=true", |list| list["complete"] == true).await;
     let lost = find(&before["groups"], "coordinator", 3)["id"].as_str().unwrap();
 
     kill_broker_3(&mut nodes).await;
     for path in ["groups", "groups?lag=true", "topics/events/groups"] {
-        let list = get_when(&nodes, path, |list| list["groups"].as_array().unwrap().len() == 2).await;
+        let list = poll_until(&nodes, path, |list| list["groups"].as_array().unwrap().len() == 2).await;
         assert_eq!((&list["complete"], &list["unavailable_coordinators"]), (&json!(false), &json!(1)), "{list}");
     }
-    let lag = get_when(&nodes, "lag", |lag| lag["topics"]["events"]["lag_at_least"] == 1).await;
+    let lag = poll_until(&nodes, "lag", |lag| lag["topics"]["events"]["lag_at_least"] == 1).await;
     assert!(lag["complete"] == false && lag["topics"]["events"]["lag"].is_null(), "{lag}");
     assert_eq!(api(&nodes, "GET", &format!("groups/{lost}"), "").status, 503);
 }
@@ -168,24 +168,24 @@ async fn without_a_quorum_the_metadata_is_marked_stale() {
     let mut nodes = TestCluster::start(3, &[]);
     create_orders(&nodes).await;
     let healthy = |cluster: &Value| cluster["stale"] == false && cluster["unreachable_brokers"] == json!([]);
-    get_when(&nodes, "cluster", healthy).await;
+    poll_until(&nodes, "cluster", healthy).await;
     assert_eq!(get(&nodes, "brokers/2/settings")["id"], 2);
 
     nodes.kill(2);
     nodes.kill(3);
-    get_when(&nodes, "me", |me| me["stale"] == true).await;
+    poll_until(&nodes, "me", |me| me["stale"] == true).await;
     let cluster = get(&nodes, "cluster");
     assert_eq!(cluster["stale"], true, "{cluster}");
     for id in [2, 3] {
         let node = find(&cluster["nodes"], "id", id);
         assert!(node["in_service"] == false && node["reachable"] == false, "{cluster}");
         // The controller may have fenced the first one before the second one died.
-        let is_named = cluster["unreachable_brokers"].as_array().unwrap().contains(&json!(id));
-        assert!(is_named || node["fenced"] == true, "{cluster}");
+        let is_listed_unreachable = cluster["unreachable_brokers"].as_array().unwrap().contains(&json!(id));
+        assert!(is_listed_unreachable || node["fenced"] == true, "{cluster}");
     }
     assert_eq!(find(&cluster["findings"], "check", "metadata")["level"], "fail");
-    let is_reassuring = |finding: &Value| finding["level"] == "ok" && finding["check"] != "disk";
-    assert!(!cluster["findings"].as_array().unwrap().iter().any(is_reassuring), "{cluster}");
+    let is_ok_finding = |finding: &Value| finding["level"] == "ok" && finding["check"] != "disk";
+    assert!(!cluster["findings"].as_array().unwrap().iter().any(is_ok_finding), "{cluster}");
 
     let topics = get(&nodes, "topics");
     let offline = find(&topics["topics"], "name", "orders")["offline_partitions"].as_i64();

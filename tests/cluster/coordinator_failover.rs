@@ -36,7 +36,7 @@ async fn start_cluster() -> (TestCluster, Cluster) {
 #[derive(Debug, Default)]
 struct GroupProgress {
     /// The next expected offset of each partition.
-    next: BTreeMap<i32, i64>,
+    next_offsets: BTreeMap<i32, i64>,
     /// Offsets whose commit the coordinator acknowledged.
     committed: BTreeMap<i32, i64>,
     /// Partitions that have not been read since they were assigned.
@@ -65,7 +65,7 @@ impl GroupProgress {
             if uncommitted >= 10 && consumer.commit().await.is_ok() {
                 // A newly assigned partition is at the group's committed offset, not at this consumer's earlier
                 // position.
-                let read = self.next.iter().filter(|(partition, _)| !self.newly_assigned.contains(*partition));
+                let read = self.next_offsets.iter().filter(|(partition, _)| !self.newly_assigned.contains(*partition));
                 self.committed.extend(read.map(|(partition, next)| (*partition, *next)));
                 uncommitted = 0;
             }
@@ -74,12 +74,12 @@ impl GroupProgress {
 
     fn record_offset(&mut self, partition: i32, offset: i64) {
         let offset_in = |offsets: &BTreeMap<i32, i64>| offsets.get(&partition).copied().unwrap_or(0);
-        let next = offset_in(&self.next);
+        let next = offset_in(&self.next_offsets);
         // After reassignment, the consumer resumes from the committed offset, whose acknowledgement may have been
         // lost.
         let first = if self.newly_assigned.remove(&partition) { offset_in(&self.committed) } else { next };
         assert!((first..=next).contains(&offset), "unexpected offset {offset} of partition {partition}: {self:?}");
-        self.next.insert(partition, offset + 1);
+        self.next_offsets.insert(partition, offset + 1);
     }
 }
 
@@ -145,20 +145,20 @@ pub(crate) async fn producer(cluster: &Cluster) -> TransactionalProducer {
 /// Returns the numbers whose commit was acknowledged.
 async fn write_transactions_until_stopped(
     cluster: Cluster,
-    written: Arc<AtomicU64>,
+    next_number: Arc<AtomicU64>,
     stop: Arc<AtomicBool>,
 ) -> Vec<u64> {
     let mut acknowledged = Vec::new();
     let mut writer = producer(&cluster).await;
     while !stop.load(Ordering::Acquire) {
         // Use a new number for every attempt, because a failed transaction's outcome is unknown.
-        let number = written.fetch_add(1, Ordering::AcqRel);
+        let number = next_number.fetch_add(1, Ordering::AcqRel);
         match write_transaction(&mut writer, number).await {
             Ok(()) => acknowledged.push(number),
             Err(_) => writer = producer(&cluster).await,
         }
     }
-    let last = written.load(Ordering::Acquire);
+    let last = next_number.load(Ordering::Acquire);
     write_transaction(&mut writer, last).await.unwrap();
     acknowledged.push(last);
     acknowledged
@@ -178,12 +178,12 @@ pub(crate) async fn committed(cluster: &Cluster, partition: i32, last: u64) -> V
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn transactions_stay_atomic_when_any_broker_is_killed() {
     let (mut nodes, cluster) = start_cluster().await;
-    let (written, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
+    let (next_number, stop) = (Arc::<AtomicU64>::default(), Arc::<AtomicBool>::default());
     let writer =
-        tokio::spawn(write_transactions_until_stopped(cluster.clone(), Arc::clone(&written), Arc::clone(&stop)));
+        tokio::spawn(write_transactions_until_stopped(cluster.clone(), Arc::clone(&next_number), Arc::clone(&stop)));
     let await_progress = async || {
-        let (started, wanted) = (Instant::now(), written.load(Ordering::Acquire) + 20);
-        while written.load(Ordering::Acquire) < wanted {
+        let (started, wanted) = (Instant::now(), next_number.load(Ordering::Acquire) + 20);
+        while next_number.load(Ordering::Acquire) < wanted {
             assert!(started.elapsed() < DEADLINE, "transactions no longer complete");
             sleep(Duration::from_millis(5)).await; // poll interval
         }

@@ -42,7 +42,7 @@ impl RackFetcher {
         RackFetcher { connection, topic: topic.clone(), rack_id }
     }
 
-    async fn read(&self, fetch_offset: i64, current_leader_epoch: i32, wait: Duration) -> PartitionData {
+    async fn fetch(&self, fetch_offset: i64, current_leader_epoch: i32, wait: Duration) -> PartitionData {
         let partition =
             FetchPartition { fetch_offset, current_leader_epoch, partition_max_bytes: 1 << 20, ..Default::default() };
         let topic = FetchTopic { topic_id: self.topic.id, partitions: vec![partition], ..Default::default() };
@@ -59,8 +59,8 @@ impl RackFetcher {
         response.responses.remove(0).partitions.remove(0)
     }
 
-    async fn error(&self, offset: i64, leader_epoch: i32) -> ErrorCode {
-        self.read(offset, leader_epoch, Duration::ZERO).await.error_code
+    async fn fetch_error(&self, offset: i64, leader_epoch: i32) -> ErrorCode {
+        self.fetch(offset, leader_epoch, Duration::ZERO).await.error_code
     }
 }
 
@@ -84,29 +84,29 @@ async fn consumer_fetches_from_replica_in_its_rack() {
     let follower = leader % 3 + 1;
     let sent = RackFetcher::connect(&nodes, leader, &topic, rack(follower))
         .await
-        .read(0, leader_epoch, PROMPT_RESPONSE_MAX)
+        .fetch(0, leader_epoch, PROMPT_RESPONSE_MAX)
         .await;
     assert_eq!((sent.error_code, sent.preferred_read_replica, is_empty(&sent)), (ErrorCode::NONE, follower, true));
     let from_leader = RackFetcher::connect(&nodes, leader, &topic, rack(leader))
         .await
-        .read(0, leader_epoch, PROMPT_RESPONSE_MAX)
+        .fetch(0, leader_epoch, PROMPT_RESPONSE_MAX)
         .await;
     assert_eq!((from_leader.preferred_read_replica, is_empty(&from_leader)), (-1, false));
 
     let reader = RackFetcher::connect(&nodes, follower, &topic, rack(follower)).await;
-    assert!(!is_empty(&reader.read(0, leader_epoch, PROMPT_RESPONSE_MAX).await));
+    assert!(!is_empty(&reader.fetch(0, leader_epoch, PROMPT_RESPONSE_MAX).await));
     let started = Instant::now();
     let (fetched, sent) =
-        tokio::join!(reader.read(1, leader_epoch, 2 * PROMPT_RESPONSE_MAX), producer.send(TOPIC, 0, &record));
+        tokio::join!(reader.fetch(1, leader_epoch, 2 * PROMPT_RESPONSE_MAX), producer.send(TOPIC, 0, &record));
     assert!(sent.is_ok() && !is_empty(&fetched) && started.elapsed() < PROMPT_RESPONSE_MAX, "{:?}", started.elapsed());
-    assert_eq!(reader.error(100, leader_epoch).await, ErrorCode::OFFSET_OUT_OF_RANGE);
-    assert_eq!(reader.error(0, leader_epoch + 1).await, ErrorCode::UNKNOWN_LEADER_EPOCH);
+    assert_eq!(reader.fetch_error(100, leader_epoch).await, ErrorCode::OFFSET_OUT_OF_RANGE);
+    assert_eq!(reader.fetch_error(0, leader_epoch + 1).await, ErrorCode::UNKNOWN_LEADER_EPOCH);
     let without_rack = RackFetcher::connect(&nodes, follower, &topic, String::new()).await;
-    assert_eq!(without_rack.error(0, leader_epoch).await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
+    assert_eq!(without_rack.fetch_error(0, leader_epoch).await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 
     nodes.kill(leader);
     let started = Instant::now();
-    while reader.error(0, leader_epoch).await != ErrorCode::FENCED_LEADER_EPOCH {
+    while reader.fetch_error(0, leader_epoch).await != ErrorCode::FENCED_LEADER_EPOCH {
         assert!(started.elapsed() < DEADLINE, "[timeout] the consumer was not notified of the new leader");
         sleep(Duration::from_millis(20)).await; // retry backoff
     }

@@ -16,10 +16,10 @@ const HUNG_WRITE: &str = "pwrite64:delay_enter=600s";
 const SETTINGS: [&str; 3] =
     ["ottla.disk.stall.timeout.ms=2000", "replica.lag.time.max.ms=600000", "min.insync.replicas=2"];
 
-async fn until_excluded(nodes: &TestCluster, hung: i32) {
-    let is_excluded =
+async fn until_out_of_isr(nodes: &TestCluster, hung: i32) {
+    let is_out_of_isr =
         |partition: &PartitionView| partition.leader > 0 && partition.leader != hung && !partition.isr.contains(&hung);
-    nodes.until_partitions(hung % 3 + 1, TOPIC, |partitions| partitions.iter().all(is_excluded)).await;
+    nodes.until_partitions(hung % 3 + 1, TOPIC, |partitions| partitions.iter().all(is_out_of_isr)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,7 +30,7 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
         let controller = nodes.controller().await;
         let hung = if is_controller { controller } else { controller % 3 + 1 };
         let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
-        until_excluded(&nodes, hung).await;
+        until_out_of_isr(&nodes, hung).await;
         // Its metadata log hangs too, so its own image still names it as a leader.
         for index in 0..PARTITIONS {
             let rejected =
@@ -64,7 +64,7 @@ async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replace
     let Some(_fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
     // Any change of the metadata makes the controller flush its log.
     let change = tokio::spawn(async move { create_topic(&cluster, "change", 1, 1).await });
-    until_excluded(&nodes, hung).await;
+    until_out_of_isr(&nodes, hung).await;
     change.abort();
     assert_eq!(leader.produce(ACKS_LEADER, b"lost").await, ErrorCode::NOT_LEADER_OR_FOLLOWER);
 }
@@ -81,7 +81,7 @@ async fn a_write_that_outlasts_the_leadership_is_not_acknowledged() {
     let segment = nodes.up[&hung].data_dir().join(format!("{TOPIC}-0/00000000000000000000.log"));
     let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_WRITE, Some(&segment)) else { return };
     let (response, ()) = tokio::join!(leader.produce(ACKS_LEADER, b"lost"), async {
-        until_excluded(&nodes, hung).await;
+        until_out_of_isr(&nodes, hung).await;
         until_readyz(&nodes.up[&hung], "disk stalled: writing").await;
         fault.remove();
     });
@@ -119,9 +119,9 @@ async fn slow_disk_is_not_reported_as_stalled() {
     let slow = &nodes.up[&(nodes.controller().await % 3 + 1)];
     let Some(_fault) = InjectedFault::inject(slow, "fsync,fdatasync:delay_enter=1s", None) else { return };
     // Together these flushes take longer than the stall timeout.
-    let flushes = || metric(slow, "ottla_flush_seconds_sum");
-    let before = flushes();
-    eventually("the slow node has flushed for a while", async || flushes() > before + 18.0).await;
+    let flush_seconds = || metric(slow, "ottla_flush_seconds_sum");
+    let before = flush_seconds();
+    eventually("the slow node has flushed for a while", async || flush_seconds() > before + 18.0).await;
     assert!(!slow.log().contains("disk stalled"), "{}", slow.log());
     load.stop().await;
 }

@@ -29,7 +29,7 @@ pub(crate) struct ProducerOutcome {
 
 /// State shared by the producers of a [`Load`].
 #[derive(Default)]
-struct Control {
+struct LoadControl {
     /// Delay between a producer's batches.
     interval: Duration,
     is_paused: AtomicBool,
@@ -39,7 +39,7 @@ struct Control {
 /// A writer for each partition of a topic.
 pub(crate) struct Load {
     topic: &'static str,
-    control: Arc<Control>,
+    control: Arc<LoadControl>,
     writers: Vec<JoinHandle<ProducerOutcome>>,
     /// Acknowledged records per partition.
     acknowledged: Vec<watch::Receiver<u64>>,
@@ -58,7 +58,7 @@ impl Load {
         partitions: i32,
         interval: Duration,
     ) -> Load {
-        let control = Arc::new(Control { interval, ..Control::default() });
+        let control = Arc::new(LoadControl { interval, ..LoadControl::default() });
         let (mut writers, mut acknowledged) = (Vec::new(), Vec::new());
         for partition in 0..partitions {
             // Idempotent producers retry until success without creating duplicates.
@@ -101,11 +101,11 @@ impl Load {
     /// Stops the producers and returns the result for each partition.
     pub(crate) async fn stop(self) -> Vec<ProducerOutcome> {
         self.control.is_stopped.store(true, Ordering::Release);
-        let mut all = Vec::new();
+        let mut outcomes = Vec::new();
         for writer in self.writers {
-            all.push(writer.await.unwrap());
+            outcomes.push(writer.await.unwrap());
         }
-        all
+        outcomes
     }
 }
 
@@ -114,29 +114,29 @@ async fn write(
     topic: &str,
     partition: i32,
     progress: watch::Sender<u64>,
-    control: Arc<Control>,
+    control: Arc<LoadControl>,
 ) -> ProducerOutcome {
-    let mut written = ProducerOutcome { acknowledged: BATCH_RECORDS, longest_gap: Duration::ZERO };
-    let mut last = Instant::now();
+    let mut outcome = ProducerOutcome { acknowledged: BATCH_RECORDS, longest_gap: Duration::ZERO };
+    let mut last_ack = Instant::now();
     while !control.is_stopped.load(Ordering::Acquire) {
         if control.is_paused.load(Ordering::Acquire) {
             tokio::time::sleep(control.interval).await;
-            last = Instant::now();
+            last_ack = Instant::now();
             continue;
         }
-        let batch = records(written.acknowledged);
+        let batch = records(outcome.acknowledged);
         // Resend the same batch when the client's own retries time out.
         while let Err(error) = producer.send(topic, partition, &batch).await {
-            let can_retry = error.is_retriable() && last.elapsed() < ACK_TIMEOUT;
-            assert!(can_retry, "{topic}-{partition}, record {}: {error}", written.acknowledged);
+            let can_retry = error.is_retriable() && last_ack.elapsed() < ACK_TIMEOUT;
+            assert!(can_retry, "{topic}-{partition}, record {}: {error}", outcome.acknowledged);
         }
-        written.acknowledged += BATCH_RECORDS;
-        progress.send_replace(written.acknowledged);
-        written.longest_gap = written.longest_gap.max(last.elapsed());
-        last = Instant::now();
+        outcome.acknowledged += BATCH_RECORDS;
+        progress.send_replace(outcome.acknowledged);
+        outcome.longest_gap = outcome.longest_gap.max(last_ack.elapsed());
+        last_ack = Instant::now();
         tokio::time::sleep(control.interval).await;
     }
-    written
+    outcome
 }
 
 fn records(first: u64) -> Vec<OutgoingRecord> {

@@ -11,10 +11,10 @@ use crate::load::ProducerOutcome;
 use crate::test_cluster::TestCluster;
 
 /// Checks that each acknowledged record is in its partition exactly once and in order.
-pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, all: &[ProducerOutcome]) {
-    for (partition, written) in (0..).zip(all) {
+pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, outcomes: &[ProducerOutcome]) {
+    for (partition, outcome) in (0..).zip(outcomes) {
         let contents = read_partition(cluster, topic, partition).await.unwrap();
-        check_contents(&format!("{topic}-{partition}"), &contents, written.acknowledged);
+        check_contents(&format!("{topic}-{partition}"), &contents, outcome.acknowledged);
     }
 }
 
@@ -38,11 +38,11 @@ pub(crate) fn check_replicas(nodes: &TestCluster, topic: &str, partitions: i32) 
         let (first, bytes) = logs.first_key_value().unwrap();
         assert!(!bytes.is_empty(), "{topic}-{partition} has records");
         for (id, other) in &logs {
-            let differs = bytes.iter().zip(other).position(|(one, other)| one != other);
+            let first_difference = bytes.iter().zip(other).position(|(one, other)| one != other);
             let sizes = (bytes.len(), other.len());
             assert!(
-                differs.is_none() && sizes.0 == sizes.1,
-                "{topic}-{partition}: brokers {first} and {id} differ at byte {differs:?}, sizes {sizes:?}"
+                first_difference.is_none() && sizes.0 == sizes.1,
+                "{topic}-{partition}: brokers {first} and {id} differ at byte {first_difference:?}, sizes {sizes:?}"
             );
         }
     }

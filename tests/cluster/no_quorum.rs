@@ -1,4 +1,4 @@
-//! Without a controller quorum, the last leader serves committed records and refuses writes.
+//! Without a controller quorum, the last leader serves committed records and rejects writes.
 
 use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;

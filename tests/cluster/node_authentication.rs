@@ -1,4 +1,4 @@
-//! Which nodes a secured cluster admits, with and without `ottla.cluster.secret`, and what it logs of refusals.
+//! Which nodes a secured cluster admits, with and without `ottla.cluster.secret`, and how it logs rejections.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,11 +15,11 @@ use crate::workload::{SETTINGS, Workload};
 
 pub(crate) const SECRET: &str = "ottla.cluster.secret=between-us";
 const REJECTED: &str = "refused a connection to the controller listener";
-const BY_ADDRESS: &str = "does not respond at any of their addresses";
-const BY_SECRET: &str = "do not have the same secret";
+const ADDRESS_CHECK_FAILED: &str = "does not respond at any of their addresses";
+const SECRET_MISMATCH: &str = "do not have the same secret";
 const ROLLED_OUT: &str = "all nodes now authenticate with the cluster secret";
 
-/// Waits for a line with all of `fragments` in the log of the node's current run.
+/// Waits for a line with all of `fragments` in the log of the node's current process.
 async fn until_logged(nodes: &mut Supervisor, id: i32, fragments: &[&str]) {
     let has_line = async |nodes: &Supervisor| {
         let log = nodes.nodes[&id].log();
@@ -27,11 +27,11 @@ async fn until_logged(nodes: &mut Supervisor, id: i32, fragments: &[&str]) {
         let is_logged = current.lines().any(|line| fragments.iter().all(|fragment| line.contains(fragment)));
         is_logged.then_some(()).ok_or_else(|| format!("node {id} has not logged {fragments:?}"))
     };
-    nodes.until("a line is logged", has_line).await;
+    nodes.wait_until("a line is logged", has_line).await;
 }
 
 async fn until_ready(nodes: &mut Supervisor, id: i32) {
-    nodes.until("a node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
+    nodes.wait_until("a node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
 }
 
 /// Whether the doctor fails, and its report.
@@ -44,13 +44,13 @@ fn doctor(node: &Node) -> (bool, String) {
 /// A node on other addresses that has the settings of `member`, and so its list of voters.
 fn start_unknown_node(member: &Node, settings: &[&str]) -> Supervisor {
     let mut unknown_node = Supervisor::new(1, Path::new(ottla_path()), &[]);
-    let own = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
-    unknown_node.node(1).settings = own.map(str::to_owned).collect();
+    let all_settings = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
+    unknown_node.node(1).settings = all_settings.map(str::to_owned).collect();
     unknown_node.start_all();
     unknown_node
 }
 
-/// Restarts each node with this build and the secret. Writes continue with every node down, and in every mix.
+/// Restarts each node with this build and the secret. Writes must continue during and after each restart.
 /// The nodes are stopped at the end.
 pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
     nodes.start_all();
@@ -61,13 +61,13 @@ pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
         nodes.node(id).program = ottla_path().into();
         nodes.node(id).settings.push(SECRET.to_owned());
         nodes.node(id).start();
-        nodes.until_healthy().await;
+        nodes.wait_until_healthy().await;
         workload.await_progress(&mut nodes).await;
         if id == 2 {
             // The rollout survives a restart in the middle of it.
             nodes.node(3).kill();
             nodes.node(3).start();
-            nodes.until_healthy().await;
+            nodes.wait_until_healthy().await;
         }
     }
     for id in 1..=3 {
@@ -82,34 +82,35 @@ pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
 async fn without_a_secret_only_the_configured_nodes_are_admitted() {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
     nodes.start_all();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     until_logged(&mut nodes, 1, &["WARN", "only by address", "ottla.cluster.secret"]).await;
     assert!(!nodes.node(1).log().contains(REJECTED), "{}", nodes.node(1).log());
     let (fails, report) = doctor(nodes.node(1));
     assert!(fails && report.contains("FAIL  nodes       no cluster secret is set on broker 1, 2, 3"), "{report}");
 
-    // Node 3 is down, so that the last outsider can claim its id and its address.
+    // Node 3 is down, so that the last unknown node can claim its id and its address.
     nodes.node(3).stop();
     for (id, roles) in [(4, "broker,controller"), (5, "broker"), (3, "broker,controller")] {
         let mut unknown_node =
             start_unknown_node(nodes.node(1), &[&format!("node.id={id}"), &format!("process.roles={roles}")]);
         let rejected = format!("refused node {id} at");
-        until_logged(&mut nodes, 1, &[REJECTED, &rejected, BY_ADDRESS, "ottla.cluster.secret", "peer=127."]).await;
-        until_logged(&mut unknown_node, 1, &[&rejected, BY_ADDRESS]).await;
+        until_logged(&mut nodes, 1, &[REJECTED, &rejected, ADDRESS_CHECK_FAILED, "ottla.cluster.secret", "peer=127."])
+            .await;
+        until_logged(&mut unknown_node, 1, &[&rejected, ADDRESS_CHECK_FAILED]).await;
         unknown_node.node(1).http_get("/readyz").unwrap_err();
     }
 
     // A configured node is admitted with an empty disk too.
     std::fs::remove_dir_all(&nodes.node(3).data_dir).unwrap();
     nodes.node(3).start();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn existing_broker_stays_admitted_when_security_is_enabled() {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[]);
     nodes.start_all();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     let mut broker = start_unknown_node(nodes.node(1), &["node.id=4", "process.roles=broker"]);
     until_ready(&mut broker, 1).await;
     for settings in [&SETTINGS[..], &[SECRET]] {
@@ -132,14 +133,14 @@ async fn a_secret_is_added_by_a_rolling_restart_and_then_required() {
     nodes.node(3).settings.pop();
     nodes.start_all();
     for id in [1, 2] {
-        until_logged(&mut nodes, id, &[REJECTED, BY_SECRET, "peer=127."]).await;
+        until_logged(&mut nodes, id, &[REJECTED, SECRET_MISMATCH, "peer=127."]).await;
     }
     nodes.node(3).http_get("/readyz").unwrap_err();
 
     nodes.node(3).kill();
     nodes.node(3).settings.push(SECRET.to_owned());
     nodes.node(3).start();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     let (_, report) = doctor(nodes.node(1));
     assert!(report.contains("quorum") && !report.contains("cluster secret"), "{report}");
 }
@@ -157,17 +158,17 @@ async fn a_secret_replaces_the_controller_listeners_credentials_by_a_rolling_res
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn during_a_rollout_the_secret_is_waived_only_at_a_members_address() {
+async fn during_rollout_node_without_secret_is_admitted_only_from_a_member_address() {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[]);
     nodes.start_all();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     nodes.node(1).stop();
     nodes.node(1).settings.push(SECRET.to_owned());
     nodes.node(1).start();
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     nodes.node(2).stop();
     nodes.node(3).stop();
-    for (id, reason) in [(3, BY_ADDRESS), (4, BY_SECRET)] {
+    for (id, reason) in [(3, ADDRESS_CHECK_FAILED), (4, SECRET_MISMATCH)] {
         let _unknown_node = start_unknown_node(nodes.node(2), &[&format!("node.id={id}")]);
         until_logged(&mut nodes, 1, &[REJECTED, &format!("node {id} at"), reason]).await;
     }
@@ -178,7 +179,7 @@ async fn a_new_cluster_requires_its_secret_from_the_start() {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[SECRET]);
     nodes.node(3).settings.pop();
     nodes.start_all();
-    until_logged(&mut nodes, 1, &[REJECTED, BY_SECRET]).await;
+    until_logged(&mut nodes, 1, &[REJECTED, SECRET_MISMATCH]).await;
     nodes.node(3).http_get("/readyz").unwrap_err();
 }
 
@@ -195,10 +196,10 @@ fn use_tls(node: &mut Node, issuer: &CertificateAuthority, trusted: &Certificate
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rejected_node_certificate_is_logged_with_reason() {
-    let (trusted_ca, other) =
+    let (trusted_ca, other_ca) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(2, Path::new(ottla_path()), &[]);
-    for (id, issuer) in [(1, &trusted_ca), (2, &other)] {
+    for (id, issuer) in [(1, &trusted_ca), (2, &other_ca)] {
         let host = nodes.node(id).host.clone();
         use_tls(nodes.node(id), issuer, &trusted_ca, &host);
     }
@@ -211,21 +212,21 @@ async fn rejected_node_certificate_is_logged_with_reason() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
-    let (trusted_ca, other) =
+    let (trusted_ca, other_ca) =
         (CertificateAuthority::create("ours", 2).unwrap(), CertificateAuthority::create("other", 2).unwrap());
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &["listener.name.controller.ssl.client.auth=none"]);
     let mut unknown_node = Supervisor::new(1, Path::new(ottla_path()), &[]);
     unknown_node.node(1).settings = [&nodes.node(1).settings[..], &["node.id=4".to_owned()]].concat();
-    use_tls(unknown_node.node(1), &other, &trusted_ca, "outsider");
+    use_tls(unknown_node.node(1), &other_ca, &trusted_ca, "outsider");
     for node in nodes.nodes.values_mut() {
         let host = node.host.clone();
         use_tls(node, &trusted_ca, &trusted_ca, &host);
     }
     nodes.start_all();
-    nodes.until_healthy().await;
-    // Its certificate is not asked for, so it gets as far as the address check.
+    nodes.wait_until_healthy().await;
+    // Its certificate is not requested, so it gets as far as the address check.
     unknown_node.start_all();
-    until_logged(&mut nodes, 1, &[REJECTED, "refused node 4 at", BY_ADDRESS]).await;
+    until_logged(&mut nodes, 1, &[REJECTED, "refused node 4 at", ADDRESS_CHECK_FAILED]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -11,9 +11,9 @@ use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "watched";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const REPLICAS: &str = "kafka_server_replicamanager";
-const CONTROLLER: &str = "kafka_controller_kafkacontroller";
-const FETCHERS: &str = "kafka_server_replicafetchermanager";
+const REPLICA_MANAGER_PREFIX: &str = "kafka_server_replicamanager";
+const CONTROLLER_PREFIX: &str = "kafka_controller_kafkacontroller";
+const FETCHER_MANAGER_PREFIX: &str = "kafka_server_replicafetchermanager";
 
 /// Sums a metric over all running brokers, as dashboards do.
 fn metric_sum(nodes: &TestCluster, name: &str) -> f64 {
@@ -65,19 +65,19 @@ fn doctor_finding(nodes: &TestCluster, level: &str, check: &str) -> String {
 }
 
 /// Waits until `serving` of the three brokers are active and lead all partitions.
-async fn until_served_by(nodes: &TestCluster, serving: f64, all: f64) {
-    let under_replicated = if serving < 3.0 { all } else { 0.0 };
+async fn until_served_by(nodes: &TestCluster, serving: f64, partition_count: f64) {
+    let under_replicated = if serving < 3.0 { partition_count } else { 0.0 };
     let wanted = [
-        (format!("{CONTROLLER}_activecontrollercount"), 1.0),
-        (format!("{CONTROLLER}_activebrokercount"), serving),
-        (format!("{CONTROLLER}_fencedbrokercount"), 3.0 - serving),
-        (format!("{CONTROLLER}_offlinepartitionscount"), 0.0),
-        (format!("{REPLICAS}_leadercount"), all),
-        (format!("{REPLICAS}_partitioncount"), serving * all),
-        (format!("{REPLICAS}_underreplicatedpartitions"), under_replicated),
-        (format!("{REPLICAS}_atminisrpartitioncount"), under_replicated),
-        (format!("{REPLICAS}_underminisrpartitioncount"), 0.0),
-        (format!("{FETCHERS}_maxlag"), 0.0),
+        (format!("{CONTROLLER_PREFIX}_activecontrollercount"), 1.0),
+        (format!("{CONTROLLER_PREFIX}_activebrokercount"), serving),
+        (format!("{CONTROLLER_PREFIX}_fencedbrokercount"), 3.0 - serving),
+        (format!("{CONTROLLER_PREFIX}_offlinepartitionscount"), 0.0),
+        (format!("{REPLICA_MANAGER_PREFIX}_leadercount"), partition_count),
+        (format!("{REPLICA_MANAGER_PREFIX}_partitioncount"), serving * partition_count),
+        (format!("{REPLICA_MANAGER_PREFIX}_underreplicatedpartitions"), under_replicated),
+        (format!("{REPLICA_MANAGER_PREFIX}_atminisrpartitioncount"), under_replicated),
+        (format!("{REPLICA_MANAGER_PREFIX}_underminisrpartitioncount"), 0.0),
+        (format!("{FETCHER_MANAGER_PREFIX}_maxlag"), 0.0),
     ];
     until_metrics(nodes, &wanted).await;
 }
@@ -88,29 +88,35 @@ async fn metrics_and_doctor_report_down_brokers_until_they_return() {
     let cluster = nodes.client().await;
     create_topic(&cluster, TOPIC, 3, 3).await;
     nodes.until_in_sync(1, TOPIC).await;
-    let all = metric_sum(&nodes, &format!("{CONTROLLER}_globalpartitioncount"));
-    assert!(all >= 3.0);
-    until_served_by(&nodes, 3.0, all).await;
+    let partition_count = metric_sum(&nodes, &format!("{CONTROLLER_PREFIX}_globalpartitioncount"));
+    assert!(partition_count >= 3.0);
+    until_served_by(&nodes, 3.0, partition_count).await;
     assert!(doctor_finding(&nodes, "ok", "cluster").contains("3 brokers are active"));
-    assert!(metric_sum(&nodes, &format!("{FETCHERS}_minfetchrate")) > 0.0);
+    assert!(metric_sum(&nodes, &format!("{FETCHER_MANAGER_PREFIX}_minfetchrate")) > 0.0);
 
     nodes.kill(3);
-    until_served_by(&nodes, 2.0, all).await;
-    until_counter_reaches(&nodes, &format!("{REPLICAS}_isrshrinks_total"), 3.0).await;
+    until_served_by(&nodes, 2.0, partition_count).await;
+    until_counter_reaches(&nodes, &format!("{REPLICA_MANAGER_PREFIX}_isrshrinks_total"), 3.0).await;
     until_counter_reaches(&nodes, "kafka_controller_controllerstats_leaderelectionrateandtimems_count", 1.0).await;
     assert_eq!(metric_sum(&nodes, "kafka_controller_controllerstats_uncleanleaderelections_total"), 0.0);
-    let missing = doctor_finding(&nodes, "warn", "cluster");
-    assert!(missing.contains("broker 3 is fenced"), "{missing}");
-    let danger = doctor_finding(&nodes, "warn", "partitions");
-    assert!(danger.contains("broker 3 is down") && danger.contains("; fix: restart broker 3"), "{danger}");
-    let shown = run_tool(&nodes, &["cluster"]);
-    assert!(shown.contains("fenced") && shown.contains("broker 3 is down"), "{shown}");
+    let cluster_finding = doctor_finding(&nodes, "warn", "cluster");
+    assert!(cluster_finding.contains("broker 3 is fenced"), "{cluster_finding}");
+    let partitions_finding = doctor_finding(&nodes, "warn", "partitions");
+    assert!(
+        partitions_finding.contains("broker 3 is down") && partitions_finding.contains("; fix: restart broker 3"),
+        "{partitions_finding}"
+    );
+    let cluster_output = run_tool(&nodes, &["cluster"]);
+    assert!(cluster_output.contains("fenced") && cluster_output.contains("broker 3 is down"), "{cluster_output}");
 
     // One node of three is not a majority.
     nodes.kill(2);
     until_metrics(
         &nodes,
-        &[(format!("{CONTROLLER}_activecontrollercount"), 0.0), (format!("{REPLICAS}_leadercount"), 0.0)],
+        &[
+            (format!("{CONTROLLER_PREFIX}_activecontrollercount"), 0.0),
+            (format!("{REPLICA_MANAGER_PREFIX}_leadercount"), 0.0),
+        ],
     )
     .await;
     until_metrics(&nodes, &[("kafka_server_raftmetrics_current_leader".to_owned(), -1.0)]).await;
@@ -124,7 +130,7 @@ async fn metrics_and_doctor_report_down_brokers_until_they_return() {
 
     nodes.restart_all();
     nodes.until_in_sync(1, TOPIC).await;
-    until_served_by(&nodes, 3.0, all).await;
-    until_counter_reaches(&nodes, &format!("{REPLICAS}_isrexpands_total"), 1.0).await;
+    until_served_by(&nodes, 3.0, partition_count).await;
+    until_counter_reaches(&nodes, &format!("{REPLICA_MANAGER_PREFIX}_isrexpands_total"), 1.0).await;
     assert!(doctor_finding(&nodes, "ok", "partitions").contains("have a leader and a full ISR"));
 }

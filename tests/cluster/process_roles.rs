@@ -41,7 +41,7 @@ struct Layout<'a> {
 impl Layout<'_> {
     /// Starts all nodes at once, with listeners as Kafka's Compose files have them: a broker has no controller listener.
     fn start(self, nodes: TestCluster, common: &[&str]) -> TestCluster {
-        let own = |id: i32| {
+        let node_settings = |id: i32| {
             let host = nodes.host(id);
             match (self.brokers.contains(&id), self.controllers.contains(&id)) {
                 (true, _) => vec!["process.roles=broker".to_owned(), format!("listeners=PLAINTEXT://{host}:9092")],
@@ -50,10 +50,11 @@ impl Layout<'_> {
             }
         };
         let ids = [self.brokers, self.controllers, self.combined].concat();
-        let all: Vec<(i32, Vec<String>)> = ids.into_iter().map(|id| (id, own(id))).collect();
-        let all =
-            all.iter().map(|(id, own)| (*id, own.iter().map(String::as_str).chain(common.iter().copied()).collect()));
-        nodes.join(all.collect())
+        let all: Vec<(i32, Vec<String>)> = ids.into_iter().map(|id| (id, node_settings(id))).collect();
+        let all = all.iter().map(|(id, node_settings)| {
+            (*id, node_settings.iter().map(String::as_str).chain(common.iter().copied()).collect())
+        });
+        nodes.add_nodes(all.collect())
     }
 }
 
@@ -64,7 +65,7 @@ pub(crate) fn run_tool(nodes: &TestCluster, broker: i32, args: &[&str]) -> Value
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
-/// Waits until the doctor has a finding of this level with these words.
+/// Waits until the doctor has a finding of this level that contains `text`.
 pub(crate) async fn until_doctor_reports(nodes: &TestCluster, broker: i32, level: &str, text: &str) {
     let started = Instant::now();
     loop {
@@ -126,8 +127,8 @@ async fn brokers_survive_restart_of_their_only_controller() {
     let mut nodes = Layout { brokers: &[1, 2, 3], controllers: &[9], ..Layout::default() }.start(nodes, &[&quorum]);
     assert_one_cluster(&nodes, &[1, 2, 3]).await;
     let cluster = nodes.client().await;
-    for (round, end) in [TestCluster::stop, TestCluster::kill].into_iter().enumerate() {
-        end(&mut nodes, 9);
+    for (round, shut_down) in [TestCluster::stop, TestCluster::kill].into_iter().enumerate() {
+        shut_down(&mut nodes, 9);
         nodes.restart_all();
         create_topic(&cluster, &format!("after-{round}"), 1, 3).await;
     }

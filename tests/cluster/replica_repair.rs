@@ -1,4 +1,4 @@
-//! Replicas that lose records: the cluster keeps what one intact replica has, and repairs the others from it.
+//! Replicas that lose records are repaired from an intact replica.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -135,7 +135,7 @@ async fn a_directory_removed_under_a_running_leader_is_fetched_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_undetectable_rollback_is_undone_by_a_replica_that_returns_late() {
+async fn undetectable_rollback_is_repaired_from_a_replica_that_rejoins_late() {
     let (mut nodes, backups) = (start_with_partition(&[1, 2, 3]).await, tempfile::tempdir().unwrap());
     produce(&nodes, 2).await;
     nodes.stop(3);
@@ -144,7 +144,7 @@ async fn an_undetectable_rollback_is_undone_by_a_replica_that_returns_late() {
     let records = produce(&nodes, RECORDS).await;
     [1, 2].into_iter().for_each(|id| nodes.kill(id));
     roll_back(&nodes, 1, &backups.path().join("older"));
-    // Broker 2 is the only witness, and has no high watermark to prove it.
+    // Only broker 2 still has the records, and it has no high watermark to prove that they were committed.
     let checkpoint = nodes.data_dirs()[&2].join("replication-offset-checkpoint");
     assert!(fs::remove_file(&checkpoint).is_ok() || !checkpoint.exists());
     nodes.restart_some(&[1, 3]);

@@ -9,7 +9,7 @@ use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
 /// The metadata log's directory within a data directory.
-const METADATA: &str = "ottla-metadata";
+const METADATA_DIR: &str = "ottla-metadata";
 
 fn copy(from: &Path, to: &Path) {
     let copied = Command::new("cp").arg("-a").args([from, to]).status().unwrap();
@@ -32,8 +32,8 @@ async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     let written = load.stop().await;
     // Stop broker 2 last, so that its log would be considered authoritative.
     [1, 3, 2].into_iter().for_each(|id| nodes.stop(id));
-    fs::remove_dir_all(older.join(METADATA)).unwrap();
-    copy(&data.join(METADATA), &older.join(METADATA));
+    fs::remove_dir_all(older.join(METADATA_DIR)).unwrap();
+    copy(&data.join(METADATA_DIR), &older.join(METADATA_DIR));
     fs::remove_dir_all(&data).unwrap();
     copy(&older, &data);
     nodes.restart_all();

@@ -9,7 +9,7 @@ use rustix::process::Signal;
 use test_support::command::{ottla_path, run_to_completion};
 use test_support::supervisor::{Node, Supervisor, request};
 
-const METADATA: &str = "ottla-metadata";
+const METADATA_DIR: &str = "ottla-metadata";
 
 fn run(args: &[&str], input: &str) -> Output {
     let mut command = Command::new(ottla_path());
@@ -36,7 +36,7 @@ fn produce(node: &Node, topic: &str, lines: &str) {
 }
 
 /// Creates a topic with one partition and the records 0 to 99.
-fn fill(node: &Node, topic: &str) {
+fn create_topic_with_records(node: &Node, topic: &str) {
     ottla(&["topic", "create", topic, "--partitions", "1", "-b", &node.client_address()], "");
     produce(node, topic, &records(0..100));
 }
@@ -63,13 +63,13 @@ fn back_up(cluster: &mut Supervisor, id: i32) -> PathBuf {
 async fn start_healthy(count: i32) -> Supervisor {
     let mut cluster = Supervisor::new(count, Path::new(ottla_path()), &[]);
     cluster.start_all();
-    cluster.until_healthy().await;
-    fill(cluster.node(1), "first");
+    cluster.wait_until_healthy().await;
+    create_topic_with_records(cluster.node(1), "first");
     cluster
 }
 
 async fn until_ready(cluster: &mut Supervisor, id: i32) {
-    cluster.until("the node is ready", async |cluster| cluster.nodes[&id].http_get("/readyz")).await;
+    cluster.wait_until("the node is ready", async |cluster| cluster.nodes[&id].http_get("/readyz")).await;
 }
 
 /// Waits until the other two nodes no longer send clients to the node that is down.
@@ -83,7 +83,7 @@ async fn until_fenced(cluster: &mut Supervisor, down: i32) {
         }
         Ok(())
     };
-    cluster.until("the node is fenced", is_replaced).await;
+    cluster.wait_until("the node is fenced", is_replaced).await;
 }
 
 async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
@@ -92,7 +92,7 @@ async fn until_waiting(cluster: &mut Supervisor, id: i32, reason: &str) {
         Err(text) if text.contains(reason) => Ok(()),
         Err(text) => Err(text),
     };
-    cluster.until("the node says why it waits", reports_reason).await;
+    cluster.wait_until("the node says why it waits", reports_reason).await;
 }
 
 fn assert_exits_with(node: &mut Node, reason: &str) {
@@ -101,8 +101,8 @@ fn assert_exits_with(node: &mut Node, reason: &str) {
     assert!(node.log().lines().any(|line| line.contains("ERROR") && line.contains(reason)), "{}", node.log());
 }
 
-async fn assert_complete(cluster: &mut Supervisor, topics: &[&str]) {
-    cluster.until_healthy().await;
+async fn assert_all_records_readable(cluster: &mut Supervisor, topics: &[&str]) {
+    cluster.wait_until_healthy().await;
     for (node, topic) in cluster.nodes.values().flat_map(|node| topics.iter().map(move |topic| (node, topic))) {
         assert_eq!(consume(node, topic), records(0..100), "{topic} through node {}", node.id);
     }
@@ -110,7 +110,7 @@ async fn assert_complete(cluster: &mut Supervisor, topics: &[&str]) {
 
 /// Flips one bit of the metadata entry that created a topic.
 fn damage_metadata(node: &Node, topic: &str) -> (PathBuf, Vec<u8>) {
-    let path = node.data_dir.join(METADATA).join("wal-00000000000000000000.log");
+    let path = node.data_dir.join(METADATA_DIR).join("wal-00000000000000000000.log");
     let mut content = fs::read(&path).unwrap();
     let position = content.windows(topic.len()).position(|bytes| bytes == topic.as_bytes()).unwrap();
     content[position] ^= 1;
@@ -123,11 +123,11 @@ async fn restored_controller_rejoins_and_catches_up() {
     let mut cluster = start_healthy(3).await;
     let id = cluster.controller().await;
     let backup = back_up(&mut cluster, id);
-    cluster.until_healthy().await;
-    fill(cluster.node(id), "second");
+    cluster.wait_until_healthy().await;
+    create_topic_with_records(cluster.node(id), "second");
     cluster.node(id).stop();
     until_fenced(&mut cluster, id).await;
-    fill(cluster.node(id % 3 + 1), "third");
+    create_topic_with_records(cluster.node(id % 3 + 1), "third");
     copy(&backup, &cluster.node(id).data_dir);
     cluster.node(id).start();
     until_ready(&mut cluster, id).await;
@@ -137,7 +137,7 @@ async fn restored_controller_rejoins_and_catches_up() {
     until_fenced(&mut cluster, id % 3 + 1).await;
     ottla(&["topic", "create", "fourth", "--replication-factor", "2", "-b", &cluster.node(id).client_address()], "");
     cluster.node(id % 3 + 1).start();
-    assert_complete(&mut cluster, &["first", "second", "third"]).await;
+    assert_all_records_readable(&mut cluster, &["first", "second", "third"]).await;
 }
 
 #[tokio::test]
@@ -146,7 +146,7 @@ async fn restored_and_lagging_nodes_wait_for_up_to_date_voter() {
     cluster.node(3).stop();
     until_fenced(&mut cluster, 3).await;
     let backup = back_up(&mut cluster, 1);
-    fill(cluster.node(2), "second");
+    create_topic_with_records(cluster.node(2), "second");
     cluster.node(1).kill();
     cluster.node(2).kill();
     copy(&backup, &cluster.node(1).data_dir);
@@ -154,21 +154,21 @@ async fn restored_and_lagging_nodes_wait_for_up_to_date_voter() {
     cluster.node(3).start();
     until_waiting(&mut cluster, 1, "does not vote until every voter is running").await;
     cluster.node(2).start();
-    assert_complete(&mut cluster, &["first", "second"]).await;
+    assert_all_records_readable(&mut cluster, &["first", "second"]).await;
 }
 
 #[tokio::test]
 async fn backups_taken_at_different_times_restore_newest_data() {
     let (mut cluster, mut backups) = (start_healthy(3).await, Vec::new());
     for (id, topic) in [(2, "second"), (3, "third"), (1, "fourth")] {
-        fill(cluster.node(id), topic);
+        create_topic_with_records(cluster.node(id), topic);
         backups.push((id, back_up(&mut cluster, id)));
-        cluster.until_healthy().await;
+        cluster.wait_until_healthy().await;
     }
     cluster.stop_all();
     backups.iter().for_each(|(id, backup)| copy(backup, &cluster.node(*id).data_dir));
     cluster.start_all();
-    assert_complete(&mut cluster, &["first", "second", "third", "fourth"]).await;
+    assert_all_records_readable(&mut cluster, &["first", "second", "third", "fourth"]).await;
 }
 
 #[tokio::test]
@@ -177,20 +177,20 @@ async fn a_damaged_or_missing_metadata_log_is_fetched_again() {
     cluster.node(2).stop();
     let (_, damaged) = damage_metadata(cluster.node(2), "first");
     cluster.node(2).start();
-    assert_complete(&mut cluster, &["first"]).await;
-    let kept = cluster.node(2).data_dir.join(METADATA).join("set-aside-1/wal-00000000000000000000.log");
+    assert_all_records_readable(&mut cluster, &["first"]).await;
+    let kept = cluster.node(2).data_dir.join(METADATA_DIR).join("set-aside-1/wal-00000000000000000000.log");
     assert_eq!(fs::read(kept).unwrap(), damaged);
 
     cluster.node(3).stop();
-    fs::remove_dir_all(cluster.node(3).data_dir.join(METADATA)).unwrap();
+    fs::remove_dir_all(cluster.node(3).data_dir.join(METADATA_DIR)).unwrap();
     cluster.node(3).start();
-    assert_complete(&mut cluster, &["first"]).await;
+    assert_all_records_readable(&mut cluster, &["first"]).await;
 }
 
 #[tokio::test]
 async fn single_node_rejects_damaged_metadata_log_until_recovered() {
     let mut cluster = start_healthy(1).await;
-    ["second", "third"].into_iter().for_each(|topic| fill(cluster.node(1), topic));
+    ["second", "third"].into_iter().for_each(|topic| create_topic_with_records(cluster.node(1), topic));
     cluster.node(1).stop();
     let (path, damaged) = damage_metadata(cluster.node(1), "second");
     assert_exits_with(cluster.node(1), "ottla cluster recover");
@@ -199,7 +199,7 @@ async fn single_node_rejects_damaged_metadata_log_until_recovered() {
     assert_eq!(fs::read(path).unwrap(), damaged);
     recover(cluster.node(1), &["--execute"]);
     cluster.node(1).start();
-    assert_complete(&mut cluster, &["first", "third"]).await;
+    assert_all_records_readable(&mut cluster, &["first", "third"]).await;
 }
 
 #[tokio::test]
@@ -225,10 +225,10 @@ async fn the_survivor_of_three_nodes_is_recovered_and_the_cluster_grows_back() {
     produce(cluster.node(1), "first", &records(100..110));
 
     assert_exits_with(cluster.node(3), "this node is fenced");
-    fs::rename(cluster.node(3).data_dir.join(METADATA), cluster.root().join("fenced-metadata")).unwrap();
+    fs::rename(cluster.node(3).data_dir.join(METADATA_DIR), cluster.root().join("fenced-metadata")).unwrap();
     cluster.node(2).start();
     cluster.node(3).start();
-    cluster.until_healthy().await;
+    cluster.wait_until_healthy().await;
     cluster.node(1).kill();
     until_fenced(&mut cluster, 1).await;
     assert_eq!(consume(cluster.node(2), "first"), records(0..110));
@@ -239,11 +239,10 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     let mut original = start_healthy(3).await;
     let id = original.controller().await;
     let backups: Vec<PathBuf> = (1..=3).map(|id| back_up(&mut original, id)).collect();
-    original.until_healthy().await;
-    let connections_to =
-        |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
+    original.wait_until_healthy().await;
+    let log_mentions = |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
 
-    // With the original's list, the copy is refused.
+    // With the original's voter list, the copy is rejected.
     let mut drill = Supervisor::new(3, Path::new(ottla_path()), &[]);
     (1..=3).for_each(|id| copy(&backups[id as usize - 1], &drill.node(id).data_dir));
     let list: Vec<String> = original.nodes.values().map(Node::controller_address).collect();
@@ -254,15 +253,15 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     assert_exits_with(drill.node(id), "has a copy of its data directory");
     drill.node(id).settings = own_settings;
 
-    // With a list of its own, one copy waits, and three are a cluster of their own.
+    // With a new voter list, one copy waits for a quorum, and three copies form a separate cluster.
     drill.node(id).start();
     until_waiting(&mut drill, id, "ottla cluster recover").await;
     (1..=3).filter(|other| *other != id).for_each(|other| drill.node(other).start());
-    assert_complete(&mut drill, &["first"]).await;
+    assert_all_records_readable(&mut drill, &["first"]).await;
     ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
     drill.stop_all();
 
-    // One copy serves after a recovery, without any list.
+    // One copy serves after a recovery, without a voter list.
     copy(&backups[0], &drill.node(1).data_dir);
     recover(drill.node(1), &["--execute"]);
     drill.node(1).settings.clear();
@@ -273,8 +272,8 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
 
     let other = id % 3 + 1;
-    assert!(!connections_to(&original, &drill.node(other).controller_address()));
-    assert_complete(&mut original, &["first"]).await;
+    assert!(!log_mentions(&original, &drill.node(other).controller_address()));
+    assert_all_records_readable(&mut original, &["first"]).await;
     assert_eq!(original.restarts, 0);
 }
 
@@ -289,7 +288,7 @@ async fn live_backup_with_checkpoints_ahead_of_log_is_recovered() {
     let plan = recover(cluster.node(1), &["--execute"]);
     assert!(plan.contains("offsets 100 to 199 are not in this directory"), "{plan}");
     cluster.node(1).start();
-    assert_complete(&mut cluster, &["first"]).await;
+    assert_all_records_readable(&mut cluster, &["first"]).await;
     produce(cluster.node(1), "first", &records(100..101));
 }
 
@@ -307,7 +306,7 @@ async fn the_only_controller_is_restored_from_a_brokers_metadata() {
     cluster.start_all();
     until_ready(&mut cluster, 2).await;
     let backup = back_up(&mut cluster, 1);
-    fill(cluster.node(2), "first");
+    create_topic_with_records(cluster.node(2), "first");
     cluster.node(1).kill();
     copy(&backup, &cluster.node(1).data_dir);
     cluster.node(1).start();
@@ -318,8 +317,8 @@ async fn the_only_controller_is_restored_from_a_brokers_metadata() {
         if is_disk_lost {
             reformat(cluster.node(1));
         }
-        let brokers = cluster.node(2).data_dir.join(METADATA);
-        copy(&brokers, &cluster.node(1).data_dir.join(METADATA));
+        let broker_metadata = cluster.node(2).data_dir.join(METADATA_DIR);
+        copy(&broker_metadata, &cluster.node(1).data_dir.join(METADATA_DIR));
         cluster.start_all();
         until_ready(&mut cluster, 2).await;
         assert_eq!(consume(cluster.node(2), "first"), records(0..100));
@@ -333,8 +332,8 @@ fn reformat(node: &Node) {
     let cluster_id = properties.lines().find_map(|line| line.strip_prefix("cluster.id=")).unwrap();
     fs::remove_dir_all(&node.data_dir).unwrap();
     let config = node.data_dir.with_extension("properties");
-    let own =
+    let node_settings =
         format!("node.id={}\nlog.dirs={}\ncontroller.listener.names=CONTROLLER", node.id, node.data_dir.display());
-    fs::write(&config, format!("{own}\n{}\n", node.settings.join("\n"))).unwrap();
+    fs::write(&config, format!("{node_settings}\n{}\n", node.settings.join("\n"))).unwrap();
     ottla(&["kafka-storage", "format", "-t", cluster_id, "-c", config.to_str().unwrap()], "");
 }

@@ -91,7 +91,7 @@ async fn a_corrupt_replica_is_repaired_from_a_peer() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_whose_batch_a_follower_rejects_is_repaired_without_a_pass() {
+async fn corruption_found_by_a_follower_repairs_the_leader_without_a_scrub_pass() {
     let (mut nodes, leader) =
         start_replicated(&["ottla.log.scrub.bytes.per.second=0", "ottla.tail.cache.bytes=0"]).await;
     let follower = leader % 3 + 1;

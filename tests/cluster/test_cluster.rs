@@ -41,7 +41,7 @@ struct ClusterCredentials {
     security: Arc<ClientSecurity>,
 }
 
-/// The credentials that [`TestCluster::secured`] clusters accept.
+/// The credentials that [`TestCluster::start_secured`] clusters accept.
 const USER: &str = "alice";
 const PASSWORD: &str = "her-secret";
 
@@ -85,7 +85,7 @@ impl TestCluster {
     }
 
     /// Like `start`, with TLS, authentication and ACLs, including between brokers.
-    pub(crate) fn secured(count: i32, settings: &[&str]) -> TestCluster {
+    pub(crate) fn start_secured(count: i32, settings: &[&str]) -> TestCluster {
         let mut nodes = TestCluster::prepared(count);
         let hosts: Vec<String> = (1..=count).map(|id| nodes.host(id)).collect();
         nodes.credentials = Some(ClusterCredentials::generate(&hosts));
@@ -98,7 +98,7 @@ impl TestCluster {
         let voters: Vec<_> = (1..=count).map(|id| format!("{id}@{}:9093", nodes.host(id))).collect();
         let voters = format!("controller.quorum.voters={}", voters.join(","));
         let all = (1..=count).map(|id| (id, [&[voters.as_str()], settings].concat())).collect();
-        nodes.join(all)
+        nodes.add_nodes(all)
     }
 
     /// Allocates addresses without starting any broker.
@@ -133,25 +133,29 @@ impl TestCluster {
     }
 
     /// Starts additional brokers, each with its own settings.
-    pub(crate) fn join<'s>(mut self, all: Vec<(i32, Vec<&'s str>)>) -> TestCluster {
+    pub(crate) fn add_nodes<'s>(mut self, nodes: Vec<(i32, Vec<&'s str>)>) -> TestCluster {
         let client_protocol = if self.credentials.is_some() { "SASL_SSL" } else { "PLAINTEXT" };
-        let secured = self.credentials.as_ref().map(ClusterCredentials::settings).unwrap_or_default();
+        let security_settings = self.credentials.as_ref().map(ClusterCredentials::settings).unwrap_or_default();
         let started = std::thread::scope(|scope| {
             let start = |(id, extra_settings): (i32, Vec<&'s str>)| {
-                let (host, program, secured) = (self.host(id), self.program, &secured);
+                let (host, program, security_settings) = (self.host(id), self.program, &security_settings);
                 scope.spawn(move || {
-                    let own = [
+                    let base_settings = [
                         format!("node.id={id}"),
                         "process.roles=broker,controller".to_owned(),
                         "controller.listener.names=CONTROLLER".to_owned(),
                         format!("listeners={client_protocol}://{host}:9092,CONTROLLER://{host}:9093"),
                     ];
-                    let settings: Vec<&str> =
-                        own.iter().chain(secured).map(String::as_str).chain(extra_settings).collect();
+                    let settings: Vec<&str> = base_settings
+                        .iter()
+                        .chain(security_settings)
+                        .map(String::as_str)
+                        .chain(extra_settings)
+                        .collect();
                     (id, BrokerProcess::start_with_command(program(id), &settings))
                 })
             };
-            let threads: Vec<_> = all.into_iter().map(start).collect();
+            let threads: Vec<_> = nodes.into_iter().map(start).collect();
             threads.into_iter().map(std::thread::ScopedJoinHandle::join).collect::<Vec<_>>()
         });
         self.register_started(started);

@@ -71,7 +71,7 @@ async fn upgrade(order: Order) {
             nodes.node(controller).kill();
             workload.await_progress(&mut nodes).await;
             nodes.node(controller).start();
-            nodes.until_healthy().await;
+            nodes.wait_until_healthy().await;
         }
         workload.await_progress(&mut nodes).await;
     }

@@ -156,7 +156,7 @@ impl Member {
             }
             context.with_ledger(|ledger| ledger.record_commit_attempt(&self.positions));
             match self.consumer.commit().await {
-                Ok(()) => context.with_ledger(|ledger| ledger.committed(&self.positions)),
+                Ok(()) => context.with_ledger(|ledger| ledger.record_commit(&self.positions)),
                 // The member's session may have expired while the broker was down.
                 Err(error) if error.code().is_some() => {}
                 Err(error) => panic!("the member cannot commit: {error}"),
@@ -194,7 +194,7 @@ pub(crate) async fn delete_records(context: ClientContext, mut random: fastrand:
             Ok(response) => {
                 let code = response.topics[0].partitions[0].error_code;
                 assert!(!code.is_error(), "records up to {offset} of {partition_index} cannot be deleted: {code}");
-                context.with_ledger(|ledger| ledger.deleted(partition_index, offset));
+                context.with_ledger(|ledger| ledger.record_deletion(partition_index, offset));
             }
             Err(error) => assert!(is_connection_error(&error), "{error}"),
         }

@@ -8,14 +8,14 @@ use test_support::partition_reader::{PartitionContents, read_partition};
 use test_support::topics::{create_topic, now_ms};
 
 use crate::clients::{ClientContext, random_codec};
-use crate::record_value::noise;
+use crate::record_value::random_bytes;
 
 /// The topic, which has a single partition.
 pub(crate) const COMPACTED_TOPIC: &str = "compacted";
 const KEYS: u32 = 8;
 const RECORDS_MAX: u32 = 6;
 /// Every Nth record is a tombstone.
-const TOMBSTONE_EVERY: u32 = 5;
+const TOMBSTONE_INTERVAL: u32 = 5;
 /// Header with the record's sequence number, because a tombstone has no value to carry it.
 const SEQUENCE_HEADER: &str = "number";
 /// Key of the sentinel record that is written before a full read and marks its end.
@@ -53,7 +53,7 @@ pub(crate) struct KeyedWriter {
     keys: BTreeMap<u32, KeyState>,
     /// The record at each offset, as acknowledged or read. It must never change.
     records_by_offset: BTreeMap<i64, (u32, u32)>,
-    next: u32,
+    next_sequence: u32,
     pub(crate) acknowledged: u64,
 }
 
@@ -79,7 +79,7 @@ impl KeyedWriter {
             random,
             keys,
             records_by_offset,
-            next: 1,
+            next_sequence: 1,
             acknowledged: 0,
         }
     }
@@ -88,8 +88,9 @@ impl KeyedWriter {
         while !context.is_stopped() {
             let count = self.random.u32(1..=RECORDS_MAX);
             let first = self.random.u32(..KEYS);
-            let batch: Vec<(u32, u32)> = (0..count).map(|index| (self.key(first, index), self.next + index)).collect();
-            self.next += count;
+            let batch: Vec<(u32, u32)> =
+                (0..count).map(|index| (self.key(first, index), self.next_sequence + index)).collect();
+            self.next_sequence += count;
             for (key, number) in &batch {
                 self.keys.entry(*key).or_default().sent = *number;
             }
@@ -139,8 +140,8 @@ impl KeyedWriter {
             }
             let number = number(record);
             assert_eq!(record.value.as_deref(), value(id, number).as_deref(), "{id}/{key} at {}", record.offset);
-            let sent = self.keys.get(&key).is_some_and(|state| number <= state.sent);
-            assert!(sent, "{id}/{key} {number} at {} was never sent", record.offset);
+            let was_sent = self.keys.get(&key).is_some_and(|state| number <= state.sent);
+            assert!(was_sent, "{id}/{key} {number} at {} was never sent", record.offset);
             self.assert_stable_at(record.offset, (key, number));
             let before = found.insert(key, number);
             let ascends = before.is_none_or(|before| before < number || before == number && !self.idempotent);
@@ -155,7 +156,7 @@ impl KeyedWriter {
                 }
                 None => {
                     let mut candidates = state.acknowledged..=state.sent;
-                    let deleted = expire && candidates.any(|number| number.is_multiple_of(TOMBSTONE_EVERY));
+                    let deleted = expire && candidates.any(|number| number.is_multiple_of(TOMBSTONE_INTERVAL));
                     assert!(state.acknowledged == 0 || deleted, "{id}/{key} is missing despite {state:?}");
                 }
             }
@@ -207,5 +208,6 @@ fn number(record: &FetchedRecord) -> u32 {
 
 /// The value for a sequence number, or `None` for a tombstone.
 fn value(id: u32, number: u32) -> Option<Vec<u8>> {
-    (!number.is_multiple_of(TOMBSTONE_EVERY)).then(|| noise(u64::from(id) << 32 | u64::from(number), PADDING_MAX))
+    (!number.is_multiple_of(TOMBSTONE_INTERVAL))
+        .then(|| random_bytes(u64::from(id) << 32 | u64::from(number), PADDING_MAX))
 }

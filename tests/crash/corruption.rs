@@ -42,11 +42,11 @@ async fn checkpoint(cluster: &Cluster) {
     assert!(!response.topics[0].partitions[0].error_code.is_error(), "{response:?}");
 }
 
-fn flip_middle(path: &Path) {
-    flip(path, usize::try_from(fs::metadata(path).unwrap().len()).unwrap() / 2);
+fn flip_middle_bit(path: &Path) {
+    flip_bit(path, usize::try_from(fs::metadata(path).unwrap().len()).unwrap() / 2);
 }
 
-fn flip(path: &Path, position: usize) {
+fn flip_bit(path: &Path, position: usize) {
     let mut bytes = fs::read(path).unwrap();
     bytes[position] ^= 1;
     fs::write(path, bytes).unwrap();
@@ -57,7 +57,7 @@ fn flip(path: &Path, position: usize) {
 async fn assert_corruption_takes_partition_offline(mut broker: BrokerProcess, segment: i64) {
     let path: PathBuf = broker.data_dir().join(format!("struck-0/{segment:020}.log"));
     broker.crash();
-    flip_middle(&path);
+    flip_middle_bit(&path);
     let corrupted = fs::read(&path).unwrap();
     let mut broker = broker.restart();
 
@@ -75,7 +75,7 @@ async fn assert_corruption_takes_partition_offline(mut broker: BrokerProcess, se
     );
     assert!(fs::read(&path).unwrap() == corrupted, "the damaged file was changed");
 
-    flip_middle(&path);
+    flip_middle_bit(&path);
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     assert_eq!(read_partition(&cluster, "struck", 0).await.unwrap().records.len(), BATCHES);
@@ -101,19 +101,19 @@ async fn corruption_found_by_fetch_returns_storage_error() {
     checkpoint(&Cluster::connect(&broker.address, "test").await.unwrap()).await;
     let path = broker.data_dir().join("struck-0/00000000000000000001.log");
     broker.crash();
-    flip(&path, MAGIC_POSITION);
+    flip_bit(&path, MAGIC_POSITION);
     let corrupted = fs::read(&path).unwrap();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    let rejected = fetch_code(&cluster, "struck", 1).await;
+    let rejected = fetch_error_code(&cluster, "struck", 1).await;
     assert_eq!(rejected, ErrorCode::KAFKA_STORAGE_ERROR);
     broker.await_line(&["ERROR", "struck-0", "is damaged at byte"]);
-    assert_eq!(fetch_code(&cluster, "struck", 0).await, ErrorCode::NONE, "the other records stay readable");
-    assert_eq!(fetch_code(&cluster, "spared", 1).await, ErrorCode::NONE);
+    assert_eq!(fetch_error_code(&cluster, "struck", 0).await, ErrorCode::NONE, "the other records stay readable");
+    assert_eq!(fetch_error_code(&cluster, "spared", 1).await, ErrorCode::NONE);
     assert!(fs::read(&path).unwrap() == corrupted, "the damaged file was changed");
 }
 
-async fn fetch_code(cluster: &Cluster, topic: &str, fetch_offset: i64) -> ErrorCode {
+async fn fetch_error_code(cluster: &Cluster, topic: &str, fetch_offset: i64) -> ErrorCode {
     let partition = FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() };
     let topics = vec![FetchTopic { topic: topic.into(), partitions: vec![partition], ..Default::default() }];
     let request = FetchRequest { max_wait_ms: 0, min_bytes: 1, max_bytes: 1 << 20, topics, ..Default::default() };

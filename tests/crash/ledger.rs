@@ -36,13 +36,13 @@ struct SentBatch {
 #[derive(Debug, Default)]
 pub(crate) struct PartitionLedger {
     sent: BTreeMap<BatchId, SentBatch>,
-    next: BTreeMap<u32, u32>,
+    next_batch_numbers: BTreeMap<u32, u32>,
     /// Records that have been read, by offset. They must never change.
     seen: BTreeMap<i64, (BatchId, u32)>,
     /// Lower and upper bound of the log start offset: confirmed and attempted deletions.
-    deleted: (i64, i64),
+    log_start_bounds: (i64, i64),
     /// The highest acknowledged and the highest attempted offset commit.
-    committed: (i64, i64),
+    commit_bounds: (i64, i64),
 }
 
 /// The ledger of one seeded run.
@@ -54,9 +54,9 @@ pub(crate) struct Ledger {
     pub(crate) deletions: u64,
     /// The log start checkpoint was removed after the pending DeleteRecords request was sent, so its response
     /// guarantees nothing.
-    pub(crate) is_deletion_void: bool,
+    pub(crate) is_deletion_unreliable: bool,
     /// Records read and compared.
-    pub(crate) read: u64,
+    pub(crate) records_read: u64,
     /// The topic's `retention.bytes`, beyond which old segments may be deleted.
     pub(crate) retention_bytes: Option<usize>,
 }
@@ -65,7 +65,7 @@ impl Ledger {
     /// Records that a batch is about to be sent.
     pub(crate) fn record_send(&mut self, partition: i32, writer: u32, count: u32, retry_mode: RetryMode) -> BatchId {
         let ledger = self.partitions.entry(partition).or_default();
-        let next = ledger.next.entry(writer).or_default();
+        let next = ledger.next_batch_numbers.entry(writer).or_default();
         let id = BatchId { writer, number: *next };
         *next += 1;
         ledger.sent.insert(id, SentBatch { retry_mode, count, outcome: SendOutcome::Unknown });
@@ -82,52 +82,53 @@ impl Ledger {
     /// Records that an offset commit is about to be sent.
     pub(crate) fn record_commit_attempt(&mut self, positions: &BTreeMap<i32, i64>) {
         for (partition, offset) in positions {
-            let committed = &mut self.partitions.entry(*partition).or_default().committed;
-            committed.1 = committed.1.max(*offset);
+            let bounds = &mut self.partitions.entry(*partition).or_default().commit_bounds;
+            bounds.1 = bounds.1.max(*offset);
         }
     }
 
     /// Records an acknowledged offset commit.
-    pub(crate) fn committed(&mut self, positions: &BTreeMap<i32, i64>) {
+    pub(crate) fn record_commit(&mut self, positions: &BTreeMap<i32, i64>) {
         self.commits += 1;
         for (partition, offset) in positions {
-            let committed = &mut self.partitions.entry(*partition).or_default().committed;
-            committed.0 = committed.0.max(*offset);
+            let bounds = &mut self.partitions.entry(*partition).or_default().commit_bounds;
+            bounds.0 = bounds.0.max(*offset);
         }
     }
 
     /// Picks an offset for DeleteRecords among the acknowledged records, and records the attempt.
     pub(crate) fn pick_delete_offset(&mut self, partition: i32, random: &mut fastrand::Rng) -> i64 {
-        self.is_deletion_void = false;
+        self.is_deletion_unreliable = false;
         let ledger = self.partitions.entry(partition).or_default();
         let end = ledger.seen.last_key_value().map_or(0, |(offset, _)| offset + 1);
-        let offset = ledger.deleted.1 + (random.f64() * 0.3 * (end - ledger.deleted.1).max(0) as f64) as i64;
-        ledger.deleted.1 = ledger.deleted.1.max(offset);
+        let offset =
+            ledger.log_start_bounds.1 + (random.f64() * 0.3 * (end - ledger.log_start_bounds.1).max(0) as f64) as i64;
+        ledger.log_start_bounds.1 = ledger.log_start_bounds.1.max(offset);
         offset
     }
 
     /// Records a successful DeleteRecords.
-    pub(crate) fn deleted(&mut self, partition: i32, offset: i64) {
+    pub(crate) fn record_deletion(&mut self, partition: i32, offset: i64) {
         self.deletions += 1;
-        if self.is_deletion_void {
+        if self.is_deletion_unreliable {
             return;
         }
-        let deleted = &mut self.partitions.entry(partition).or_default().deleted;
-        deleted.0 = deleted.0.max(offset);
+        let bounds = &mut self.partitions.entry(partition).or_default().log_start_bounds;
+        bounds.0 = bounds.0.max(offset);
     }
 
     /// Records that the log start checkpoint was removed, so deleted records may reappear.
     pub(crate) fn record_log_start_checkpoint_removed(&mut self) {
-        self.is_deletion_void = true;
-        self.partitions.values_mut().for_each(|ledger| ledger.deleted.0 = 0);
+        self.is_deletion_unreliable = true;
+        self.partitions.values_mut().for_each(|ledger| ledger.log_start_bounds.0 = 0);
     }
 
     /// Checks a partition against the ledger. No producer may be active, and all retries must have completed.
     pub(crate) fn check(&mut self, partition: i32, contents: &PartitionContents, committed: Option<i64>) {
         let ledger = self.partitions.entry(partition).or_default();
-        let (confirmed, attempted) = ledger.deleted;
+        let (confirmed, attempted) = ledger.log_start_bounds;
         let PartitionContents { start, end, .. } = *contents;
-        self.read += contents.records.len() as u64;
+        self.records_read += contents.records.len() as u64;
         match self.retention_bytes {
             Some(bytes) if start > attempted => check_retained(partition, contents, bytes),
             _ => assert!(
@@ -137,7 +138,7 @@ impl Ledger {
         }
         let attempted = attempted.max(start);
         // Records that were observed as deleted must not reappear.
-        ledger.deleted = (start, attempted);
+        ledger.log_start_bounds = (start, attempted);
         let copies = ledger.validate_records(partition, contents);
         for (id, sent) in &mut ledger.sent {
             check_batch(partition, *id, sent, copies.get(id).map_or(&[], Vec::as_slice), start);
@@ -146,14 +147,14 @@ impl Ledger {
         let lost = ledger.seen.range(start..).find(|(offset, _)| **offset >= end);
         assert!(lost.is_none(), "{partition}: {lost:?} was lost, the log ends at {end}");
         // A member that has consumed nothing from a partition commits its log start offset.
-        let (acknowledged_commit, attempted_commit) = (ledger.committed.0, ledger.committed.1.max(attempted));
+        let (acknowledged_commit, attempted_commit) = (ledger.commit_bounds.0, ledger.commit_bounds.1.max(attempted));
         let committed = committed.unwrap_or(0);
         assert!(
             (acknowledged_commit..=attempted_commit).contains(&committed),
             "{partition}: {committed} is committed, not {acknowledged_commit} to {attempted_commit}"
         );
         assert!(committed <= end, "{partition}: committed offset {committed} is past the log end {end}");
-        ledger.committed.0 = committed;
+        ledger.commit_bounds.0 = committed;
     }
 }
 
@@ -161,7 +162,7 @@ impl PartitionLedger {
     /// Validates every record and returns the base offsets of each batch's copies.
     fn validate_records(&mut self, partition: i32, contents: &PartitionContents) -> BTreeMap<BatchId, Vec<i64>> {
         let mut copies: BTreeMap<BatchId, Vec<i64>> = BTreeMap::new();
-        let mut open: Option<(BatchId, u32)> = None;
+        let mut expected_next: Option<(BatchId, u32)> = None;
         for (record, expected) in contents.records.iter().zip(contents.start..) {
             let offset = record.offset;
             assert_eq!(offset, expected, "{partition}: offsets have a gap");
@@ -173,10 +174,10 @@ impl PartitionLedger {
             assert_eq!(sent.count, count, "{partition}: {id:?} at {offset}");
             let is_batch_start = index == 0 || offset == contents.start;
             assert!(
-                open == Some((id, index)) || (open.is_none() && is_batch_start),
-                "{partition}: offset {offset} has record {index} of {count} of {id:?}, expected {open:?}"
+                expected_next == Some((id, index)) || (expected_next.is_none() && is_batch_start),
+                "{partition}: offset {offset} has record {index} of {count} of {id:?}, expected {expected_next:?}"
             );
-            open = (index + 1 < count).then_some((id, index + 1));
+            expected_next = (index + 1 < count).then_some((id, index + 1));
             copies.entry(id).or_default().push(offset - i64::from(index));
             let before = self.seen.insert(offset, (id, index));
             assert!(
@@ -184,7 +185,7 @@ impl PartitionLedger {
                 "{partition}: offset {offset} changed from {before:?} to {id:?} {index}"
             );
         }
-        assert!(open.is_none(), "{partition}: partial batch at the end; {open:?} is missing");
+        assert!(expected_next.is_none(), "{partition}: partial batch at the end; {expected_next:?} is missing");
         copies.values_mut().for_each(Vec::dedup);
         copies
     }

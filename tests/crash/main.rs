@@ -83,10 +83,10 @@ fn run_seeds_in_parallel<T>(
 fn run(seed: u64) -> RunStats {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let mut world = SeedRun::new(seed).await;
+        let mut seed_run = SeedRun::new(seed).await;
         for _ in 0..CYCLES_PER_SEED {
-            world.cycle().await;
+            seed_run.cycle().await;
         }
-        world.finish().await
+        seed_run.finish().await
     })
 }

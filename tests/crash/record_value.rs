@@ -15,18 +15,18 @@ const PADDING_MAX: usize = 3000;
 pub(crate) fn value(batch: BatchId, count: u32, index: u32) -> Vec<u8> {
     let BatchId { writer, number } = batch;
     let mut value = format!("{writer}/{number}/{count}/{index}/").into_bytes();
-    value.extend(noise(u64::from(writer) << 48 | u64::from(number) << 16 | u64::from(index), PADDING_MAX));
+    value.extend(random_bytes(u64::from(writer) << 48 | u64::from(number) << 16 | u64::from(index), PADDING_MAX));
     value
 }
 
 /// Returns fewer than `length_max` pseudorandom bytes, determined by `seed`.
-pub(crate) fn noise(seed: u64, length_max: usize) -> Vec<u8> {
+pub(crate) fn random_bytes(seed: u64, length_max: usize) -> Vec<u8> {
     let mut random = fastrand::Rng::with_seed(seed);
     let length = random.usize(..length_max);
     std::iter::repeat_with(|| random.u8(..)).take(length).collect()
 }
 
-/// Batch, count and index of a value; `None` when not every byte is as [`value`] made it.
+/// Parses a value into batch, count and index. Returns `None` unless it matches [`value`] byte for byte.
 pub(crate) fn parse(bytes: &[u8]) -> Option<(BatchId, u32, u32)> {
     let mut parts = bytes.splitn(5, |byte| *byte == b'/');
     let mut number = || std::str::from_utf8(parts.next()?).ok()?.parse::<u32>().ok();

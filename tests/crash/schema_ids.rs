@@ -75,7 +75,7 @@ fn schema_id_is_never_reused_across_kills() {
 
 /// Runs one seed and returns the number of IDs assigned.
 fn run_seed(seed: u64) -> usize {
-    let mut world = SeedRun { random: fastrand::Rng::with_seed(seed), ledger: Mutex::default(), incarnation: 0 };
+    let mut run = SeedRun { random: fastrand::Rng::with_seed(seed), ledger: Mutex::default(), incarnation: 0 };
     // Compaction removes deleted schemas, but their IDs must not be reused.
     let settings = [
         "log.cleaner.backoff.ms=10",
@@ -87,12 +87,12 @@ fn run_seed(seed: u64) -> usize {
     let response = send(&broker.registry_address(), "PUT", "/config", r#"{"compatibility":"NONE"}"#);
     assert_eq!(response.status, 200, "{}", response.body);
     for _ in 0..KILLS_PER_SEED {
-        world.run_until_killed(&mut broker);
+        run.run_until_killed(&mut broker);
         assert_no_errors_logged(&broker.log());
         broker = broker.restart();
-        world.check(&broker.registry_address(), seed);
+        run.check(&broker.registry_address(), seed);
     }
-    world.ledger.into_inner().unwrap().schemas.len()
+    run.ledger.into_inner().unwrap().schemas.len()
 }
 
 impl SeedRun {

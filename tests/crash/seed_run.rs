@@ -26,7 +26,7 @@ const RETRY_MODES: [RetryMode; 5] =
 /// The load topic's segment size, which is the broker's minimum. Some seeds also use it as the retention size.
 const SEGMENT_BYTES: usize = 1 << 20;
 /// Exclusive upper bound on the file damages between a kill and a restart.
-const DAMAGES: u32 = 5;
+const DAMAGES_LIMIT: u32 = 5;
 
 /// Event counts of a run.
 #[derive(Clone, Copy, Debug, Default)]
@@ -139,9 +139,9 @@ impl SeedRun {
         let topic_admin = tokio::spawn(self.topic_admin.take().unwrap().run(context.clone()));
         let deleter = tokio::spawn(delete_records(context.clone(), self.random.fork()));
 
-        let after = Duration::from_millis(self.random.u64(10..150));
-        tokio::time::sleep(after).await;
-        self.events.push(format!("killed after {after:?}"));
+        let delay = Duration::from_millis(self.random.u64(10..150));
+        tokio::time::sleep(delay).await;
+        self.events.push(format!("killed after {delay:?}"));
         self.crash_and_restart(&stop);
 
         for writer in writers {
@@ -165,7 +165,7 @@ impl SeedRun {
         broker.crash();
         stop.store(true, Ordering::Release);
         self.check_log(&broker.log());
-        for _ in 0..self.random.u32(..DAMAGES) {
+        for _ in 0..self.random.u32(..DAMAGES_LIMIT) {
             self.damage(&broker);
         }
         if self.random.u32(..4) == 0 {
@@ -204,9 +204,9 @@ impl SeedRun {
             command.args(["--set", setting]);
         }
         let mut process = command.stderr(Stdio::piped()).stdin(Stdio::null()).spawn().unwrap();
-        let after = Duration::from_micros(self.random.u64(..30_000));
-        self.events.push(format!("killed {after:?} after its start"));
-        std::thread::sleep(after);
+        let delay = Duration::from_micros(self.random.u64(..30_000));
+        self.events.push(format!("killed {delay:?} after its start"));
+        std::thread::sleep(delay);
         process.kill().unwrap();
         let stderr = process.wait_with_output().unwrap().stderr;
         self.check_log(&String::from_utf8_lossy(&stderr));
@@ -222,7 +222,7 @@ impl SeedRun {
             self.ledger.lock().unwrap().check(topic_partition.partition, &contents, committed);
         }
         let read = check_compacted(&self.cluster, &mut self.keyed_writers).await;
-        self.ledger.lock().unwrap().read += read;
+        self.ledger.lock().unwrap().records_read += read;
         self.topic_admin.as_mut().unwrap().check(&self.cluster).await;
     }
 
@@ -239,7 +239,7 @@ impl SeedRun {
         let changes = self.topic_admin.as_ref().unwrap().changes;
         let acknowledged = ledger.acknowledged + keyed_acknowledged;
         let (commits, deletions) = (ledger.commits, ledger.deletions);
-        RunStats { acknowledged, read: ledger.read, commits, deletions, changes, compactions: self.compactions }
+        RunStats { acknowledged, read: ledger.records_read, commits, deletions, changes, compactions: self.compactions }
     }
 }
 

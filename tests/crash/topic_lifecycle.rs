@@ -25,9 +25,9 @@ const RECORDS: usize = 3;
 /// Whether the topic contains its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FillState {
-    No,
+    Empty,
     Unknown,
-    Yes,
+    Filled,
 }
 
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl TopicAdmin {
             exists: Some(false),
             generation: 0,
             retention_ms: Vec::new(),
-            filled: FillState::No,
+            filled: FillState::Empty,
         };
         TopicAdmin { topics: TOPIC_NAMES.map(topic).into(), random, changes: 0 }
     }
@@ -102,7 +102,7 @@ impl TrackedTopic {
         };
         let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..Default::default() };
         self.generation += 1;
-        (self.exists, self.retention_ms, self.filled) = (None, vec![retention_ms], FillState::No);
+        (self.exists, self.retention_ms, self.filled) = (None, vec![retention_ms], FillState::Empty);
         let response = cluster.any().await?.send(&request).await?;
         ClientError::check("create", response.topics[0].error_code, None)?;
         self.exists = Some(true);
@@ -140,7 +140,7 @@ impl TrackedTopic {
     }
 
     async fn fill(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
-        if self.filled != FillState::No {
+        if self.filled != FillState::Empty {
             return Ok(());
         }
         self.filled = FillState::Unknown;
@@ -149,7 +149,7 @@ impl TrackedTopic {
             |value: Vec<u8>| OutgoingRecord { value: Some(value.into()), timestamp_ms: now_ms(), ..Default::default() };
         let records: Vec<OutgoingRecord> = self.expected().into_iter().map(record).collect();
         producer.send(self.name, 0, &records).await?;
-        self.filled = FillState::Yes;
+        self.filled = FillState::Filled;
         Ok(())
     }
 
@@ -176,11 +176,11 @@ impl TrackedTopic {
             contents.records.iter().map(|record| record.value.as_deref().unwrap_or_default().to_vec()).collect();
         let is_complete = found == self.expected();
         match self.filled {
-            FillState::No => assert!(found.is_empty(), "{self:?}: {found:?}"),
+            FillState::Empty => assert!(found.is_empty(), "{self:?}: {found:?}"),
             FillState::Unknown => assert!(is_complete || found.is_empty(), "{self:?}: {found:?}"),
-            FillState::Yes => assert!(is_complete, "{self:?}: {found:?}"),
+            FillState::Filled => assert!(is_complete, "{self:?}: {found:?}"),
         }
-        self.filled = if is_complete { FillState::Yes } else { FillState::No };
+        self.filled = if is_complete { FillState::Filled } else { FillState::Empty };
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) fn of_size(value_bytes: usize) -> Bytes {
 }
 
 /// An idempotent producer's batch.
-pub(crate) fn sequenced(producer_id: i64, epoch: i16, sequence: i32, count: i64) -> Bytes {
+pub(crate) fn idempotent(producer_id: i64, epoch: i16, sequence: i32, count: i64) -> Bytes {
     records(BatchBuilder::new(0).producer(producer_id, epoch, sequence), 0..count)
 }
 

@@ -23,10 +23,10 @@ pub(crate) enum Outcome<R> {
     Response(R),
     Closed,
     /// The request timed out with the connection still open.
-    Late,
+    TimedOut,
     /// The broker did not respond to this request, but responded to the next.
-    Silent,
-    Unreadable(String),
+    NoResponse,
+    Undecodable(String),
 }
 
 /// The client-side state for one broker.
@@ -112,18 +112,18 @@ impl BrokerClient {
         match self.read_frame(connection) {
             Ok(frame) => decode::<R>(version, frame),
             Err(ReadError::Closed) => Outcome::Closed,
-            Err(ReadError::Late) => Outcome::Late,
+            Err(ReadError::TimedOut) => Outcome::TimedOut,
         }
     }
 
     /// Checks whether the broker responds to a request that expects no response.
-    pub(crate) fn receive_nothing<R: Request>(&mut self, connection: u8, version: i16) -> Outcome<R::Response> {
+    pub(crate) fn expect_no_response<R: Request>(&mut self, connection: u8, version: i16) -> Outcome<R::Response> {
         self.send(connection, 0, &ApiVersionsRequest::default());
         let next = self.correlation_id;
         match self.read_frame(connection) {
             Err(ReadError::Closed) => Outcome::Closed,
-            Err(ReadError::Late) => Outcome::Late,
-            Ok(frame) if frame[..4] == next.to_be_bytes() => Outcome::Silent,
+            Err(ReadError::TimedOut) => Outcome::TimedOut,
+            Ok(frame) if frame[..4] == next.to_be_bytes() => Outcome::NoResponse,
             Ok(frame) => {
                 let _ = self.read_frame(connection);
                 decode::<R>(version, frame)
@@ -142,7 +142,7 @@ impl BrokerClient {
         read.map(Bytes::from).map_err(|error| {
             self.connections.remove(&connection);
             match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => ReadError::Late,
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => ReadError::TimedOut,
                 _ => ReadError::Closed,
             }
         })
@@ -153,7 +153,7 @@ impl BrokerClient {
 #[derive(Debug)]
 pub(crate) enum ReadError {
     Closed,
-    Late,
+    TimedOut,
 }
 
 fn decode<R: Request>(version: i16, frame: Bytes) -> Outcome<R::Response> {
@@ -162,7 +162,7 @@ fn decode<R: Request>(version: i16, frame: Bytes) -> Outcome<R::Response> {
         .and_then(|()| R::Response::decode(&mut decoder, version));
     match decoded {
         Ok(response) if decoder.remaining() == 0 => Outcome::Response(response),
-        Ok(_) => Outcome::Unreadable(format!("{} bytes too many", decoder.remaining())),
-        Err(error) => Outcome::Unreadable(error.to_string()),
+        Ok(_) => Outcome::Undecodable(format!("{} bytes too many", decoder.remaining())),
+        Err(error) => Outcome::Undecodable(error.to_string()),
     }
 }

@@ -67,16 +67,16 @@ impl BrokerPair {
         let ranges = |side: &mut BrokerClient| -> BTreeMap<i16, (i16, i16)> {
             side.send(0, 0, &ApiVersionsRequest::default());
             match side.receive::<ApiVersionsRequest>(0, 0) {
-                Outcome::Response(outcome) => {
-                    outcome.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect()
+                Outcome::Response(response) => {
+                    response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect()
                 }
                 other => panic!("no ApiVersions response: {other:?}"),
             }
         };
         let (kafka, ottla) = (ranges(&mut self.kafka), ranges(&mut self.ottla));
-        let shared = ottla.iter().filter_map(|(key, ottla_side)| {
-            let kafka_side = kafka.get(key)?;
-            Some((*key, ottla_side.0.max(kafka_side.0)..=ottla_side.1.min(kafka_side.1)))
+        let shared = ottla.iter().filter_map(|(key, ottla_range)| {
+            let kafka_range = kafka.get(key)?;
+            Some((*key, ottla_range.0.max(kafka_range.0)..=ottla_range.1.min(kafka_range.1)))
         });
         shared.collect()
     }
@@ -94,7 +94,7 @@ impl BrokerPair {
         self.versions.get(&R::KEY).cloned().expect("both brokers support the API")
     }
 
-    pub(crate) fn latest<R: Request>(&self) -> i16 {
+    pub(crate) fn latest_version<R: Request>(&self) -> i16 {
         *self.versions::<R>().end()
     }
 
@@ -119,7 +119,7 @@ impl BrokerPair {
         R: Request,
         R::Response: Debug + Any,
     {
-        self.compare(label, self.latest::<R>(), build)
+        self.compare(label, self.latest_version::<R>(), build)
     }
 
     pub(crate) fn compare<R>(
@@ -149,7 +149,7 @@ impl BrokerPair {
         R: Request,
         R::Response: Debug + Any,
     {
-        let version = self.latest::<R>();
+        let version = self.latest_version::<R>();
         let deadline = Instant::now() + CONVERGE_TIMEOUT;
         let [kafka, ottla] = [&mut self.kafka, &mut self.ottla].map(|side| {
             loop {
@@ -172,8 +172,8 @@ impl BrokerPair {
         R::Response: Debug + Any,
     {
         self.send(0, version, &build);
-        let kafka = self.kafka.receive_nothing::<R>(0, version);
-        let ottla = self.ottla.receive_nothing::<R>(0, version);
+        let kafka = self.kafka.expect_no_response::<R>(0, version);
+        let ottla = self.ottla.expect_no_response::<R>(0, version);
         self.compare_outcomes::<R>(label, version, kafka, ottla, None::<&fn(&BrokerClient) -> R>);
     }
 
@@ -204,7 +204,7 @@ impl BrokerPair {
             side.read_frame(9)
                 .map_or_else(|error| Tree::atom(format!("{error:?}")), |frame| Tree::Text(format!("{frame:?}")))
         });
-        self.count("raw frames");
+        self.count_request("raw frames");
         self.record_differences(label, "raw frames", -1, &responses[0], &responses[1]);
     }
 
@@ -220,23 +220,23 @@ impl BrokerPair {
         R: Request,
         R::Response: Debug + Any,
     {
-        let ottla_side = normalize_response(&self.ottla, &ottla);
-        let mut kafka_side = normalize_response(&self.kafka, &kafka);
+        let ottla_tree = normalize_response(&self.ottla, &ottla);
+        let mut kafka_tree = normalize_response(&self.kafka, &kafka);
         if !is_read_only(R::KEY) {
             self.last_change = Instant::now();
         }
         let deadline = self.last_change + CATCH_UP_TIMEOUT;
         if let Some(build) = rebuild.filter(|_| is_read_only(R::KEY)) {
-            while self.is_unexpected(label, R::NAME, version, &kafka_side, &ottla_side) && Instant::now() < deadline {
+            while self.is_unexpected(label, R::NAME, version, &kafka_tree, &ottla_tree) && Instant::now() < deadline {
                 sleep(POLL_INTERVAL);
                 let request = build(&self.kafka);
                 self.kafka.send(0, version, &request);
                 kafka = self.kafka.receive::<R>(0, version);
-                kafka_side = normalize_response(&self.kafka, &kafka);
+                kafka_tree = normalize_response(&self.kafka, &kafka);
             }
         }
-        self.count(R::NAME);
-        self.record_differences(label, R::NAME, version, &kafka_side, &ottla_side);
+        self.count_request(R::NAME);
+        self.record_differences(label, R::NAME, version, &kafka_tree, &ottla_tree);
         let into_response = |outcome| match outcome {
             Outcome::Response(response) => Some(response),
             _ => None,
@@ -252,10 +252,10 @@ impl BrokerPair {
 
     fn find_known(&self, label: &str, api: &str, version: i16, difference: &(String, String, String)) -> Option<usize> {
         let location = format!("{}: {label}", self.scenario);
-        known_differences::all().position(|find_known| find_known.covers(&location, api, version, difference))
+        known_differences::all().position(|known| known.covers(&location, api, version, difference))
     }
 
-    fn count(&mut self, api: &'static str) {
+    fn count_request(&mut self, api: &'static str) {
         self.compared += 1;
         *self.by_api.entry(api).or_default() += 1;
     }

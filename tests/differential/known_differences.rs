@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use crate::known_cluster::CLUSTER;
-use crate::known_consumers::CONSUMERS;
-use crate::known_security::SECURITY;
+use crate::known_cluster_differences::CLUSTER;
+use crate::known_consumer_differences::CONSUMERS;
+use crate::known_security_differences::SECURITY;
 
 /// An intentional difference.
 #[derive(Debug)]
@@ -46,7 +46,7 @@ impl KnownDifference {
     }
 }
 
-/// Returns all known differences, including those in `known_cluster.rs`, `known_consumers.rs` and `known_security.rs`.
+/// Returns all known differences, including the cluster, consumer and security ones.
 pub(crate) fn all() -> impl Iterator<Item = &'static KnownDifference> {
     GENERAL.iter().chain(CLUSTER).chain(CONSUMERS).chain(SECURITY)
 }

@@ -11,13 +11,13 @@ use crate::broker_client::{BrokerClient, Outcome};
 use crate::response_tree::{Tree, key_of};
 
 /// Converts a response to a normalized tree.
-pub(crate) fn normalize_response<R: std::fmt::Debug + Any>(side: &BrokerClient, reply: &Outcome<R>) -> Tree {
-    match reply {
+pub(crate) fn normalize_response<R: std::fmt::Debug + Any>(side: &BrokerClient, outcome: &Outcome<R>) -> Tree {
+    match outcome {
         Outcome::Response(response) => {
             let mut tree = Tree::parse(&format!("{response:?}"));
             if let Some(fetched) = (response as &dyn Any).downcast_ref::<FetchResponse>() {
                 let mut records = fetched.responses.iter().flat_map(|topic| &topic.partitions).map(|p| &p.records);
-                put_records(&mut tree, &mut records);
+                replace_records(&mut tree, &mut records);
             }
             let mut generated = Vec::new();
             let is_quorum = (response as &dyn Any).is::<DescribeQuorumResponse>();
@@ -25,9 +25,9 @@ pub(crate) fn normalize_response<R: std::fmt::Debug + Any>(side: &BrokerClient, 
             tree
         }
         Outcome::Closed => Tree::atom("closed"),
-        Outcome::Late => Tree::atom("no answer"),
-        Outcome::Silent => Tree::atom("silent"),
-        Outcome::Unreadable(error) => Tree::atom(format!("unreadable: {error}")),
+        Outcome::TimedOut => Tree::atom("no answer"),
+        Outcome::NoResponse => Tree::atom("silent"),
+        Outcome::Undecodable(error) => Tree::atom(format!("unreadable: {error}")),
     }
 }
 
@@ -71,7 +71,7 @@ fn normalize_tree(tree: &mut Tree, name: &str, context: &mut NormalizeContext<'_
 
 fn normalize_leaf(tree: &mut Tree, name: &str, context: &mut NormalizeContext<'_>) {
     let text = tree.text().to_string();
-    let sign = |text: &str| match text.parse::<i64>() {
+    let mask_by_sign = |text: &str| match text.parse::<i64>() {
         Ok(number) if number > 0 => Tree::atom("<above 0>"),
         Ok(number) if number < -1 => Tree::atom("<below -1>"),
         _ => Tree::atom(text),
@@ -87,21 +87,21 @@ fn normalize_leaf(tree: &mut Tree, name: &str, context: &mut NormalizeContext<'_
         | "last_fetch_timestamp"
         | "last_caught_up_timestamp"
         | "last_timestamp"
-        | "transaction_start_time_ms" => sign(&text),
+        | "transaction_start_time_ms" => mask_by_sign(&text),
         // A slow start causes extra elections in Kafka's quorum, each of which bumps the epoch.
-        "high_watermark" | "log_end_offset" | "leader_epoch" if context.is_quorum => sign(&text),
+        "high_watermark" | "log_end_offset" | "leader_epoch" if context.is_quorum => mask_by_sign(&text),
         "producer_id" if text != "-1" => Tree::atom("<id>"),
         "error_message" | "batch_index_error_message" | "documentation" if !matches!(&*text, "None" | "NONE" | "") => {
             Tree::atom("<words>")
         }
-        "topic_id" => topic_id(&text, context.side),
-        "member_id" | "leader" | "name" | "protocol_data" | "key" => member(tree, &text, context),
+        "topic_id" => normalize_topic_id(&text, context.side),
+        "member_id" | "leader" | "name" | "protocol_data" | "key" => normalize_member_id(tree, &text, context),
         _ => return,
     };
     *tree = masked;
 }
 
-fn topic_id(text: &str, side: &BrokerClient) -> Tree {
+fn normalize_topic_id(text: &str, side: &BrokerClient) -> Tree {
     if text == "AAAAAAAAAAAAAAAAAAAAAA" {
         return Tree::atom("<none>");
     }
@@ -119,7 +119,7 @@ fn is_generated(text: &str) -> bool {
     hyphens == [8, 13, 18, 23] && uuid.bytes().all(|byte| byte == b'-' || byte.is_ascii_hexdigit())
 }
 
-fn member(tree: &Tree, text: &str, context: &mut NormalizeContext<'_>) -> Tree {
+fn normalize_member_id(tree: &Tree, text: &str, context: &mut NormalizeContext<'_>) -> Tree {
     if let Some(alias) = context.side.alias_of(text) {
         return Tree::atom(format!("<{alias}>"));
     }
@@ -134,25 +134,25 @@ fn member(tree: &Tree, text: &str, context: &mut NormalizeContext<'_>) -> Tree {
 }
 
 /// Replaces record data with a description of its batches. A truncated final batch is ignored, as clients do.
-fn put_records(tree: &mut Tree, records: &mut dyn Iterator<Item = &Option<Records>>) {
+fn replace_records(tree: &mut Tree, records: &mut dyn Iterator<Item = &Option<Records>>) {
     match tree {
         Tree::Struct(fields) => {
             for (name, value) in fields {
                 if name == "records" {
                     if let Some(records) = records.next().expect("as many records as partitions") {
-                        *value = describe(&records.clone().into_bytes());
+                        *value = describe_batches(&records.clone().into_bytes());
                     }
                 } else {
-                    put_records(value, records);
+                    replace_records(value, records);
                 }
             }
         }
-        Tree::List(items) => items.iter_mut().for_each(|item| put_records(item, records)),
+        Tree::List(items) => items.iter_mut().for_each(|item| replace_records(item, records)),
         _ => {}
     }
 }
 
-fn describe(bytes: &[u8]) -> Tree {
+fn describe_batches(bytes: &[u8]) -> Tree {
     let described = batches(bytes).map_while(Result::ok).map(|batch| {
         let append_time = batch.timestamp_type() == protocol::records::TimestampType::LogAppendTime;
         // Ignore the CRC if it covers a broker timestamp or a producer ID.

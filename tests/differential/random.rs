@@ -80,11 +80,11 @@ fn version(rng: &mut Rng, versions: std::ops::RangeInclusive<i16>) -> i16 {
 }
 
 fn produce(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
-    let version = version(rng, 3..=pair.latest::<ProduceRequest>());
+    let version = version(rng, 3..=pair.latest_version::<ProduceRequest>());
     let (topic, index) = (pick(rng, TOPICS), small_int(rng));
     let mut bytes = match rng.u8(..4) {
         0 => batch::without_key(),
-        1 => batch::sequenced(8000 + rng.i64(0..3), rng.i16(-1..2), rng.i32(-1..6), rng.i64(1..4)),
+        1 => batch::idempotent(8000 + rng.i64(0..3), rng.i16(-1..2), rng.i32(-1..6), rng.i64(1..4)),
         _ => batch::plain(rng.i64(0..5)),
     };
     if rng.u8(..4) == 0 {
@@ -171,7 +171,7 @@ fn offset_for_leader_epoch(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
 }
 
 fn metadata(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
-    let version = version(rng, 1..=pair.latest::<MetadataRequest>());
+    let version = version(rng, 1..=pair.latest_version::<MetadataRequest>());
     let names: Vec<&str> = (0..rng.usize(..4)).map(|_| pick(rng, TOPICS)).collect();
     let flag = rng.bool();
     pair.compare(label, version, |_| MetadataRequest {
@@ -211,7 +211,7 @@ fn commit(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
 }
 
 fn fetch_offsets(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
-    let version = version(rng, 2..=pair.latest::<OffsetFetchRequest>());
+    let version = version(rng, 2..=pair.latest_version::<OffsetFetchRequest>());
     let (group, topic, partition, all) = (pick(rng, GROUPS), pick(rng, TOPICS), small_int(rng), rng.bool());
     pair.compare(label, version, |side: &BrokerClient| {
         let partition_indexes = vec![partition];

@@ -86,7 +86,7 @@ impl Parser<'_> {
 
     fn value(&mut self) -> Tree {
         if self.skip("[") {
-            return Tree::List(self.until("]", Parser::value));
+            return Tree::List(self.parse_until("]", Parser::value));
         }
         if self.skip("\"") || self.skip("b\"") {
             return self.quoted();
@@ -95,7 +95,7 @@ impl Parser<'_> {
         let word = self.rest[..end].to_string();
         self.rest = &self.rest[end..];
         if self.skip(" { ") {
-            return Tree::Struct(self.until(" }", |parser| {
+            return Tree::Struct(self.parse_until(" }", |parser| {
                 let colon = parser.rest.find(": ").expect("a field has a name");
                 let name = parser.rest[..colon].to_string();
                 parser.rest = &parser.rest[colon + 2..];
@@ -115,7 +115,7 @@ impl Parser<'_> {
         Tree::Atom(word)
     }
 
-    fn until<T>(&mut self, close: &str, mut item: impl FnMut(&mut Self) -> T) -> Vec<T> {
+    fn parse_until<T>(&mut self, close: &str, mut item: impl FnMut(&mut Self) -> T) -> Vec<T> {
         let mut items = Vec::new();
         while !self.skip(close) {
             items.push(item(self));

@@ -72,7 +72,7 @@ fn config_map_mounted_over_etc_kafka_works() {
 }
 
 #[test]
-fn cp_kafka_environment_without_listeners_works() {
+fn confluent_environment_without_listeners_works() {
     let environment = [
         ("KAFKA_BROKER_ID", "1"),
         ("KAFKA_ZOOKEEPER_CONNECT", "zookeeper:2181"),

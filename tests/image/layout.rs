@@ -64,7 +64,7 @@ fn every_kafka_tool_is_linked_in_usr_bin() {
 }
 
 #[test]
-fn the_archive_is_an_oci_layout_too() {
+fn archive_is_also_a_valid_oci_layout() {
     let Some(name) = image() else { return };
     // podman derives the image name from the path, so the path must be lowercase.
     let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join("oci-layout");
@@ -80,7 +80,7 @@ fn the_archive_is_an_oci_layout_too() {
     let (_, tag) = name.rsplit_once(':').unwrap();
     let pulled = podman(&["pull", "--quiet", &format!("oci:{}:{tag}", directory.display())]);
     assert!(pulled.status.success(), "{}", String::from_utf8_lossy(&pulled.stderr));
-    let by_layout = String::from_utf8_lossy(&pulled.stdout).trim().to_owned();
+    let pulled_id = String::from_utf8_lossy(&pulled.stdout).trim().to_owned();
     let loaded = podman(&["image", "inspect", "--format", "{{.Id}}", name]);
-    assert_eq!(by_layout, String::from_utf8_lossy(&loaded.stdout).trim(), "one image in both forms");
+    assert_eq!(pulled_id, String::from_utf8_lossy(&loaded.stdout).trim(), "one image in both forms");
 }

@@ -9,9 +9,9 @@ const SMALL_POD_LIMITS: &[&str] =
     &["--memory", "64m", "--cpus", "0.1", "--read-only", "--read-only-tmpfs=false", "--user", "54321"];
 
 /// A line of /proc/PID/status, in KiB.
-fn status_kib(pid: u32, line: &str) -> u64 {
+fn status_kib(pid: u32, field: &str) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let found = status.lines().find_map(|text| text.strip_prefix(line)).unwrap();
+    let found = status.lines().find_map(|text| text.strip_prefix(field)).unwrap();
     found.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
@@ -45,10 +45,10 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     assert_eq!(container.exec(&["ottla", "healthcheck", "-b", "localhost:1"]).0, Some(1));
     assert!(container.sh("wget -qO- http://localhost:8080/readyz").contains("ready"));
     assert_eq!(container.exec(&["touch", "/opt/kafka/x"]).0, Some(1), "the root is read-only");
-    let (code, took) = container.stop();
-    println!("SIGTERM to exit: {took:?}");
+    let (code, elapsed) = container.stop();
+    println!("SIGTERM to exit: {elapsed:?}");
     assert_eq!(code, 0);
-    assert!(took < Duration::from_secs(2), "{took:?}");
+    assert!(elapsed < Duration::from_secs(2), "{elapsed:?}");
     assert_eq!(container.inspect("{{.State.OOMKilled}}"), "false");
 }
 

@@ -8,7 +8,7 @@ use crate::podman::{Container, ContainerSpec, READY, Sidecar, image};
 
 /// Total rate of all producers.
 const BYTES_PER_SECOND: u64 = 60_000_000;
-/// Each producer has one request in flight, as the tool does.
+/// Number of producers. `kafka-producer-perf-test` keeps only one request in flight.
 const PRODUCERS: u64 = 4;
 const RECORD_BYTES: u64 = 1000;
 const DEFAULT_LOAD_SECONDS: u64 = 20;
@@ -50,7 +50,7 @@ fn rate_mb(report: &str) -> f64 {
 }
 
 #[test]
-fn sixty_megabytes_a_second_fit_into_64_mib() {
+fn sustains_60_mb_per_second_within_64_mib_of_memory() {
     let Some(image) = image() else { return };
     let seconds = std::env::var("OTTLA_IMAGE_LOAD_S").map_or(DEFAULT_LOAD_SECONDS, |text| text.parse().unwrap());
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
@@ -68,7 +68,7 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
     let cgroup = memory_cgroup(broker.pid());
     let records = BYTES_PER_SECOND * seconds / RECORD_BYTES / PRODUCERS;
     let producers: Vec<Sidecar<'_>> = (0..PRODUCERS).map(|number| producer(&broker, image, number, records)).collect();
-    let reader = broker.run_sidecar(
+    let consumer = broker.run_sidecar(
         image,
         &[],
         &[
@@ -91,7 +91,7 @@ fn sixty_megabytes_a_second_fit_into_64_mib() {
     for producer in producers {
         rate += rate_mb(&producer.wait(timeout));
     }
-    let read = reader.wait(timeout);
+    let read = consumer.wait(timeout);
     let vm_hwm = std::fs::read_to_string(format!("/proc/{}/status", broker.pid())).unwrap();
     let vm_hwm = vm_hwm.lines().find(|line| line.starts_with("VmHWM")).unwrap_or_default().to_owned();
     println!(

@@ -117,16 +117,16 @@ impl Container {
         (text(&output.stdout), text(&output.stderr))
     }
 
-    /// Waits until stdout contains `awaited` and returns all of stdout.
-    pub(crate) fn wait_for(&self, awaited: &str) -> String {
+    /// Waits until stdout contains `expected` and returns all of stdout.
+    pub(crate) fn wait_for(&self, expected: &str) -> String {
         let deadline = Instant::now() + DEADLINE;
         loop {
             let (out, err) = self.logs();
-            if out.contains(awaited) {
+            if out.contains(expected) {
                 return out;
             }
-            assert!(Instant::now() < deadline, "[timeout] no {awaited:?} within {DEADLINE:?}:\n{out}\n{err}");
-            assert!(self.is_running() || self.logs().0.contains(awaited), "the container exited:\n{out}\n{err}");
+            assert!(Instant::now() < deadline, "[timeout] no {expected:?} within {DEADLINE:?}:\n{out}\n{err}");
+            assert!(self.is_running() || self.logs().0.contains(expected), "the container exited:\n{out}\n{err}");
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -147,7 +147,7 @@ impl Container {
 
     /// The PID of the container's main process.
     pub(crate) fn pid(&self) -> u32 {
-        self.inspect("{{.State.Pid}}").parse().expect("the exit code is a number")
+        self.inspect("{{.State.Pid}}").parse().expect("the PID is a number")
     }
 
     pub(crate) fn inspect(&self, format: &str) -> String {
@@ -219,8 +219,8 @@ impl Container {
         while rustix::process::test_kill_process(pid).is_ok() && signalled_at.elapsed() < DEADLINE {
             std::thread::sleep(Duration::from_millis(2));
         }
-        let took = signalled_at.elapsed();
-        (self.wait_for_exit(), took)
+        let elapsed = signalled_at.elapsed();
+        (self.wait_for_exit(), elapsed)
     }
 }
 

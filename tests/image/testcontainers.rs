@@ -27,7 +27,7 @@ fn start(module: &TestcontainersModule) -> Option<Container> {
     Some(container)
 }
 
-const ONE_REPLICA: [(&str, &str); 6] = [
+const SINGLE_REPLICA_SETTINGS: [(&str, &str); 6] = [
     ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "1"),
     ("KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS", "1"),
     ("KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR", "1"),
@@ -37,7 +37,7 @@ const ONE_REPLICA: [(&str, &str); 6] = [
 ];
 
 fn with_one_replica(rest: &[(&'static str, &'static str)]) -> Vec<(&'static str, &'static str)> {
-    ONE_REPLICA.iter().chain(rest).copied().collect()
+    SINGLE_REPLICA_SETTINGS.iter().chain(rest).copied().collect()
 }
 
 /// The environment of modules that start a combined broker and controller.
@@ -66,7 +66,7 @@ fn zookeeper_environment() -> Vec<(&'static str, &'static str)> {
     ])
 }
 
-const RECOVERED: &str = "Transitioning from RECOVERY to RUNNING";
+const READY_LINE: &str = "Transitioning from RECOVERY to RUNNING";
 
 #[test]
 fn java_apache_module_starts() {
@@ -90,7 +90,7 @@ fn java_apache_module_starts() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093,TC-0://kafka:19092\n\
              /etc/kafka/docker/run \n",
         )),
-        ready_line: RECOVERED,
+        ready_line: READY_LINE,
         internal_address: "kafka:19092",
     });
 }
@@ -112,7 +112,7 @@ fn java_confluent_module_starts() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093\n\
              /etc/confluent/docker/run \n",
         )),
-        ready_line: RECOVERED,
+        ready_line: READY_LINE,
         internal_address: "box:9093",
     });
 }
@@ -136,14 +136,14 @@ fn java_legacy_confluent_module_starts() {
         internal_address: "localhost:9092",
     };
     let Some(container) = start(&module) else { return };
-    let added = "advertised.listeners=[PLAINTEXT://localhost:32768,BROKER://box:9092]";
-    advertise(&container, "BROKER://box:9092", added);
+    let listeners_config = "advertised.listeners=[PLAINTEXT://localhost:32768,BROKER://box:9092]";
+    advertise(&container, "BROKER://box:9092", listeners_config);
 }
 
 /// Sets the running broker's advertised listeners dynamically.
-fn advertise(container: &Container, bootstrap: &str, added: &str) {
+fn advertise(container: &Container, bootstrap: &str, listeners_config: &str) {
     let mut command = vec!["kafka-configs", "--alter", "--bootstrap-server", bootstrap];
-    command.extend(["--entity-type", "brokers", "--entity-name", "1", "--add-config", added]);
+    command.extend(["--entity-type", "brokers", "--entity-name", "1", "--add-config", listeners_config]);
     let (code, out, err) = container.exec(&command);
     assert_eq!(code, Some(0), "{out}{err}");
     // Only clients of the updated listener get the new address.
@@ -178,7 +178,7 @@ fn go_module_starts() {
              echo '' > /etc/confluent/docker/ensure\n\
              /etc/confluent/docker/configure\n/etc/confluent/docker/launch",
         )),
-        ready_line: RECOVERED,
+        ready_line: READY_LINE,
         internal_address: "box:9092",
     });
 }
@@ -241,7 +241,7 @@ fn nodejs_module_starts() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=BROKER://box:9092,PLAINTEXT://localhost:32768\n\
              /etc/confluent/docker/run \n",
         )),
-        ready_line: RECOVERED,
+        ready_line: READY_LINE,
         internal_address: "box:9092",
     };
     let Some(container) = start(&module) else { return };
@@ -268,7 +268,7 @@ fn dotnet_module_starts() {
             options: &["--entrypoint", "[\"/bin/sh\",\"-c\"]"],
             command: &["while [ ! -f /testcontainers.sh ]; do sleep 0.1; done; /testcontainers.sh"],
             script: Some(("/testcontainers.sh", script.leak())),
-            ready_line: RECOVERED,
+            ready_line: READY_LINE,
             internal_address: "127.0.0.1:9093",
         });
     }

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, apache_tools, run_tool, script};
 
 /// Directory placeholders: `T` is a partition with two segments, `D` one with all kinds of records, `O` a
 /// `__consumer_offsets` partition and `W` one with corrupt files.
-const LINES: &[&str] = &[
+const COMMAND_LINES: &[&str] = &[
     "--files D/00000000000000000000.log",
     "--files D/00000000000000000000.log --print-data-log",
     "--files D/00000000000000000000.log --deep-iteration",
@@ -43,8 +43,9 @@ const LINES: &[&str] = &[
 
 /// Extracts the file problems that a successful run reports on stderr.
 fn reported_problems(output: &ToolOutput) -> Vec<String> {
-    let starts = ["Mismatches", "Found", "  ", "The following", "Indexed", "Snapshot ", "Non-consecutive", "Ignoring"];
-    let lines = output.stderr.lines().filter(|line| starts.iter().any(|start| line.starts_with(start)));
+    let prefixes =
+        ["Mismatches", "Found", "  ", "The following", "Indexed", "Snapshot ", "Non-consecutive", "Ignoring"];
+    let lines = output.stderr.lines().filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)));
     if output.code == 0 { lines.map(str::to_owned).collect() } else { Vec::new() }
 }
 
@@ -81,12 +82,12 @@ fn copy_corrupted(from: &Path, to: &Path) {
 
 #[test]
 fn dump_log_output_matches_kafka() {
-    let Ok(mut real) = apache_tools::ApacheTools::start() else {
+    let Ok(mut apache) = apache_tools::ApacheTools::start() else {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
-    let broker = Broker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
+    let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |name: &str, arguments: &str, input: &str| {
         let output = run_tool(name, &script::split_args(arguments, &broker.address), input);
         assert_eq!(output.code, 0, "{output:?}");
@@ -105,27 +106,27 @@ fn dump_log_output_matches_kafka() {
     copy_corrupted(&dir.join("two-0"), corrupt_dir.path());
     let snapshots = std::fs::read_dir(dir.join("two-0")).unwrap().map(|entry| entry.unwrap().file_name());
     let snapshot = snapshots.map(|name| name.into_string().unwrap()).find(|name| name.ends_with(".snapshot")).unwrap();
-    let mut different = 0;
-    for line in LINES {
+    let mut mismatches = 0;
+    for line in COMMAND_LINES {
         let mut arguments = line.replace("SNAPSHOT", &snapshot);
         for (letter, position) in [("T/", "two-0/"), ("D/", "d-0/"), ("O/", "__consumer_offsets-0/")] {
             arguments = arguments.replace(letter, &format!("{}/{position}", dir.display()));
         }
         let arguments = script::split_args(&arguments.replace("W/", &format!("{}/", corrupt_dir.path().display())), "");
-        let (ottla, kafka) = (run_tool("kafka-dump-log", &arguments, ""), real.run("dump-log", &arguments, ""));
+        let (ottla, kafka) = (run_tool("kafka-dump-log", &arguments, ""), apache.run("dump-log", &arguments, ""));
         if (ottla.code, &ottla.stdout, reported_problems(&ottla))
             != (kafka.code, &kafka.stdout, reported_problems(&kafka))
         {
-            different += 1;
+            mismatches += 1;
             let position = ottla.stdout.lines().zip(kafka.stdout.lines()).position(|(ottla, kafka)| ottla != kafka);
             let position = position.unwrap_or(ottla.stdout.lines().count().min(kafka.stdout.lines().count()));
-            let shown = |output: &ToolOutput| {
+            let summary = |output: &ToolOutput| {
                 (output.code, output.stdout.lines().nth(position).map(str::to_owned), output.stderr.clone())
             };
-            eprintln!("--- {line}, line {position}\nKafka's: {:#?}\nours:    {:#?}", shown(&kafka), shown(&ottla));
+            eprintln!("--- {line}, line {position}\nKafka's: {:#?}\nours:    {:#?}", summary(&kafka), summary(&ottla));
         }
     }
-    assert_eq!(different, 0, "commands whose output differs; see above");
+    assert_eq!(mismatches, 0, "commands whose output differs; see above");
     let epochs =
         run_tool("kafka-dump-log", &["--files".into(), format!("{}/d-0/leader-epoch-checkpoint", dir.display())], "");
     assert!(epochs.stdout.ends_with("leader-epoch-checkpoint\nepoch: 0 startOffset: 0\n"), "{epochs:?}");

@@ -46,7 +46,7 @@ impl Members {
     /// Adds classic-protocol members to a group.
     pub(crate) fn add_classic(&mut self, address: &str, arguments: &str) {
         let spec = MemberSpec::parse(arguments);
-        let before = count(address, spec.group);
+        let before = member_count(address, spec.group);
         for _ in 0..spec.count {
             let mut command = ottla();
             command.arg("consume").args(&spec.topics).args(["--group", spec.group, "-b", address]);
@@ -59,7 +59,7 @@ impl Members {
     /// Adds consumer-protocol (KIP-848) members to a group.
     pub(crate) fn add_consumers(&mut self, address: &str, arguments: &str) {
         let spec = MemberSpec::parse(arguments);
-        let before = count(address, spec.group);
+        let before = member_count(address, spec.group);
         for number in 0..spec.count {
             let (broker, group, topics) = (address.to_owned(), spec.group.to_owned(), spec.topics.clone());
             let is_stopped = Arc::clone(&self.is_stopped);
@@ -81,7 +81,7 @@ impl Drop for Members {
 }
 
 /// Returns the number of members in a group.
-fn count(address: &str, group: &str) -> usize {
+fn member_count(address: &str, group: &str) -> usize {
     let output = run_tool(
         "kafka-consumer-groups",
         &script::split_args(&format!("--describe --group {group} --members @"), address),
@@ -93,7 +93,8 @@ fn count(address: &str, group: &str) -> usize {
 fn await_stable(address: &str, group: &str, members: usize) {
     let started = Instant::now();
     let state = script::split_args(&format!("--describe --group {group} --state @"), address);
-    while count(address, group) != members || !run_tool("kafka-consumer-groups", &state, "").stdout.contains(" Stable ")
+    while member_count(address, group) != members
+        || !run_tool("kafka-consumer-groups", &state, "").stdout.contains(" Stable ")
     {
         assert!(started.elapsed() < DEADLINE, "{group} did not stabilize");
     }
@@ -142,7 +143,7 @@ async fn run_member(
 
 #[test]
 fn group_list_and_describe_support_both_protocols() {
-    let broker = super::Broker::start(&["broker"]);
+    let broker = super::ToolBroker::start(&["broker"]);
     let tool = |args: &str| {
         let output = ottla().args(args.split(' ')).args(["-o", "json", "-b", &broker.address]).output().unwrap();
         assert!(output.status.success(), "{args}: {}", String::from_utf8_lossy(&output.stderr));

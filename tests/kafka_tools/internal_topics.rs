@@ -1,6 +1,6 @@
 //! Compares Kafka's and Ottla's message formatters for internal topics on the same broker.
 
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 use super::{apache_tools, run_tool, script};
 
@@ -8,18 +8,18 @@ const FORMATTERS: [&str; 3] =
     ["OffsetsMessageFormatter", "GroupMetadataMessageFormatter", "TransactionLogMessageFormatter"];
 
 /// A transaction state record that is valid text, so that the console producer can send it as a line.
-const TRANSACTION: &str = "\0\0\0\x01x\t\0\x01\0\0\0\0\0\0\0\x05\0\x02\0\0\0\x64\x01\x02\x02t\x03\0\0\0\0\0\0\0\x04\0\
+const TRANSACTION_RECORD: &str = "\0\0\0\x01x\t\0\x01\0\0\0\0\0\0\0\x05\0\x02\0\0\0\x64\x01\x02\x02t\x03\0\0\0\0\0\0\0\x04\0\
                            \0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x03\x01\x02\x02\0\x02\n";
-const BROKEN: &str = "\0\0\0\x01x\t\0\x01\0\n";
+const TRUNCATED_RECORD: &str = "\0\0\0\x01x\t\0\x01\0\n";
 
 #[test]
 fn internal_topic_formatters_match_kafka() {
-    let Ok(mut real) = apache_tools::ApacheTools::start() else {
+    let Ok(mut apache) = apache_tools::ApacheTools::start() else {
         assert!(!std::env::var("CI").is_ok_and(|ci| ci == "true"), "Apache Kafka's tools are unavailable");
         eprintln!("SKIPPED: there are no tools of Apache Kafka to compare with");
         return;
     };
-    let broker = Broker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
+    let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |tool: &str, arguments: &str, input: &str| {
         let output = run_tool(tool, &script::split_args(arguments, &broker.address), input);
         assert_eq!(output.code, 0, "{output:?}");
@@ -28,20 +28,24 @@ fn internal_topic_formatters_match_kafka() {
     run("kafka-console-consumer", "@ --topic t --group g --from-beginning --max-messages 2", "");
     run("kafka-consumer-groups", "@ --group g --topic t --delete-offsets", "");
     let parse_key = "--reader-property parse.key=true";
-    run("kafka-console-producer", &format!("@ --topic tx {parse_key}"), TRANSACTION);
-    run("kafka-console-producer", &format!("@ --topic broken {parse_key}"), &format!("{BROKEN}{TRANSACTION}"));
+    run("kafka-console-producer", &format!("@ --topic tx {parse_key}"), TRANSACTION_RECORD);
+    run(
+        "kafka-console-producer",
+        &format!("@ --topic broken {parse_key}"),
+        &format!("{TRUNCATED_RECORD}{TRANSACTION_RECORD}"),
+    );
     // Warm up the JVM, whose first read takes longer than the timeout used below.
     let first = script::split_args("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
-    assert_eq!(real.run("console-consumer", &first, "").stdout, "a\n");
-    let mut different = 0;
+    assert_eq!(apache.run("console-consumer", &first, "").stdout, "a\n");
+    let mut mismatches = 0;
     let mut compare = |arguments: &str| {
         let args = script::split_args(
             &format!("@ {arguments} --partition 0 --offset earliest --timeout-ms 1500"),
             &broker.address,
         );
-        let (ottla, kafka) = (run_tool("kafka-console-consumer", &args, ""), real.run("console-consumer", &args, ""));
+        let (ottla, kafka) = (run_tool("kafka-console-consumer", &args, ""), apache.run("console-consumer", &args, ""));
         if (ottla.code, &ottla.stdout) != (kafka.code, &kafka.stdout) {
-            different += 1;
+            mismatches += 1;
             eprintln!("--- {arguments}\nKafka's: {kafka:#?}\nours:    {ottla:#?}");
         }
         ottla.stdout
@@ -61,5 +65,5 @@ fn internal_topic_formatters_match_kafka() {
     compare("--topic t --isolation-level read_committed");
     compare("--topic t --isolation-level nonsense");
     compare("--topic t --formatter com.example.OffsetsMessageFormatter");
-    assert_eq!(different, 0, "commands whose output differs; see above");
+    assert_eq!(mismatches, 0, "commands whose output differs; see above");
 }

@@ -25,7 +25,7 @@ use group_members::Members;
 use script::Step;
 use tempfile::TempDir;
 use test_support::command::{ottla, run_to_completion};
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 /// A tool's exit code and output.
 #[derive(Debug, PartialEq, Eq)]
@@ -37,8 +37,8 @@ struct ToolOutput {
 
 /// Startup limit for a tool, unless twice the time of a no-op start is longer. The fastest of several starts counts,
 /// to exclude machine load.
-const STARTUP_MAX: Duration = Duration::from_millis(10);
-const STARTS_MAX: usize = 40;
+const MAX_STARTUP_TIME: Duration = Duration::from_millis(10);
+const MAX_START_ATTEMPTS: usize = 40;
 
 /// Runs one of Ottla's tools in a child process.
 fn run_tool(name: &str, arguments: &[String], input: &str) -> ToolOutput {
@@ -66,21 +66,27 @@ fn directories() -> TempDir {
     std::fs::create_dir(path("used")).unwrap();
     let meta = "version=1\nnode.id=1\ncluster.id=AAAAAAAAQACAAAAAAAAAAQ\ndirectory.id=lli-npFDWne7u7KvToyZOw\n";
     std::fs::write(path("used/meta.properties"), meta).unwrap();
-    const BOTH: &str = "process.roles=broker,controller\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n";
+    const COMBINED_ROLES: &str = "process.roles=broker,controller\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n";
     const BROKER: &str = "process.roles=broker\nlisteners=PLAINTEXT://:9092\n";
     const VOTERS: &str = "controller.quorum.voters=1@localhost:9093\n";
     const SERVERS: &str = "controller.quorum.bootstrap.servers=localhost:9093\n";
     for (name, node_id, dirs, roles, quorum) in [
-        ("new", 1, "new", BOTH, VOTERS),
-        ("used", 1, "used", BOTH, VOTERS),
-        ("both", 1, "used,other", BOTH, VOTERS),
-        ("node-2", 2, "used", BOTH, "controller.quorum.voters=2@localhost:9093\n"),
-        ("apart", 1, "apart", BOTH, "controller.quorum.voters=1@localhost:9093\nmetadata.log.dir=DIR/metadata\n"),
-        ("alone", 1, "alone", BOTH, SERVERS),
-        ("later", 1, "later", BOTH, SERVERS),
-        ("nobody", 1, "nobody", BOTH, ""),
+        ("new", 1, "new", COMBINED_ROLES, VOTERS),
+        ("used", 1, "used", COMBINED_ROLES, VOTERS),
+        ("both", 1, "used,other", COMBINED_ROLES, VOTERS),
+        ("node-2", 2, "used", COMBINED_ROLES, "controller.quorum.voters=2@localhost:9093\n"),
+        (
+            "apart",
+            1,
+            "apart",
+            COMBINED_ROLES,
+            "controller.quorum.voters=1@localhost:9093\nmetadata.log.dir=DIR/metadata\n",
+        ),
+        ("alone", 1, "alone", COMBINED_ROLES, SERVERS),
+        ("later", 1, "later", COMBINED_ROLES, SERVERS),
+        ("nobody", 1, "nobody", COMBINED_ROLES, ""),
         ("broker", 1, "broker", BROKER, SERVERS),
-        ("file", 1, "none.json", BOTH, VOTERS),
+        ("file", 1, "none.json", COMBINED_ROLES, VOTERS),
     ] {
         let dirs: Vec<String> = dirs.split(',').map(|dir| path(dir).display().to_string()).collect();
         let quorum = quorum.replace("DIR", &root.path().display().to_string());
@@ -99,8 +105,8 @@ fn directories() -> TempDir {
 
 /// Runs each script against its own broker.
 fn run_all_scripts(mut run: impl FnMut(&Step<'_>, &[String]) -> ToolOutput) -> Vec<(String, ToolOutput)> {
-    let mut outputs = run_script(&["broker"], script::LINES, &mut run);
-    outputs.extend(run_script(secured::BROKER_ARGS, secured::LINES, &mut run));
+    let mut outputs = run_script(&["broker"], script::COMMAND_LINES, &mut run);
+    outputs.extend(run_script(secured::BROKER_ARGS, secured::COMMAND_LINES, &mut run));
     outputs
 }
 
@@ -109,7 +115,7 @@ fn run_script(
     lines: &[&str],
     run: &mut impl FnMut(&Step<'_>, &[String]) -> ToolOutput,
 ) -> Vec<(String, ToolOutput)> {
-    let broker = Broker::start(broker);
+    let broker = ToolBroker::start(broker);
     let directories = directories();
     let directory = directories.path().to_str().unwrap();
     let mut members = Members::new();
@@ -146,8 +152,8 @@ fn run_script(
 
 #[test]
 fn tools_print_same_output_as_apache_kafka_tools() {
-    let real = match apache_tools::ApacheTools::start() {
-        Ok(real) => real,
+    let apache = match apache_tools::ApacheTools::start() {
+        Ok(apache) => apache,
         Err(missing) if std::env::var("CI").is_ok_and(|ci| ci == "true") => panic!("{missing}"),
         Err(missing) => {
             eprintln!("SKIPPED: {missing}, and without it there are no tools of Apache Kafka to compare with");
@@ -155,27 +161,27 @@ fn tools_print_same_output_as_apache_kafka_tools() {
         }
     };
     let kafka = std::thread::spawn(move || {
-        let mut real = real;
-        run_all_scripts(|step, arguments| real.run(step.tool, arguments, &step.input))
+        let mut apache = apache;
+        run_all_scripts(|step, arguments| apache.run(step.tool, arguments, &step.input))
     });
     let ottla_output =
         run_all_scripts(|step, arguments| run_tool(&format!("kafka-{}", step.tool), arguments, &step.input));
     let kafka = kafka.join().unwrap();
-    let shows = std::env::var("KAFKA_TOOLS_SHOW").is_ok();
-    let mut different = 0;
+    let show_output = std::env::var("KAFKA_TOOLS_SHOW").is_ok();
+    let mut mismatches = 0;
     for ((line, ottla_output), (_, kafka)) in ottla_output.into_iter().zip(kafka) {
         let step = Step::parse(&line);
         let (normalized_ottla, normalized_kafka) =
             (normalize::normalize(&step, &ottla_output), normalize::normalize(&step, &kafka));
         if normalized_ottla != normalized_kafka {
-            different += 1;
+            mismatches += 1;
             eprintln!("--- {line}\nKafka's: {normalized_kafka:#?}\nours:    {normalized_ottla:#?}");
         }
-        if shows {
+        if show_output {
             eprintln!("=== {line}\nKafka's: {kafka:?}\nours:    {ottla_output:?}");
         }
     }
-    assert_eq!(different, 0, "commands whose output differs; see above");
+    assert_eq!(mismatches, 0, "commands whose output differs; see above");
 }
 
 #[test]
@@ -200,13 +206,13 @@ fn every_tool_starts_fast_and_prints_help() {
             took
         };
         let (mut best, mut baseline) = (start(), baseline_startup());
-        for _ in 1..STARTS_MAX {
-            if best <= STARTUP_MAX {
+        for _ in 1..MAX_START_ATTEMPTS {
+            if best <= MAX_STARTUP_TIME {
                 break;
             }
             (best, baseline) = (best.min(start()), baseline.min(baseline_startup()));
         }
-        assert!(best <= STARTUP_MAX.max(baseline * 2), "{name}: {best:?}, baseline {baseline:?}");
+        assert!(best <= MAX_STARTUP_TIME.max(baseline * 2), "{name}: {best:?}, baseline {baseline:?}");
         took.push(best);
     }
     took.sort_unstable();
@@ -244,7 +250,7 @@ fn kafka_server_start_and_cub_kafka_ready_work_together() {
 /// A dynamic `advertised.listeners` overrides the static config, so the tool is the only way to correct it.
 #[test]
 fn wrong_dynamic_advertised_listener_can_be_deleted() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let run = |name: &str, arguments: &str| run_tool(name, &script::split_args(arguments, &broker.address), "");
     // A port that was free a moment ago.
     let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
@@ -262,7 +268,7 @@ fn wrong_dynamic_advertised_listener_can_be_deleted() {
 
 #[test]
 fn perf_tools_report_their_results() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let run = |name: &str, arguments: &str| {
         let output = run_tool(name, &script::split_args(arguments, &broker.address), "");
         assert_eq!(output.code, 0, "{output:?}");
@@ -275,8 +281,8 @@ fn perf_tools_report_their_results() {
     let stdout = run("kafka-producer-perf-test", &format!("@ --topic in-transactions {transactional}"));
     assert!(stdout.starts_with("1000 records sent, "), "{stdout}");
     // All transactions were committed, including the last, and their markers are not returned as records.
-    let reading = "@ --topic in-transactions --from-beginning --timeout-ms 5000 --max-messages 1000";
-    let read = run("kafka-console-consumer", &format!("{reading} --isolation-level read_committed"));
+    let consumer_args = "@ --topic in-transactions --from-beginning --timeout-ms 5000 --max-messages 1000";
+    let read = run("kafka-console-consumer", &format!("{consumer_args} --isolation-level read_committed"));
     assert_eq!(read.lines().count(), 1000);
     let ends = run("kafka-get-offsets", "@ --topic in-transactions");
     let end: u64 = ends.lines().map(|line| line.rsplit(':').next().unwrap().parse::<u64>().unwrap()).sum();
@@ -306,13 +312,13 @@ fn perf_tools_report_their_results() {
 
 #[test]
 fn console_consumer_include_matches_topics_created_later() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     for (group, text) in [("", "alone"), ("--group g", "in a group")] {
         let topic = format!("late{}", group.len());
-        let reading = format!("@ --include late.* --from-beginning --max-messages 1 {group}");
-        let reading = format!("{reading} --consumer-property metadata.max.age.ms=50");
+        let consumer_args = format!("@ --include late.* --from-beginning --max-messages 1 {group}");
+        let consumer_args = format!("{consumer_args} --consumer-property metadata.max.age.ms=50");
         let mut command = ottla();
-        command.arg("kafka-console-consumer").args(script::split_args(&reading, &broker.address));
+        command.arg("kafka-console-consumer").args(script::split_args(&consumer_args, &broker.address));
         let mut reader = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
         let write = script::split_args(&format!("@ --topic {topic}"), &broker.address);
         assert_eq!(run_tool("kafka-console-producer", &write, &format!("{text}\n")).code, 0);

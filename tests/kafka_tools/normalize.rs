@@ -76,7 +76,7 @@ pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutpu
     if step.is_unordered || step.tool == "acls" {
         out.sort_unstable();
     }
-    let shows_err = out.iter().all(String::is_empty) && output.code != 0;
+    let compares_stderr = out.iter().all(String::is_empty) && output.code != 0;
     let is_usage = |line: &&str| USAGE_PREFIXES.iter().any(|start| line.starts_with(start));
     let err = output
         .stderr
@@ -84,7 +84,7 @@ pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutpu
         .map(str::trim_end)
         .find(|line| !line.is_empty() && !is_noise(line))
         .map(|text| if is_usage(&text) { "<usage>".into() } else { line(text) });
-    NormalizedOutput { code: output.code, out, err: err.filter(|_| shows_err) }
+    NormalizedOutput { code: output.code, out, err: err.filter(|_| compares_stderr) }
 }
 
 /// Matches deprecation notices, generated console consumer groups and Java's rendering of bootstrap records.

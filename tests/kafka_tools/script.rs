@@ -69,7 +69,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
 ];
 
 /// `@` is `--bootstrap-server` with its address, and `^` is a space within a word.
-pub(crate) const LINES: &[&str] = &[
+pub(crate) const COMMAND_LINES: &[&str] = &[
     // Topics.
     "topics @ --list",
     "topics @ --create --topic t.a --partitions 2 --config retention.ms=60000 --config cleanup.policy=compact",

@@ -31,14 +31,15 @@ const USERS: [(&str, &str, &str, &str); 4] = [
 pub(crate) fn write_properties(directory: &Path) {
     for (name, mechanism, class, password) in USERS {
         let class = format!("org.apache.kafka.common.security.{class}LoginModule");
-        let login = format!("{class} required username=\"{name}\" password=\"{password}\";");
-        let text = format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config={login}\n");
+        let jaas_config = format!("{class} required username=\"{name}\" password=\"{password}\";");
+        let text =
+            format!("security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config={jaas_config}\n");
         std::fs::write(directory.join(format!("{name}.properties")), text).unwrap();
     }
 }
 
 /// `#` is `--command-config` with the admin's properties, and `HMAC` is the HMAC of the last token created.
-pub(crate) const LINES: &[&str] = &[
+pub(crate) const COMMAND_LINES: &[&str] = &[
     // ACLs.
     "acls @ # --list",
     "acls @ # --add --allow-principal User:alice --operation Read --operation describe --topic t",

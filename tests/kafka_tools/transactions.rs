@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use client::{Cluster, OutgoingRecord, TransactionalProducer};
 use protocol::records::Codec;
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, run_tool, script};
 
@@ -24,26 +24,26 @@ pub(crate) fn leave_open(address: &str, id: &str, topic: &str) {
     });
 }
 
-fn run_transactions_tool(broker: &Broker, arguments: &str) -> ToolOutput {
+fn run_transactions_tool(broker: &ToolBroker, arguments: &str) -> ToolOutput {
     run_tool("kafka-transactions", &script::split_args(&format!("@ {arguments}"), &broker.address), "")
 }
 
 /// Runs the tool and returns the trimmed cells of its table.
-fn table(broker: &Broker, arguments: &str) -> Vec<Vec<String>> {
+fn table(broker: &ToolBroker, arguments: &str) -> Vec<Vec<String>> {
     let output = run_transactions_tool(broker, arguments);
     assert_eq!(output.code, 0, "{arguments}: {output:?}");
     let cells = |line: &str| line.split('\t').map(|cell| cell.trim_end().to_owned()).collect();
     output.stdout.lines().skip(1).map(cells).collect()
 }
 
-fn read_committed(broker: &Broker) -> String {
-    let reading = "@ --topic t --from-beginning --timeout-ms 1000 --isolation-level read_committed";
-    run_tool("kafka-console-consumer", &script::split_args(reading, &broker.address), "").stdout
+fn read_committed(broker: &ToolBroker) -> String {
+    let consumer_args = "@ --topic t --from-beginning --timeout-ms 1000 --isolation-level read_committed";
+    run_tool("kafka-console-consumer", &script::split_args(consumer_args, &broker.address), "").stdout
 }
 
 #[test]
 fn abort_ends_open_transaction_by_producer_id_and_epoch() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     assert_eq!(run_tool("kafka-topics", &script::split_args("@ --create --topic t", &broker.address), "").code, 0);
     leave_open(&broker.address, "id", "t");
     let write = script::split_args("@ --topic t", &broker.address);
@@ -64,7 +64,7 @@ fn abort_ends_open_transaction_by_producer_id_and_epoch() {
 
 #[test]
 fn force_terminate_ends_open_transaction_by_transactional_id() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     assert_eq!(run_tool("kafka-topics", &script::split_args("@ --create --topic t", &broker.address), "").code, 0);
     leave_open(&broker.address, "id", "t");
     assert_eq!(table(&broker, "list --transactional-id-pattern i.")[0][3], "Ongoing");

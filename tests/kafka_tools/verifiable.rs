@@ -2,12 +2,12 @@
 //! gets its own JVM.
 
 use serde_json::{Map, Value};
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, apache_tools, run_tool, script};
 
 /// The command lines, in execution order.
-const LINES: &[&str] = &[
+const COMMAND_LINES: &[&str] = &[
     "verifiable-producer @ --topic v --max-messages 5 --value-prefix 7 --repeating-keys 3",
     "verifiable-producer @ --topic one --max-messages 4 --message-create-time 1000 --throughput 100 --acks 1",
     "verifiable-producer @ --topic one --max-messages 2 --acks 0",
@@ -27,17 +27,17 @@ const LINES: &[&str] = &[
 /// partitions, which Java keeps in hash maps.
 fn normalize(output: &ToolOutput) -> (i32, Vec<String>, String) {
     let mut out: Vec<(String, String)> = Vec::new();
-    let mut row = 0;
+    let mut run_start = 0;
     for line in output.stdout.lines() {
         let (name, line) = match serde_json::from_str(line) {
             Ok(Value::Object(event)) => (event["name"].to_string(), without_volatile_fields(event)),
             _ => (String::new(), line.to_string()),
         };
         if out.last().is_some_and(|(last, _)| *last != name) {
-            row = out.len();
+            run_start = out.len();
         }
         out.push((name, line));
-        out[row..].sort();
+        out[run_start..].sort();
     }
     // argparse wraps lines at the terminal width, and Ottla appends a line about `--help`.
     let words: Vec<&str> = output.stderr.split_whitespace().collect();
@@ -60,7 +60,7 @@ fn without_volatile_fields(mut event: Map<String, Value>) -> String {
 }
 
 fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let create = |arguments: &str| run_tool("kafka-topics", &script::split_args(arguments, &broker.address), "");
     assert_eq!(create("@ --create --topic v --partitions 2").code, 0);
     assert_eq!(create("@ --create --topic one").code, 0);
@@ -68,7 +68,7 @@ fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
         let (tool, arguments) = line.split_once(' ').unwrap();
         run(tool, &script::split_args(arguments, &broker.address))
     };
-    LINES.iter().map(run_line).collect()
+    COMMAND_LINES.iter().map(run_line).collect()
 }
 
 #[test]
@@ -80,13 +80,13 @@ fn verifiable_producer_and_consumer_output_matches_kafka() {
     }
     let kafka = std::thread::spawn(|| run_script(apache_tools::run_in_own_jvm));
     let ottla = run_script(|tool, arguments| run_tool(&format!("kafka-{tool}"), arguments, ""));
-    let mut different = 0;
-    for ((line, ottla), kafka) in LINES.iter().zip(ottla).zip(kafka.join().unwrap()) {
+    let mut mismatches = 0;
+    for ((line, ottla), kafka) in COMMAND_LINES.iter().zip(ottla).zip(kafka.join().unwrap()) {
         let (ottla, kafka) = (normalize(&ottla), normalize(&kafka));
         if ottla != kafka {
-            different += 1;
+            mismatches += 1;
             eprintln!("--- {line}\nKafka's: {kafka:#?}\nours:    {ottla:#?}");
         }
     }
-    assert_eq!(different, 0, "commands whose output differs; see above");
+    assert_eq!(mismatches, 0, "commands whose output differs; see above");
 }

@@ -20,7 +20,7 @@ const LONG_TEXT_BYTES: usize = 32_000;
 const ITEMS_AFTER_LONG_TEXT: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]
-enum Amplified {
+enum AmplifiedField {
     /// The list with this number has many items.
     List(usize),
     /// The string with this number is long, and the next list has many items.
@@ -29,17 +29,17 @@ enum Amplified {
     Bytes(usize),
 }
 
-struct Generator {
+struct RequestGenerator {
     version: i16,
     is_flexible: bool,
-    amplified: Amplified,
+    amplified: AmplifiedField,
     /// How many lists, strings and bytes fields have been written.
-    seen: [usize; 3],
+    field_counts: [usize; 3],
     is_after_long_text: bool,
     was_amplified: bool,
 }
 
-impl Generator {
+impl RequestGenerator {
     fn length(&self, out: &mut Encoder, length: usize, is_wide: bool) {
         match (self.is_flexible, is_wide) {
             (true, _) => out.uvarint(length as u32 + 1),
@@ -48,28 +48,28 @@ impl Generator {
         }
     }
 
-    fn is_next(&mut self, kind: usize) -> bool {
-        self.seen[kind] += 1;
-        let is_next = match self.amplified {
-            Amplified::List(number) => (0, number),
-            Amplified::Text(number) => (1, number),
-            Amplified::Bytes(number) => (2, number),
-        } == (kind, self.seen[kind] - 1);
-        self.was_amplified |= is_next;
-        is_next
+    fn is_next_field_amplified(&mut self, kind: usize) -> bool {
+        self.field_counts[kind] += 1;
+        let is_amplified = match self.amplified {
+            AmplifiedField::List(number) => (0, number),
+            AmplifiedField::Text(number) => (1, number),
+            AmplifiedField::Bytes(number) => (2, number),
+        } == (kind, self.field_counts[kind] - 1);
+        self.was_amplified |= is_amplified;
+        is_amplified
     }
 
     fn value(&mut self, kind: &Kind, out: &mut Encoder) {
         match kind {
             Kind::Primitive("string") => {
-                let is_long = self.is_next(1);
+                let is_long = self.is_next_field_amplified(1);
                 self.is_after_long_text |= is_long;
                 let text = if is_long { "x".repeat(LONG_TEXT_BYTES) } else { NAME.to_owned() };
                 self.length(out, text.len(), false);
                 out.slice(text.as_bytes());
             }
             Kind::Primitive("bytes" | "records") => {
-                let length = if self.is_next(2) { 30 * MIB } else { 0 };
+                let length = if self.is_next_field_amplified(2) { 30 * MIB } else { 0 };
                 self.length(out, length, true);
                 out.slice(&vec![0; length]);
             }
@@ -80,7 +80,8 @@ impl Generator {
             Kind::Primitive("uuid") => out.slice(&[0; 16]),
             Kind::Primitive(other) => panic!("no generator for {other}"),
             Kind::Array(item) => {
-                let (is_long, is_after_long_text) = (self.is_next(0), std::mem::take(&mut self.is_after_long_text));
+                let (is_long, is_after_long_text) =
+                    (self.is_next_field_amplified(0), std::mem::take(&mut self.is_after_long_text));
                 let mut item_bytes = Encoder::new();
                 self.value(item, &mut item_bytes);
                 let item_bytes = item_bytes.into_bytes();
@@ -107,10 +108,16 @@ impl Generator {
 }
 
 /// Generates a complete frame. Returns `None` if the request has no such field.
-fn frame(api: &ApiInfo, version: i16, amplified: Amplified) -> Option<Vec<u8>> {
+fn frame(api: &ApiInfo, version: i16, amplified: AmplifiedField) -> Option<Vec<u8>> {
     let is_flexible = api.flexible_from.is_some_and(|first| version >= first);
-    let mut generator =
-        Generator { version, is_flexible, amplified, seen: [0; 3], is_after_long_text: false, was_amplified: false };
+    let mut generator = RequestGenerator {
+        version,
+        is_flexible,
+        amplified,
+        field_counts: [0; 3],
+        is_after_long_text: false,
+        was_amplified: false,
+    };
     let mut out = Encoder::new();
     out.i16(api.key);
     out.i16(version);
@@ -123,17 +130,17 @@ fn frame(api: &ApiInfo, version: i16, amplified: Amplified) -> Option<Vec<u8>> {
 }
 
 /// The newest version that uses topic names, so that the generated requests refer to an existing topic.
-fn version_of(api: &ApiInfo, newest: i16) -> i16 {
-    fn has_id(kind: &Kind, version: i16) -> bool {
+fn newest_version_with_topic_names(api: &ApiInfo, newest: i16) -> i16 {
+    fn has_topic_id(kind: &Kind, version: i16) -> bool {
         match kind {
             Kind::Primitive(_) => false,
-            Kind::Array(item) => has_id(item, version),
+            Kind::Array(item) => has_topic_id(item, version),
             Kind::Struct(info) => fields(info).iter().any(|field| {
-                field.meta.is_plain_in(version) && (field.name == "topic_id" || has_id(&field.kind, version))
+                field.meta.is_plain_in(version) && (field.name == "topic_id" || has_topic_id(&field.kind, version))
             }),
         }
     }
-    (0..=newest).rev().find(|version| !has_id(&Kind::Struct(api.request), *version)).unwrap_or(newest)
+    (0..=newest).rev().find(|version| !has_topic_id(&Kind::Struct(api.request), *version)).unwrap_or(newest)
 }
 
 #[test]
@@ -146,8 +153,8 @@ fn every_api_stays_within_the_limit_with_amplified_input() {
         // An earlier request may have deleted the topic and the group.
         client.create_topic(NAME, 2, &[]);
         assert!(all_ok(&client.commit(NAME, NAME, 0..1, &"m".repeat(1024))));
-        let version = version_of(api, advertised.max_version);
-        for kind in [Amplified::List, Amplified::Text, Amplified::Bytes] {
+        let version = newest_version_with_topic_names(api, advertised.max_version);
+        for kind in [AmplifiedField::List, AmplifiedField::Text, AmplifiedField::Bytes] {
             for (amplified, frame) in (0..).map(kind).map_while(|target| Some((target, frame(api, version, target)?))) {
                 let mut other = BlockingClient::connect(&broker.process.address);
                 // The broker may close the connection before it has read everything.

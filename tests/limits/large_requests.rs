@@ -1,4 +1,4 @@
-//! Large requests that real tools send are answered in full.
+//! Large requests that real tools send get complete responses.
 
 use std::io::Read;
 

@@ -1,4 +1,4 @@
-//! Small batches that decompress to 60 MiB, and records that expand when they are shown.
+//! Small batches that decompress to 60 MiB, and records that expand when the console renders them.
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -20,7 +20,7 @@ fn highly_compressed_batch(codec: Codec, count: usize) -> Bytes {
     batch.build().freeze()
 }
 
-fn messages(broker: &LimitedBroker, query: &str) -> String {
+fn get_messages(broker: &LimitedBroker, query: &str) -> String {
     broker.get(&format!("/api/topics/t/messages?{query}"))
 }
 
@@ -44,7 +44,7 @@ fn lookups_by_timestamp_stream_the_batch() {
 }
 
 #[test]
-fn the_console_downloads_and_searches_large_records_whole() {
+fn console_downloads_and_searches_large_records_within_the_limit() {
     let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     client.create_topic("t", 2, &[]);
@@ -52,15 +52,15 @@ fn the_console_downloads_and_searches_large_records_whole() {
     assert!(all_ok(&client.produce("t", 1..2, &highly_compressed_batch(Codec::Zstd, 60))));
     in_parallel(2, || {
         let line: Value =
-            serde_json::from_str(&messages(&broker, "from=oldest&partition=0&format=jsonl&as=text")).unwrap();
+            serde_json::from_str(&get_messages(&broker, "from=oldest&partition=0&format=jsonl&as=text")).unwrap();
         assert_eq!((line["value"]["text"].as_str().unwrap().len(), &line["value"]["cut"]), (60 * MIB, &json!(false)));
     });
     broker.assert_within_limit("one record of 60 MiB");
-    assert_eq!(messages(&broker, "from=newest&partition=1&format=jsonl&as=text&limit=40").lines().count(), 40);
-    assert!(messages(&broker, "from=oldest&partition=1&format=csv&limit=8").len() > 16 * MIB);
+    assert_eq!(get_messages(&broker, "from=newest&partition=1&format=jsonl&as=text&limit=40").lines().count(), 40);
+    assert!(get_messages(&broker, "from=oldest&partition=1&format=csv&limit=8").len() > 16 * MIB);
     broker.assert_within_limit("60 records of 1 MiB");
-    assert!(messages(&broker, "from=oldest&contains=b").contains(r#""scanned":61"#));
-    assert!(messages(&broker, "from=oldest&filter=key").contains("too large for a filter"));
+    assert!(get_messages(&broker, "from=oldest&contains=b").contains(r#""scanned":61"#));
+    assert!(get_messages(&broker, "from=oldest&filter=key").contains("too large for a filter"));
     broker.assert_within_limit("searches");
 }
 
@@ -74,15 +74,15 @@ fn record_with_400_000_headers_is_truncated_on_page_and_complete_in_download() {
     assert!(all_ok(&client.produce("t", 0..1, &batch.build().freeze())));
 
     let page: Value = serde_json::from_str(
-        messages(&broker, "contains=v").lines().find(|line| line.contains("\"message\"")).unwrap(),
+        get_messages(&broker, "contains=v").lines().find(|line| line.contains("\"message\"")).unwrap(),
     )
     .unwrap();
     assert_eq!(
         (page["message"]["headers"].as_array().unwrap().len(), &page["message"]["header_count"]),
         (1000, &json!(400_000))
     );
-    assert_eq!(messages(&broker, "format=jsonl").matches("\"name\"").count(), 400_000);
-    assert_eq!(messages(&broker, "format=csv").matches("\"name\"").count(), 400_000);
+    assert_eq!(get_messages(&broker, "format=jsonl").matches("\"name\"").count(), 400_000);
+    assert_eq!(get_messages(&broker, "format=csv").matches("\"name\"").count(), 400_000);
     broker.assert_within_limit("headers");
 }
 
@@ -117,12 +117,12 @@ fn compaction_rewrites_a_large_batch_within_the_limit() {
         let mut batch = BatchBuilder::new(0);
         batch.append(time * 10, Some(&[if time == 2000 { 0 } else { 255 }]), Some(b"new"), &[]);
         assert!(all_ok(&client.produce("t", 0..1, &batch.build().freeze())));
-        if messages(&broker, "from=oldest&limit=1").contains(r#""offset":1,"#) {
+        if get_messages(&broker, "from=oldest&limit=1").contains(r#""offset":1,"#) {
             break;
         }
         assert!(std::time::Instant::now() < deadline, "[timeout] the log was not compacted");
     }
-    assert_eq!(messages(&broker, "from=oldest&limit=100").matches(&format!(r#""bytes":{MIB},"#)).count(), 59);
+    assert_eq!(get_messages(&broker, "from=oldest&limit=100").matches(&format!(r#""bytes":{MIB},"#)).count(), 59);
     broker.assert_within_limit("compaction");
 }
 
@@ -147,7 +147,7 @@ fn console_produces_with_a_schema_of_many_patterns() {
 }
 
 #[test]
-fn the_console_decodes_only_with_schemas_that_the_user_may_read() {
+fn console_decodes_only_with_schemas_the_user_may_read() {
     let broker = LimitedBroker::start(&[AUTHORIZER_SETTINGS[0], "allow.everyone.if.no.acl.found=true"]);
     let mut client = broker.connect();
     client.create_topic("t", 1, &[]);
@@ -157,7 +157,7 @@ fn the_console_decodes_only_with_schemas_that_the_user_may_read() {
     let mut batch = BatchBuilder::new(0);
     batch.append(1, None, Some(&[0, 0, 0, 0, 1, 2]), &[]);
     assert!(all_ok(&client.produce("t", 0..1, &batch.build().freeze())));
-    assert!(messages(&broker, "").contains("secret_field"));
+    assert!(get_messages(&broker, "").contains("secret_field"));
 
     let deny = AclCreation {
         resource_type: 2,
@@ -169,6 +169,6 @@ fn the_console_decodes_only_with_schemas_that_the_user_may_read() {
         permission_type: 2,
     };
     assert_eq!(client.send(&CreateAclsRequest { creations: vec![deny] }, 3).results[0].error_code, ErrorCode::NONE);
-    let page = messages(&broker, "");
+    let page = get_messages(&broker, "");
     assert!(page.contains(r#""hex":"000000000102""#) && !page.contains("secret_field"), "{page}");
 }

@@ -22,7 +22,7 @@ fn batch(bytes: usize) -> Bytes {
 }
 
 #[test]
-fn connections_that_stop_inside_a_request_delay_no_produce() {
+fn connections_stalled_mid_request_do_not_delay_produce() {
     let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     client.create_topic("t", 30, &[]);
@@ -55,7 +55,7 @@ fn connections_that_stop_inside_a_request_delay_no_produce() {
 }
 
 #[test]
-fn large_describe_configs_requests_delay_no_small_request() {
+fn large_describe_configs_requests_do_not_delay_small_requests() {
     let broker = LimitedBroker::start(&[]);
     let mut client = broker.connect();
     client.send(&CreateTopicsRequest { topics: vec![new_topic("t", 1)], ..Default::default() }, 7);

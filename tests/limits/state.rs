@@ -1,4 +1,4 @@
-//! State that would exceed its share is refused with an error code and a log line, and what exists keeps working.
+//! State that would exceed its memory budget is rejected with an error and a log line. Existing state keeps working.
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -14,7 +14,7 @@ use test_support::http_client::{get, send};
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel};
 
-/// Adds state until the broker refuses with `code`. Returns how often it was accepted.
+/// Adds state until the broker rejects it with `code`. Returns the number of accepted rounds.
 #[track_caller]
 fn fill_until_rejected(
     broker: &LimitedBroker,
@@ -66,8 +66,8 @@ fn offsets_are_limited_by_bytes_and_all_of_them_load_under_a_lower_limit() {
     let mut client = broker.connect();
     client.create_topic("t", 200, &[]);
     let metadata = "m".repeat(4096);
-    let commit = |round| client.commit(&format!("g{}", round / 5), "t", part(round), &metadata);
-    fn part(round: usize) -> std::ops::Range<i32> {
+    let commit = |round| client.commit(&format!("g{}", round / 5), "t", partitions_for_round(round), &metadata);
+    fn partitions_for_round(round: usize) -> std::ops::Range<i32> {
         (round % 5) as i32 * 40..(round % 5 + 1) as i32 * 40
     }
     let groups = fill_until_rejected(&broker, "offsets", ErrorCode::POLICY_VIOLATION, commit) / 5;
@@ -172,7 +172,7 @@ fn partitions_are_limited_so_that_all_of_them_can_be_used() {
 }
 
 #[test]
-fn one_request_cannot_place_millions_of_partitions() {
+fn one_request_cannot_create_millions_of_partitions() {
     let broker = LimitedBroker::start(&[]);
     let topics = (0..200).map(|index| crate::limited_broker::new_topic(&format!("t{index}"), 10_000)).collect();
     let created = broker.connect().send(&CreateTopicsRequest { topics, ..Default::default() }, 7).topics;

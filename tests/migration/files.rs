@@ -4,11 +4,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Copies a directory recursively.
-pub(crate) fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if entry.file_type().unwrap().is_dir() { copy(&from, &to) } else { fs::copy(from, to).map(drop).unwrap() }
+        if entry.file_type().unwrap().is_dir() { copy_dir(&from, &to) } else { fs::copy(from, to).map(drop).unwrap() }
     }
 }
 
@@ -27,6 +27,6 @@ pub(crate) fn all_paths(dir: &Path) -> Vec<PathBuf> {
 
 /// Returns the files under a directory that end in `suffix`, sorted.
 pub(crate) fn files_with_suffix(dir: &Path, suffix: &str) -> Vec<PathBuf> {
-    let ends = |path: &PathBuf| path.is_file() && path.to_string_lossy().ends_with(suffix);
-    all_paths(dir).into_iter().filter(ends).collect()
+    let has_suffix = |path: &PathBuf| path.is_file() && path.to_string_lossy().ends_with(suffix);
+    all_paths(dir).into_iter().filter(has_suffix).collect()
 }

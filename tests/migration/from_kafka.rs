@@ -37,7 +37,7 @@ pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &Clie
     assert_eq!(dir.was_clean(), was_clean);
     let found = dir.partitions().unwrap();
     // Aborted transactions must be recoverable from the log alone, without the transaction indexes.
-    let kafka_indexes = if was_clean { Vec::new() } else { take_indexes(data) };
+    let kafka_indexes = if was_clean { Vec::new() } else { take_transaction_indexes(data) };
     for topic in KAFKA_TOPICS {
         let stored = found.iter().find(|found| *found.partition.topic == *topic).unwrap();
         let config = LogConfig {
@@ -47,7 +47,7 @@ pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &Clie
             ..LogConfig::default()
         };
         let log = dir.open_log(&stored.partition, stored.topic_id.unwrap(), config).unwrap();
-        assert_log(topic, &log, expected);
+        assert_log_matches(topic, &log, expected);
         log.close().unwrap();
     }
     for (index, content) in &kafka_indexes {
@@ -64,7 +64,7 @@ pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &Clie
 }
 
 /// Deletes the transaction indexes. Returns the contents of those from uncompacted logs, which can be rebuilt exactly.
-fn take_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
+fn take_transaction_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut taken = Vec::new();
     for topic in KAFKA_TOPICS {
         for entry in fs::read_dir(data.join(format!("{topic}-0"))).unwrap() {
@@ -81,13 +81,13 @@ fn take_indexes(data: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     taken
 }
 
-fn assert_log(topic: &str, log: &PartitionLog, expected: &ClientOutput) {
-    let of_isolation = |isolation, kind| -> Vec<&str> {
+fn assert_log_matches(topic: &str, log: &PartitionLog, expected: &ClientOutput) {
+    let lines_for_isolation = |isolation, kind| -> Vec<&str> {
         let lines = expected.lines_for(kind, topic).into_iter();
         lines.filter_map(|line| line.strip_prefix(isolation)).collect()
     };
-    let uncommitted = |kind| of_isolation("read_uncommitted ", kind);
-    assert_eq!(committed(log), of_isolation("read_committed ", "record"), "{topic}");
+    let uncommitted = |kind| lines_for_isolation("read_uncommitted ", kind);
+    assert_eq!(committed(log), lines_for_isolation("read_committed ", "record"), "{topic}");
     assert_eq!(log.last_stable_offset(log.log_end_offset()), log.log_end_offset());
     assert_eq!(uncommitted("range"), [format!("{} {}", log.log_start_offset(), log.log_end_offset())]);
     let bytes = read(log);
@@ -100,15 +100,15 @@ fn assert_log(topic: &str, log: &PartitionLog, expected: &ClientOutput) {
         let found = found.map_or("none".to_owned(), |(offset, timestamp)| format!("{offset}@{timestamp}"));
         assert_eq!(found, expected_result, "{topic} at {timestamp_text}");
     }
-    let ends: Vec<ControlType> = all.iter().filter_map(Batch::control_type).collect();
+    let markers: Vec<ControlType> = all.iter().filter_map(Batch::control_type).collect();
     if topic == "k-transactions" {
-        assert_eq!(ends, [ControlType::Commit, ControlType::Abort].repeat(4));
+        assert_eq!(markers, [ControlType::Commit, ControlType::Abort].repeat(4));
         let committed = expected.lines_for("record", topic).len() - lines.len();
         assert_eq!(committed * 2, lines.len(), "half of the records were committed");
     }
     if topic == "k-compacted" {
         assert!(all.windows(2).any(|pair| pair[0].next_offset() < pair[1].base_offset()), "Kafka compacted the log");
-        assert!(all.iter().any(Batch::has_delete_horizon) && !ends.is_empty());
+        assert!(all.iter().any(Batch::has_delete_horizon) && !markers.is_empty());
     }
     assert_producer_state_restored(log, &all);
 }
@@ -145,11 +145,11 @@ fn committed(log: &PartitionLog) -> Vec<String> {
         let read = log.read(offset, 2_000, stable, true).unwrap().records;
         let all: Vec<Batch<'_>> = read.chunks().iter().flat_map(|chunk| batches(chunk)).map(Result::unwrap).collect();
         let Some(last) = all.last() else { break };
-        let mut ahead = log.aborted_transactions(offset, last.next_offset()).unwrap();
-        ahead.sort_by_key(|txn| Reverse(txn.first_offset));
+        let mut pending_aborts = log.aborted_transactions(offset, last.next_offset()).unwrap();
+        pending_aborts.sort_by_key(|txn| Reverse(txn.first_offset));
         let mut aborted_producers = BTreeSet::new();
         for batch in &all {
-            while let Some(txn) = ahead.pop_if(|txn| txn.first_offset <= batch.last_offset()) {
+            while let Some(txn) = pending_aborts.pop_if(|txn| txn.first_offset <= batch.last_offset()) {
                 aborted_producers.insert(txn.producer_id);
             }
             if batch.control_type() == Some(ControlType::Abort) {

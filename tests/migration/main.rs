@@ -16,7 +16,7 @@ use std::time::Instant;
 
 use test_support::broker_process::BrokerProcess;
 
-use files::copy;
+use files::copy_dir;
 use kafka::{ClientOutput, KafkaBroker, KafkaRelease, command};
 use mirror_maker::MirrorMaker;
 
@@ -25,7 +25,7 @@ const KAFKA_TOPICS: [&str; 3] = ["k-codecs", "k-compacted", "k-transactions"];
 /// Topics that Kafka's clients fill on Ottla.
 const OTTLA_TOPICS: [&str; 2] = ["o-codecs", "o-compacted"];
 
-const SETTINGS: [&str; 4] = [
+const OTTLA_SETTINGS: [&str; 4] = [
     "log.cleaner.backoff.ms=20",
     "log.cleaner.min.cleanable.ratio=0.01",
     "offsets.topic.num.partitions=1",
@@ -42,7 +42,7 @@ fn kafka_and_ottla_read_each_others_logs_after_stop_or_kill() {
     let Some(release) = KafkaRelease::find() else { return };
     let started = Instant::now();
     let phase = |name: &str| eprintln!("{name} after {:.1?}", started.elapsed());
-    let (mut kafka, mut ottla) = (KafkaBroker::start(&release), BrokerProcess::start(&SETTINGS));
+    let (mut kafka, mut ottla) = (KafkaBroker::start(&release), BrokerProcess::start(&OTTLA_SETTINGS));
     let (kafka_data, ottla_data) = (kafka.data_dir(), ottla.data_dir());
     let expected = release.run_clients(&[
         command(&["fill", &kafka.address, "k-", kafka_data.to_str().unwrap(), "transactions"]),
@@ -64,7 +64,7 @@ fn kafka_and_ottla_read_each_others_logs_after_stop_or_kill() {
     kafka.restart();
     let found = release.run_clients(&[command_for_topics(&["read", &kafka.address], &OTTLA_TOPICS)]);
     to_kafka::assert_no_log_warnings(&kafka.log());
-    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &expected));
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same_data(topic, &found, &expected));
     phase("killed and read");
 
     // Stop both brokers cleanly and restart Kafka with Ottla's logs and group offsets.
@@ -86,15 +86,15 @@ fn kafka_and_ottla_read_each_others_logs_after_stop_or_kill() {
     commands.extend(ottla_data_dirs.iter().flat_map(|dir| to_kafka::dump_commands(dir)));
     let found = release.run_clients(&commands);
     to_kafka::assert_no_log_warnings(&kafka.log());
-    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same(topic, &found, &expected));
+    OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_same_data(topic, &found, &expected));
     OTTLA_TOPICS.iter().for_each(|topic| to_kafka::assert_appended(topic, &found));
     assert!(found.lines_for("committed", "readers").contains(&"o-codecs-0 40 half"));
     to_kafka::assert_dumps_clean(&found, &ottla_data_dirs);
     phase("stopped and read");
 
-    for (ended, was_clean) in [(&killed, false), (&stopped, true)] {
-        from_kafka::assert_startup_rejects_kafka_directory(&ended.path().join("kafka"));
-        from_kafka::assert_logs_readable(&ended.path().join("kafka"), was_clean, &expected);
+    for (snapshot, was_clean) in [(&killed, false), (&stopped, true)] {
+        from_kafka::assert_startup_rejects_kafka_directory(&snapshot.path().join("kafka"));
+        from_kafka::assert_logs_readable(&snapshot.path().join("kafka"), was_clean, &expected);
     }
 }
 
@@ -114,6 +114,6 @@ fn mirror_both(release: &KafkaRelease, kafka: &str, ottla: &str, expected: &Clie
 
 /// Snapshots both data directories.
 fn snapshot_data_dirs(kafka_data: &Path, ottla_data: &Path, to: &Path) {
-    copy(kafka_data, &to.join("kafka"));
-    copy(ottla_data, &to.join("ottla"));
+    copy_dir(kafka_data, &to.join("kafka"));
+    copy_dir(ottla_data, &to.join("ottla"));
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::files::{copy, files_with_suffix};
+use crate::files::{copy_dir, files_with_suffix};
 use crate::kafka::{ClientOutput, command};
 
 /// Replaces Kafka's log of a topic with Ottla's, keeping Kafka's topic ID.
@@ -11,7 +11,7 @@ pub(crate) fn replace_kafka_log(ottla_data: &Path, kafka_data: &Path, topic: &st
     let name = format!("{topic}-0");
     let metadata = fs::read(kafka_data.join(&name).join("partition.metadata")).unwrap();
     fs::remove_dir_all(kafka_data.join(&name)).unwrap();
-    copy(&ottla_data.join(&name), &kafka_data.join(&name));
+    copy_dir(&ottla_data.join(&name), &kafka_data.join(&name));
     fs::write(kafka_data.join(&name).join("partition.metadata"), metadata).unwrap();
 }
 
@@ -25,19 +25,19 @@ pub(crate) fn delete_producer_snapshots(kafka_data: &Path, topic: &str) {
 
 /// Asserts that Kafka logged no warning or error about Ottla's logs.
 pub(crate) fn assert_no_log_warnings(log: &str) {
-    let about_logs = |line: &&str| {
-        let levels = line.contains("WARN") || line.contains("ERROR") || line.contains("FATAL");
-        levels
+    let is_log_warning = |line: &&str| {
+        let is_warning_or_error = line.contains("WARN") || line.contains("ERROR") || line.contains("FATAL");
+        is_warning_or_error
             && ["o-", "__consumer_offsets", "orrupt", "UnifiedLog", "LogLoader", "LogManager"]
                 .iter()
                 .any(|word| line.contains(word))
     };
-    let found: Vec<&str> = log.lines().filter(about_logs).collect();
+    let found: Vec<&str> = log.lines().filter(is_log_warning).collect();
     assert!(found.is_empty(), "{found:#?}");
 }
 
 /// Asserts that Kafka's consumer read the same data from Kafka as from Ottla.
-pub(crate) fn assert_same(topic: &str, on_kafka: &ClientOutput, on_ottla: &ClientOutput) {
+pub(crate) fn assert_same_data(topic: &str, on_kafka: &ClientOutput, on_ottla: &ClientOutput) {
     for kind in ["record", "range", "time"] {
         let (found, expected) = (on_kafka.lines_for(kind, topic), on_ottla.lines_for(kind, topic));
         assert!(!expected.is_empty());
@@ -58,9 +58,9 @@ pub(crate) fn assert_appended(topic: &str, found: &ClientOutput) {
 
 /// Returns `DumpLogSegments` commands that cover every file under a directory.
 pub(crate) fn dump_commands(dir: &Path) -> Vec<Vec<String>> {
-    let joined = |suffixes: &[&str], only: &str| {
+    let joined = |suffixes: &[&str], path_filter: &str| {
         let all = suffixes.iter().flat_map(|suffix| files_with_suffix(dir, suffix));
-        let names = all.filter(|path| is_segment(path) && path.to_string_lossy().contains(only));
+        let names = all.filter(|path| is_nonempty_partition_file(path) && path.to_string_lossy().contains(path_filter));
         names.map(|path| path.to_str().unwrap().to_owned()).collect::<Vec<_>>().join(",")
     };
     vec![
@@ -73,7 +73,7 @@ pub(crate) fn dump_commands(dir: &Path) -> Vec<Vec<String>> {
 }
 
 /// Whether this is a non-empty partition file. Unused indexes are empty.
-fn is_segment(path: &Path) -> bool {
+fn is_nonempty_partition_file(path: &Path) -> bool {
     !path.to_string_lossy().contains("ottla-metadata") && fs::metadata(path).unwrap().len() > 0
 }
 
@@ -85,7 +85,9 @@ pub(crate) fn assert_dumps_clean(found: &ClientOutput, dirs: &[PathBuf]) {
         assert!(lines.is_empty(), "{lines:#?}");
     }
     let count = |suffix: &str| -> usize {
-        dirs.iter().map(|dir| files_with_suffix(dir, suffix).iter().filter(|path| is_segment(path)).count()).sum()
+        dirs.iter()
+            .map(|dir| files_with_suffix(dir, suffix).iter().filter(|path| is_nonempty_partition_file(path)).count())
+            .sum()
     };
     assert_eq!(text.matches("passed sanity check").count(), count(".index") + count(".timeindex"));
     for dir in dirs {

@@ -29,7 +29,7 @@ use protocol::records::{Batch, BatchBuilder, Codec, patch};
 use protocol::wire::Records;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::command::ottla_path;
-use test_support::transactional_producer::read;
+use test_support::transactional_producer::read_visible_values;
 
 use self::coordinator_state::{await_transaction_markers, describe_transaction, producers};
 use self::state_listing::{leader_connection, list_state};
@@ -77,7 +77,7 @@ async fn assert_sample_loads(sample: &Path) {
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let stored = list_state(&cluster).await;
     let expected = fs::read_to_string(sample.with_extension("txt")).unwrap();
-    compare(&expected.lines().map(str::to_owned).collect::<Vec<_>>(), &stored, sample);
+    assert_same_state(&expected.lines().map(str::to_owned).collect::<Vec<_>>(), &stored, sample);
 
     assert_clients_continue(&cluster).await;
     let changed = list_state(&cluster).await;
@@ -88,7 +88,7 @@ async fn assert_sample_loads(sample: &Path) {
     }
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    compare(&changed, &list_state(&cluster).await, sample);
+    assert_same_state(&changed, &list_state(&cluster).await, sample);
 }
 
 fn with_lenient_settings(mut command: Command) -> Command {
@@ -96,12 +96,12 @@ fn with_lenient_settings(mut command: Command) -> Command {
     command
 }
 
-fn compare(expected: &[String], found: &[String], sample: &Path) {
-    let only_in = |these: &[String], those: &[String], mark: char| -> String {
-        let these = these.iter().filter(|line| !those.contains(line));
-        these.map(|line| format!("{mark} {line}\n")).collect()
+fn assert_same_state(expected: &[String], found: &[String], sample: &Path) {
+    let missing_from = |lines: &[String], others: &[String], mark: char| -> String {
+        let lines = lines.iter().filter(|line| !others.contains(line));
+        lines.map(|line| format!("{mark} {line}\n")).collect()
     };
-    let differences = only_in(expected, found, '-') + &only_in(found, expected, '+');
+    let differences = missing_from(expected, found, '-') + &missing_from(found, expected, '+');
     assert!(differences.is_empty(), "{} is read differently:\n{differences}", sample.display());
 }
 
@@ -131,10 +131,10 @@ async fn assert_idempotent_producer_continues(cluster: &Cluster) {
         state_listing::read_batches(&*leader_connection(cluster, &topic_partition).await, &topic_partition, 0).await;
     let (last, end) = (written.last().unwrap(), Batch::parse(written.last().unwrap()).unwrap().next_offset());
     let sender = Producer::new(cluster, client::Acks::All, Codec::None);
-    let mut again = BytesMut::from(&last[..]);
-    patch::set_base_offset(&mut again, 0);
-    let again = sender.send_batch(IDEMPOTENT_TOPIC, 0, again.freeze()).await.unwrap();
-    assert_eq!(again.base_offset, Batch::parse(last).unwrap().base_offset(), "the retry is deduplicated");
+    let mut resent = BytesMut::from(&last[..]);
+    patch::set_base_offset(&mut resent, 0);
+    let resent = sender.send_batch(IDEMPOTENT_TOPIC, 0, resent.freeze()).await.unwrap();
+    assert_eq!(resent.base_offset, Batch::parse(last).unwrap().base_offset(), "the retry is deduplicated");
     let epoch = i16::try_from(producer.producer_epoch).unwrap();
     for (skipped, expected) in [(1, None), (0, Some(end))] {
         let sequence = producer.last_sequence + 1 + skipped;
@@ -167,12 +167,12 @@ async fn assert_open_transaction_commits(cluster: &Cluster) {
     let response = leader_connection(cluster, &topic_partition).await.send_version(&request, 12).await.unwrap();
     assert_eq!(response.responses[0].partition_responses[0].error_code, ErrorCode::NONE);
 
-    let hidden = read(cluster, TRANSACTIONAL_TOPIC, 0, Isolation::ReadCommitted).await;
+    let before_commit = read_visible_values(cluster, TRANSACTIONAL_TOPIC, 0, Isolation::ReadCommitted).await;
     let end =
         EndTxnRequest { transactional_id: OPEN_TRANSACTION_ID.into(), producer_id, producer_epoch, committed: true };
     let coordinator = cluster.transaction_coordinator(OPEN_TRANSACTION_ID).await.unwrap();
     assert_eq!(coordinator.send(&end).await.unwrap().error_code, ErrorCode::NONE);
     await_transaction_markers(cluster).await;
-    let shown = read(cluster, TRANSACTIONAL_TOPIC, 0, Isolation::ReadCommitted).await;
-    assert_eq!(shown[hidden.len()..], [OPEN_TRANSACTION_ID, "more", "behind what is open", "more"]);
+    let after_commit = read_visible_values(cluster, TRANSACTIONAL_TOPIC, 0, Isolation::ReadCommitted).await;
+    assert_eq!(after_commit[before_commit.len()..], [OPEN_TRANSACTION_ID, "more", "behind what is open", "more"]);
 }

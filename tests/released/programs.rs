@@ -37,13 +37,13 @@ impl Interfaces {
     }
 
     /// Returns each released interface that `current` breaks, with a description of the change.
-    fn broken(&self, current: &Interfaces) -> BTreeMap<&str, String> {
-        let of_name = |(name, released): (&'_ String, _)| match current.0.get(name) {
+    fn breaking_changes(&self, current: &Interfaces) -> BTreeMap<&str, String> {
+        let describe_change = |(name, released): (&'_ String, _)| match current.0.get(name) {
             None => Some("is gone".to_owned()),
             Some(attributes) if is_compatible(released, attributes) => None,
             Some(_) => Some(format!("is now\n    {}", current.line(name))),
         };
-        self.0.iter().filter_map(|interface| Some((interface.0.as_str(), of_name(interface)?))).collect()
+        self.0.iter().filter_map(|interface| Some((interface.0.as_str(), describe_change(interface)?))).collect()
     }
 }
 
@@ -53,14 +53,14 @@ fn is_restriction(attribute: &str) -> bool {
 
 fn is_compatible(released: &BTreeSet<String>, current: &BTreeSet<String>) -> bool {
     let is_kept = |attribute: &String| is_restriction(attribute) || current.contains(attribute);
-    let is_no_narrower = |limit: &String| {
-        !is_restriction(limit) || released.iter().any(|released_limit| includes(limit, released_limit))
+    let is_not_stricter = |limit: &String| {
+        !is_restriction(limit) || released.iter().any(|released_limit| permits_all_of(limit, released_limit))
     };
-    released.iter().all(is_kept) && current.iter().all(is_no_narrower)
+    released.iter().all(is_kept) && current.iter().all(is_not_stricter)
 }
 
 /// Whether `limit` permits everything that `released_limit` permitted.
-fn includes(limit: &str, released_limit: &str) -> bool {
+fn permits_all_of(limit: &str, released_limit: &str) -> bool {
     let number =
         |text: &str| text.parse::<i128>().unwrap_or_else(|_| panic!("no number in {limit} or {released_limit}"));
     match (limit.split_once('='), released_limit.split_once('=')) {
@@ -77,29 +77,31 @@ fn includes(limit: &str, released_limit: &str) -> bool {
 async fn released_interfaces_are_still_present() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/programs.txt");
     let released = Interfaces::parse(fs::read_to_string(&path).unwrap_or_default().lines());
-    let mut lines = cli::command_lines();
+    let mut lines = cli::interface_lines();
     lines.extend(settings::lines());
     lines.extend(image::lines());
     lines.extend(chart::lines());
     lines.extend(broker::lines().await);
     let current = Interfaces::parse(lines);
 
-    let broken = released.broken(&current);
+    let breaking_changes = released.breaking_changes(&current);
     if std::env::var_os("UPDATE").is_some() {
         let names: BTreeSet<&String> = released.0.keys().chain(current.0.keys()).collect();
-        let line =
-            |name: &&String| if broken.contains_key(name.as_str()) { released.line(name) } else { current.line(name) };
+        let line = |name: &&String| {
+            if breaking_changes.contains_key(name.as_str()) { released.line(name) } else { current.line(name) }
+        };
         fs::write(&path, names.iter().map(|name| line(name) + "\n").collect::<String>()).unwrap();
     }
     let report: String =
-        broken.iter().map(|(name, change)| format!("  {}\n  {change}\n", released.line(name))).collect();
-    assert!(broken.is_empty(), "breaking changes since the last release:\n{report}");
+        breaking_changes.iter().map(|(name, change)| format!("  {}\n  {change}\n", released.line(name))).collect();
+    assert!(breaking_changes.is_empty(), "breaking changes since the last release:\n{report}");
 }
 
 #[test]
 fn additions_are_compatible_and_removals_are_breaking() {
-    let check =
-        |released: &str, current: &str| Interfaces::parse([released]).broken(&Interfaces::parse([current])).is_empty();
+    let check = |released: &str, current: &str| {
+        Interfaces::parse([released]).breaking_changes(&Interfaces::parse([current])).is_empty()
+    };
     for (released, current) in [
         ("a: int default=1", "a: int default=1 dynamic"),
         ("a: from=1 to=5", "a: from=0 to=6"),

@@ -19,7 +19,7 @@ fn exposed(samples: &Samples) -> BTreeSet<String> {
     samples.0.keys().map(|sample| sample.split('{').next().unwrap().to_owned()).collect()
 }
 
-fn read(file: &str) -> String {
+fn read_alerts_file(file: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("k8s/alerts").join(file)).unwrap()
 }
 
@@ -30,14 +30,14 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     let broker = BrokerProcess::start(&[listeners, "ottla.users=alice:a-secret", "authorizer.class.name="]);
     let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));
-    let rules = read("rules.yaml");
+    let rules = read_alerts_file("rules.yaml");
     let wanted: BTreeSet<String> =
         rules.lines().filter(|line| line.trim_start().starts_with("expr:")).flat_map(metric_names).collect();
     assert!(wanted.len() >= 15, "{wanted:?}");
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "alerts use missing metrics {missing:?}");
 
-    let dashboard: serde_json::Value = serde_json::from_str(&read("dashboard.json")).unwrap();
+    let dashboard: serde_json::Value = serde_json::from_str(&read_alerts_file("dashboard.json")).unwrap();
     let panels = dashboard["panels"].as_array().unwrap();
     let targets = panels.iter().flat_map(|panel| panel["targets"].as_array().unwrap());
     let wanted: BTreeSet<String> = targets.flat_map(|target| metric_names(target["expr"].as_str().unwrap())).collect();
@@ -109,7 +109,7 @@ const THIRD_PARTY_DASHBOARD_METRICS: &str = "\
     kafka_server_transaction_coordinator_metrics_{partition_load_time_avg,partition_load_time_max}";
 
 #[tokio::test]
-async fn every_query_of_common_dashboards_finds_its_series() {
+async fn metrics_of_third_party_dashboards_are_exposed() {
     let broker = BrokerProcess::start(&[]);
     let _activity = generate_activity(&broker).await;
     let exposed = exposed(&scrape(&broker));

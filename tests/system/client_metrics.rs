@@ -62,14 +62,14 @@ async fn get_subscriptions(connection: &Connection, client_instance_id: Uuid) ->
 /// Whether the broker advertises the telemetry APIs to a new connection.
 async fn is_advertised(broker: &BrokerProcess) -> bool {
     let connection = connect(broker, "newcomer").await;
-    let (subscriptions_version, push) =
+    let (subscriptions_version, push_version) =
         (connection.version_of::<GetTelemetrySubscriptionsRequest>(), connection.version_of::<PushTelemetryRequest>());
-    assert_eq!(subscriptions_version, push);
+    assert_eq!(subscriptions_version, push_version);
     subscriptions_version.is_some()
 }
 
-async fn push(connection: &Connection, push: &PushTelemetryRequest) -> ErrorCode {
-    connection.send_version(push, 0).await.unwrap().error_code
+async fn push(connection: &Connection, request: &PushTelemetryRequest) -> ErrorCode {
+    connection.send_version(request, 0).await.unwrap().error_code
 }
 
 /// Encodes a length-delimited Protobuf field.

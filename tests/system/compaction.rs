@@ -129,14 +129,14 @@ fn cleaner_pass_key_counts(broker: &BrokerProcess) -> Vec<usize> {
 
 #[tokio::test]
 async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
-    const MANY: usize = 70_000;
+    const KEY_COUNT: usize = 70_000;
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let mut broker = start_on(&directory, &["log.cleaner.enable=false"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, TOPIC, 1, &[("cleanup.policy", "compact"), ("segment.bytes", "1048576")]).await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let timestamp_ms = now_ms();
-    let keys: Vec<usize> = (0..MANY).collect();
+    let keys: Vec<usize> = (0..KEY_COUNT).collect();
     for chunk in keys.chunks(5_000) {
         let record = |key: &usize| OutgoingRecord {
             key: Some(format!("key {key}").into()),
@@ -164,7 +164,7 @@ async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
         cleaner_pass_key_counts(&broker)
     );
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(consume_offsets(&cluster, TOPIC, 0, MANY as i64).await.len(), MANY, "all keys are distinct");
+    assert_eq!(consume_offsets(&cluster, TOPIC, 0, KEY_COUNT as i64).await.len(), KEY_COUNT, "all keys are distinct");
 }
 
 /// Appends one record.
@@ -193,13 +193,13 @@ async fn read_key_values(cluster: &Cluster, topic: &str, end: i64) -> Vec<(Strin
 async fn min_and_max_compaction_lag_and_delete_retention_apply() {
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=20"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    let (compact, short) = (("cleanup.policy", "compact"), ("segment.ms", "100"));
+    let (compact, short_segments) = (("cleanup.policy", "compact"), ("segment.ms", "100"));
     // By dirty ratio alone, the first topic would never be compacted and the second always.
-    let never =
+    let overdue_configs =
         [("min.cleanable.dirty.ratio", "1.0"), ("max.compaction.lag.ms", "200"), ("delete.retention.ms", "100")];
-    let always = [("min.cleanable.dirty.ratio", "0.0"), ("min.compaction.lag.ms", "3600000")];
-    create_topic(&cluster, "overdue", 1, &[&[compact, short], &never[..]].concat()).await;
-    create_topic(&cluster, "young", 1, &[&[compact, short], &always[..]].concat()).await;
+    let young_configs = [("min.cleanable.dirty.ratio", "0.0"), ("min.compaction.lag.ms", "3600000")];
+    create_topic(&cluster, "overdue", 1, &[&[compact, short_segments], &overdue_configs[..]].concat()).await;
+    create_topic(&cluster, "young", 1, &[&[compact, short_segments], &young_configs[..]].concat()).await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     let start_ms = now_ms() - 10_000;
     let written = [("a", Some("1")), ("b", Some("1")), ("a", None), ("b", Some("2"))];
@@ -212,14 +212,15 @@ async fn min_and_max_compaction_lag_and_delete_retention_apply() {
     loop {
         put(&mut producer, "overdue", "last", Some("x"), now_ms()).await;
         end += 1;
-        let left = read_key_values(&cluster, "overdue", end).await;
-        let of_a: Vec<_> = left.iter().filter(|(key, _)| key == "a").collect();
-        let of_b: Vec<_> = left.iter().filter(|(key, _)| key == "b").map(|(_, value)| value.as_deref()).collect();
-        assert_eq!(of_b.last(), Some(&Some("2")));
-        if of_a.is_empty() && of_b.len() == 1 {
+        let remaining = read_key_values(&cluster, "overdue", end).await;
+        let a_records: Vec<_> = remaining.iter().filter(|(key, _)| key == "a").collect();
+        let b_values: Vec<_> =
+            remaining.iter().filter(|(key, _)| key == "b").map(|(_, value)| value.as_deref()).collect();
+        assert_eq!(b_values.last(), Some(&Some("2")));
+        if a_records.is_empty() && b_values.len() == 1 {
             break;
         }
-        assert!(started.elapsed() < DEADLINE, "{left:?} was not removed:\n{}", broker.log());
+        assert!(started.elapsed() < DEADLINE, "{remaining:?} was not removed:\n{}", broker.log());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     let all = written.map(|(key, value)| (key.to_owned(), value.map(str::to_owned)));

@@ -39,7 +39,7 @@ async fn describe_config(cluster: &Cluster, broker: &str, key: &str) -> Describe
     response.results[0].configs[0].clone()
 }
 
-async fn value(cluster: &Cluster, key: &str) -> Option<String> {
+async fn config_value(cluster: &Cluster, key: &str) -> Option<String> {
     describe_config(cluster, "1", key).await.value
 }
 
@@ -78,17 +78,21 @@ async fn ignored_and_unknown_settings_log_a_warning() {
 async fn dynamic_setting_applies_once_acknowledged() {
     let mut broker = BrokerProcess::start(&["log.retention.ms=1000"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(value(&cluster, "log.retention.ms").await.as_deref(), Some("1000"));
+    assert_eq!(config_value(&cluster, "log.retention.ms").await.as_deref(), Some("1000"));
     assert_eq!(alter(&cluster, "1", "log.retention.ms", "2000").await, ErrorCode::NONE);
-    assert_eq!(value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"));
-    for (name, wrong) in [("log.dirs", "/elsewhere"), ("log.retention.ms", "soon"), ("log.retention.ms", "0")] {
-        assert_eq!(alter(&cluster, "1", name, wrong).await, ErrorCode::INVALID_REQUEST, "{name}={wrong}");
+    assert_eq!(config_value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"));
+    for (name, invalid_value) in [("log.dirs", "/elsewhere"), ("log.retention.ms", "soon"), ("log.retention.ms", "0")] {
+        assert_eq!(
+            alter(&cluster, "1", name, invalid_value).await,
+            ErrorCode::INVALID_REQUEST,
+            "{name}={invalid_value}"
+        );
     }
 
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"), "the setting is persisted");
+    assert_eq!(config_value(&cluster, "log.retention.ms").await.as_deref(), Some("2000"), "the setting is persisted");
 }
 
 #[tokio::test]
@@ -110,8 +114,8 @@ async fn advertised_address_defaults_to_connection_address() {
 async fn ignored_setting_can_be_altered_dynamically_with_a_warning() {
     let mut broker = BrokerProcess::start(&["num.io.threads=8"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    let (dynamic, dynamic_default, fixed) = (2, 3, 4);
-    assert_eq!(describe_config(&cluster, "1", "num.io.threads").await.config_source, fixed);
+    let (dynamic, dynamic_default, static_source) = (2, 3, 4);
+    assert_eq!(describe_config(&cluster, "1", "num.io.threads").await.config_source, static_source);
     for (broker_id, name, value, source) in [
         ("", "num.io.threads", "12", dynamic_default),
         ("1", "num.io.threads", "16", dynamic),
@@ -128,7 +132,7 @@ async fn ignored_setting_can_be_altered_dynamically_with_a_warning() {
     broker.crash();
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    assert_eq!(value(&cluster, "num.io.threads").await.as_deref(), Some("16"), "the setting is persisted");
+    assert_eq!(config_value(&cluster, "num.io.threads").await.as_deref(), Some("16"), "the setting is persisted");
 }
 
 #[tokio::test]

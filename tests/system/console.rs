@@ -83,9 +83,9 @@ fn console_alters_and_purges_a_topic() {
     for wrong in ["?before=2", "?partition=1&befor=2", "?partition=1&before=-1"] {
         assert_eq!(purge(wrong)["error"], "INVALID_REQUEST", "nothing is deleted by mistake: {wrong}");
     }
-    let left = api(&broker, "GET", "topics/t/messages?from=oldest&format=csv", "");
-    assert!(left.head.contains("attachment; filename=\"t.csv\""), "{}", left.head);
-    assert_eq!(left.body.lines().count(), 2, "{}", left.body);
+    let remaining = api(&broker, "GET", "topics/t/messages?from=oldest&format=csv", "");
+    assert!(remaining.head.contains("attachment; filename=\"t.csv\""), "{}", remaining.head);
+    assert_eq!(remaining.body.lines().count(), 2, "{}", remaining.body);
     assert_eq!(purge("")["partitions"][1], json!({ "partition": 1, "first_offset": 3 }));
 }
 
@@ -147,7 +147,7 @@ fn undecodable_record_reports_decode_error() {
 }
 
 #[test]
-fn one_record_is_fetched_whole_by_its_offset() {
+fn single_record_is_fetched_untruncated_by_offset() {
     let broker = BrokerProcess::start(&[]);
     api_json(&broker, "POST", "topics", r#"{"name": "t", "partitions": 1}"#);
     let large = "x".repeat(100_000);
@@ -180,7 +180,7 @@ fn broker_settings_hide_secrets() {
 }
 
 #[test]
-fn a_user_without_cluster_permissions_is_identified_but_cannot_read_broker_settings() {
+fn user_without_cluster_permissions_is_identified_but_cannot_read_broker_settings() {
     let broker =
         BrokerProcess::start(&["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"]);
     let me = api_json(&broker, "GET", "me", "");

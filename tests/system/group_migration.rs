@@ -25,8 +25,8 @@ struct ClassicMember {
 
 impl ClassicMember {
     async fn join(&mut self) -> JoinGroupResponse {
-        let wanted = ConsumerProtocolSubscription { topics: vec!["work".into()], ..Default::default() };
-        let metadata = internal::encode(&wanted, 1);
+        let subscription = ConsumerProtocolSubscription { topics: vec!["work".into()], ..Default::default() };
+        let metadata = internal::encode(&subscription, 1);
         let request = JoinGroupRequest {
             group_id: GROUP.into(),
             session_timeout_ms: 30_000,
@@ -44,14 +44,14 @@ impl ClassicMember {
 
     /// Sends SyncGroup, with `assignment` if this member is the leader. Returns the assigned partitions.
     async fn sync(&mut self, assignment: Option<Bytes>) -> Vec<i32> {
-        let own = |assignment| SyncGroupRequestAssignment { member_id: self.member_id.clone(), assignment };
+        let own_assignment = |assignment| SyncGroupRequestAssignment { member_id: self.member_id.clone(), assignment };
         let request = SyncGroupRequest {
             group_id: GROUP.into(),
             generation_id: self.generation_id,
             member_id: self.member_id.clone(),
             protocol_type: Some("consumer".into()),
             protocol_name: Some("range".into()),
-            assignments: assignment.map(own).into_iter().collect(),
+            assignments: assignment.map(own_assignment).into_iter().collect(),
             ..Default::default()
         };
         let response = self.connection.send(&request).await.unwrap();
@@ -77,14 +77,14 @@ fn assignment_of_all_partitions() -> Bytes {
 }
 
 fn heartbeat(member_epoch: i32) -> ConsumerGroupHeartbeatRequest {
-    let joins = member_epoch == 0;
+    let is_joining = member_epoch == 0;
     ConsumerGroupHeartbeatRequest {
         group_id: GROUP.into(),
         member_id: "new".into(),
         member_epoch,
-        rebalance_timeout_ms: if joins { 60_000 } else { -1 },
-        subscribed_topic_names: joins.then(|| vec!["work".into()]),
-        topic_partitions: joins.then(Vec::new),
+        rebalance_timeout_ms: if is_joining { 60_000 } else { -1 },
+        subscribed_topic_names: is_joining.then(|| vec!["work".into()]),
+        topic_partitions: is_joining.then(Vec::new),
         ..Default::default()
     }
 }
@@ -102,55 +102,55 @@ async fn group_migrates_from_classic_to_consumer_and_back_across_crashes() {
     create_topic(&cluster, "work", 4, &[]).await;
     cluster.coordinator(GROUP).await.unwrap();
     let connect = async |broker: &BrokerProcess| Connection::connect(&broker.address, "old").await.unwrap();
-    let mut old = ClassicMember { connection: connect(&broker).await, member_id: String::new(), generation_id: -1 };
-    old.join().await;
-    assert_eq!(old.sync(Some(assignment_of_all_partitions())).await, [0, 1, 2, 3]);
-    assert_eq!(old.heartbeat().await, ErrorCode::NONE);
+    let mut classic = ClassicMember { connection: connect(&broker).await, member_id: String::new(), generation_id: -1 };
+    classic.join().await;
+    assert_eq!(classic.sync(Some(assignment_of_all_partitions())).await, [0, 1, 2, 3]);
+    assert_eq!(classic.heartbeat().await, ErrorCode::NONE);
 
-    let joined = old.connection.send(&heartbeat(0)).await.unwrap();
+    let joined = classic.connection.send(&heartbeat(0)).await.unwrap();
     assert_eq!((joined.error_code, joined.member_epoch), (ErrorCode::NONE, 2));
     assert_eq!(joined.assignment.unwrap().topic_partitions.len(), 0, "the classic member owns all partitions");
-    assert_eq!(group_type(&old.connection).await.0, "consumer");
+    assert_eq!(group_type(&classic.connection).await.0, "consumer");
 
     broker.crash();
     let mut broker = broker.restart();
-    old.connection = connect(&broker).await;
-    assert_eq!(old.heartbeat().await, ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(old.join().await.leader, "", "the group has no leader");
-    assert_eq!((old.generation_id, old.sync(None).await.len()), (2, 2));
-    assert_eq!(old.heartbeat().await, ErrorCode::NONE);
-    let response = old.connection.send(&heartbeat(2)).await.unwrap();
+    classic.connection = connect(&broker).await;
+    assert_eq!(classic.heartbeat().await, ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(classic.join().await.leader, "", "the group has no leader");
+    assert_eq!((classic.generation_id, classic.sync(None).await.len()), (2, 2));
+    assert_eq!(classic.heartbeat().await, ErrorCode::NONE);
+    let response = classic.connection.send(&heartbeat(2)).await.unwrap();
     assert_eq!(response.assignment.unwrap().topic_partitions[0].partitions.len(), 2);
     let describe = ConsumerGroupDescribeRequest { group_ids: vec![GROUP.into()], ..Default::default() };
-    let described = old.connection.send(&describe).await.unwrap().groups.remove(0);
+    let described = classic.connection.send(&describe).await.unwrap().groups.remove(0);
     let mut types: Vec<i8> = described.members.iter().map(|member| member.member_type).collect();
     types.sort_unstable();
     assert_eq!((described.group_state.as_str(), types), ("Stable", vec![0, 1]));
 
-    let left = old.connection.send(&heartbeat(-1)).await.unwrap();
+    let left = classic.connection.send(&heartbeat(-1)).await.unwrap();
     assert_eq!(left.error_code, ErrorCode::NONE);
     broker.crash();
     let broker = broker.restart();
-    old.connection = connect(&broker).await;
-    assert_eq!(old.heartbeat().await, ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(group_type(&old.connection).await, ("classic".into(), "PreparingRebalance".into()));
-    assert_eq!(old.join().await.leader, old.member_id);
-    assert_eq!((old.generation_id, old.sync(Some(assignment_of_all_partitions())).await.len()), (3, 4));
-    assert_eq!(group_type(&old.connection).await, ("classic".into(), "Stable".into()));
+    classic.connection = connect(&broker).await;
+    assert_eq!(classic.heartbeat().await, ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(group_type(&classic.connection).await, ("classic".into(), "PreparingRebalance".into()));
+    assert_eq!(classic.join().await.leader, classic.member_id);
+    assert_eq!((classic.generation_id, classic.sync(Some(assignment_of_all_partitions())).await.len()), (3, 4));
+    assert_eq!(group_type(&classic.connection).await, ("classic".into(), "Stable".into()));
 }
 
 #[tokio::test]
-async fn a_group_that_may_not_be_upgraded_stays_classic() {
+async fn group_stays_classic_when_migration_policy_forbids_upgrade() {
     let broker =
         BrokerProcess::start(&["group.consumer.migration.policy=Downgrade", "group.initial.rebalance.delay.ms=0"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "work", 4, &[]).await;
     cluster.coordinator(GROUP).await.unwrap();
     let connection = Connection::connect(&broker.address, "old").await.unwrap();
-    let mut old = ClassicMember { connection, member_id: String::new(), generation_id: -1 };
-    old.join().await;
-    old.sync(Some(assignment_of_all_partitions())).await;
-    let rejected = old.connection.send(&heartbeat(0)).await.unwrap();
+    let mut classic = ClassicMember { connection, member_id: String::new(), generation_id: -1 };
+    classic.join().await;
+    classic.sync(Some(assignment_of_all_partitions())).await;
+    let rejected = classic.connection.send(&heartbeat(0)).await.unwrap();
     assert_eq!(rejected.error_code, ErrorCode::GROUP_ID_NOT_FOUND);
-    assert_eq!(old.heartbeat().await, ErrorCode::NONE);
+    assert_eq!(classic.heartbeat().await, ErrorCode::NONE);
 }

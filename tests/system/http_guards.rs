@@ -103,7 +103,7 @@ fn registry_rejects_dns_rebinding_hosts() {
 }
 
 #[test]
-fn confluents_cors_and_mutability_variables_apply() {
+fn confluent_cors_and_mode_mutability_variables_apply() {
     let mut command = Command::new(ottla_path());
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_ORIGIN", "https://ui.example");
     command.env("SCHEMA_REGISTRY_ACCESS_CONTROL_ALLOW_METHODS", "GET,POST,PUT");
@@ -158,7 +158,7 @@ fn http_rejects_credentials_that_kafka_listeners_reject() {
         let claims = base64::encode_url(format!(r#"{{"sub":"{subject}","iat":0,"exp":9999999999}}"#).as_bytes());
         format!("Authorization: Bearer {}.{claims}.", base64::encode_url(br#"{"alg":"none"}"#))
     };
-    // A forwarded request counts as remote. The local one goes first, so that its cached login is tried for the other.
+    // A forwarded request counts as remote. The local one goes first, so the remote one hits the credential cache.
     let statuses = |authorization: String| {
         [&[&authorization[..]][..], &[&authorization, "X-Forwarded-For: 192.0.2.1"]]
             .map(|headers| request(&address, "GET /subjects", headers).status)

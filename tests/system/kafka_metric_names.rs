@@ -12,8 +12,8 @@ use test_support::topics::{create_topic, now_ms};
 
 use crate::metrics::{Samples, generate_activity, scrape};
 
-const GROUPS: &str = "kafka_server_group_coordinator_metrics";
-const MANAGER: &str = "kafka_coordinator_group_groupmetadatamanager";
+const GROUP_COORDINATOR_PREFIX: &str = "kafka_server_group_coordinator_metrics";
+const METADATA_MANAGER_PREFIX: &str = "kafka_coordinator_group_groupmetadatamanager";
 /// An OffsetCommit version in which the client sets the retention time.
 const RETENTION_VERSION: i16 = 2;
 
@@ -77,29 +77,31 @@ async fn groups_of_both_protocols_are_counted_with_their_offsets() {
     let connection = cluster.any().await.unwrap();
     join_and_reconcile(&cluster, &connection, "modern").await;
     commit_expire_and_delete_offsets(&connection, "work").await;
-    let grown = |name: &str, by: f64| (format!("{GROUPS}_{name}"), before.value(&format!("{GROUPS}_{name}")) + by);
+    let increased_by = |name: &str, by: f64| {
+        (format!("{GROUP_COORDINATOR_PREFIX}_{name}"), before.value(&format!("{GROUP_COORDINATOR_PREFIX}_{name}")) + by)
+    };
     let samples = scrape_until(
         &broker,
         &[
-            grown("offset_commit_count", 2.0),
-            grown("offset_deletion_count", 1.0),
-            grown("offset_expiration_count", 1.0),
-            grown("consumer_group_rebalance_count", 1.0),
-            grown("offset_count", 0.0),
-            (format!("{MANAGER}_numgroups"), 2.0),
-            (format!("{MANAGER}_numgroupsstable"), 2.0),
-            (format!("{MANAGER}_numgroupsempty"), 0.0),
-            (format!("{GROUPS}_group_count{{protocol=\"classic\"}}"), 1.0),
-            (format!("{GROUPS}_group_count{{protocol=\"consumer\"}}"), 1.0),
-            (format!("{GROUPS}_classic_group_count{{state=\"Stable\"}}"), 1.0),
-            (format!("{GROUPS}_consumer_group_count{{state=\"Stable\"}}"), 1.0),
-            (format!("{GROUPS}_consumer_group_count{{state=\"Reconciling\"}}"), 0.0),
+            increased_by("offset_commit_count", 2.0),
+            increased_by("offset_deletion_count", 1.0),
+            increased_by("offset_expiration_count", 1.0),
+            increased_by("consumer_group_rebalance_count", 1.0),
+            increased_by("offset_count", 0.0),
+            (format!("{METADATA_MANAGER_PREFIX}_numgroups"), 2.0),
+            (format!("{METADATA_MANAGER_PREFIX}_numgroupsstable"), 2.0),
+            (format!("{METADATA_MANAGER_PREFIX}_numgroupsempty"), 0.0),
+            (format!("{GROUP_COORDINATOR_PREFIX}_group_count{{protocol=\"classic\"}}"), 1.0),
+            (format!("{GROUP_COORDINATOR_PREFIX}_group_count{{protocol=\"consumer\"}}"), 1.0),
+            (format!("{GROUP_COORDINATOR_PREFIX}_classic_group_count{{state=\"Stable\"}}"), 1.0),
+            (format!("{GROUP_COORDINATOR_PREFIX}_consumer_group_count{{state=\"Stable\"}}"), 1.0),
+            (format!("{GROUP_COORDINATOR_PREFIX}_consumer_group_count{{state=\"Reconciling\"}}"), 0.0),
         ],
     )
     .await;
-    assert!(samples.value(&format!("{MANAGER}_numoffsets")) >= 1.0);
+    assert!(samples.value(&format!("{METADATA_MANAGER_PREFIX}_numoffsets")) >= 1.0);
     for suffix in ["offset_commit", "offset_deletion", "offset_expiration", "consumer_group_rebalance"] {
-        let rate = samples.value(&format!("{GROUPS}_{suffix}_rate"));
+        let rate = samples.value(&format!("{GROUP_COORDINATOR_PREFIX}_{suffix}_rate"));
         assert!(rate > 0.0 && rate < 1.0, "{suffix}: {rate} per second");
     }
 }
@@ -158,15 +160,15 @@ async fn raft_metrics_report_offsets_rates_and_latencies() {
     let before = scrape(&broker);
     create_topic(&cluster, "work", 1, &[]).await;
     let after = scrape(&broker);
-    let both = |name: &str| (before.value(name), after.value(name));
-    let (offset, later) = both(&controller("lastappliedrecordoffset"));
+    let before_and_after = |name: &str| (before.value(name), after.value(name));
+    let (offset, later) = before_and_after(&controller("lastappliedrecordoffset"));
     assert!(later > offset && offset > 0.0, "{offset} {later}");
-    let (written_ms, later_ms) = both(&controller("lastappliedrecordtimestamp"));
+    let (written_ms, later_ms) = before_and_after(&controller("lastappliedrecordtimestamp"));
     assert!(later_ms >= written_ms && (now_ms() as f64 - later_ms).abs() < 60_000.0, "{written_ms} {later_ms}");
     assert_eq!(after.value(&controller("lastappliedrecordlagms")), 0.0);
     assert_eq!(after.value(&controller("metadataerrorcount")), 0.0);
     for prefix in ["kafka_server_raftmetrics", "kafka_server_raft_metrics"] {
-        let (rate, later) = both(&format!("{prefix}_append_records_rate"));
+        let (rate, later) = before_and_after(&format!("{prefix}_append_records_rate"));
         assert!(later > rate && rate > 0.0, "{rate} {later}");
         let [mean, longest] = ["avg", "max"].map(|suffix| after.value(&format!("{prefix}_commit_latency_{suffix}")));
         assert!(mean > 0.0 && mean <= longest + 0.001, "{mean} {longest}");

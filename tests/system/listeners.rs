@@ -38,7 +38,7 @@ async fn localhost_and_wildcard_listen_on_ipv4_and_ipv6() {
 }
 
 #[tokio::test]
-async fn an_ipv6_address_needs_no_brackets_where_a_port_follows() {
+async fn ipv6_listener_address_is_accepted_without_brackets() {
     if !loopbacks().contains(&"[::1]") {
         return;
     }

@@ -106,11 +106,11 @@ impl ObservedValues {
                     family = rest.split(' ').next().unwrap().to_owned();
                     self.0.entry(family.clone()).or_default();
                 } else if !line.starts_with('#') {
-                    let (sample, distinct_values) = line.rsplit_once(' ').unwrap();
+                    let (sample, value) = line.rsplit_once(' ').unwrap();
                     // The directory label differs between brokers.
                     let sample = if sample.contains("{dir=") { family.clone() } else { sample.to_owned() };
                     let samples = self.0.get_mut(&family).unwrap();
-                    samples.entry(sample).or_default().insert(distinct_values.to_owned());
+                    samples.entry(sample).or_default().insert(value.to_owned());
                 }
             }
         }
@@ -187,7 +187,7 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     let connection = cluster.any().await.unwrap();
     for round in 0..3 {
         exercise_produce_and_fetch(&cluster, &connection, round).await;
-        let _half = send_foreign_protocols(&broker);
+        let _incomplete = send_foreign_protocols(&broker);
         observed.scrape(&broker);
     }
     commit_expire_and_delete_offsets(&connection, "work").await;
@@ -247,16 +247,16 @@ fn fetch_request(topic: &str, fetch_offset: i64, max_wait_ms: i32) -> FetchReque
 
 /// Sends HTTP and TLS to the Kafka port, and leaves one request incomplete.
 fn send_foreign_protocols(broker: &BrokerProcess) -> TcpStream {
-    for hello in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 3]] {
+    for first_bytes in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0x16, 3, 1, 0, 5, 1, 0, 0, 1, 3]] {
         let mut stream = TcpStream::connect(&broker.address).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
-        stream.write_all(hello).unwrap();
+        stream.write_all(first_bytes).unwrap();
         let _ = stream.read_to_end(&mut Vec::new());
     }
-    let mut half = TcpStream::connect(&broker.address).unwrap();
-    half.write_all(&1_000_000_u32.to_be_bytes()).unwrap();
-    half.write_all(&[0; 200_000]).unwrap();
-    half
+    let mut incomplete = TcpStream::connect(&broker.address).unwrap();
+    incomplete.write_all(&1_000_000_u32.to_be_bytes()).unwrap();
+    incomplete.write_all(&[0; 200_000]).unwrap();
+    incomplete
 }
 
 /// Advances and empties the group, adds partitions to a topic and deletes a first record.
@@ -264,15 +264,15 @@ async fn exercise_groups_and_admin(cluster: &Cluster, mut member: GroupConsumer)
     member.next(DEADLINE).await.unwrap().expect("another record");
     member.commit().await.unwrap();
     member.leave().await.unwrap();
-    let both =
+    let config =
         GroupConfig { start: StartOffset::Earliest, commit_interval: None, ..GroupConfig::new("workers", &["struck"]) };
-    let mut member = GroupConsumer::new(cluster, both);
+    let mut member = GroupConsumer::new(cluster, config);
     member.next(DEADLINE).await.unwrap().expect("a record of another topic");
     member.commit().await.unwrap();
     member.leave().await.unwrap();
     let connection = cluster.any().await.unwrap();
-    let wider = CreatePartitionsTopic { name: "small".into(), count: 2, assignments: None };
-    let request = CreatePartitionsRequest { topics: vec![wider], timeout_ms: 10_000, validate_only: false };
+    let add_partitions = CreatePartitionsTopic { name: "small".into(), count: 2, assignments: None };
+    let request = CreatePartitionsRequest { topics: vec![add_partitions], timeout_ms: 10_000, validate_only: false };
     let response = connection.send(&request).await.unwrap();
     assert!(!response.results[0].error_code.is_error(), "{response:?}");
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 1 }];
@@ -379,8 +379,8 @@ async fn make_cleaner_fail(broker: &BrokerProcess, observed: &mut ObservedValues
     while observed.distinct_values("ottla_cleaner_failures_total") < 2 {
         assert!(started.elapsed() < DEADLINE, "[timeout] the cleaner did not fail");
         let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-        let again = OutgoingRecord { key: Some("key".into()), timestamp_ms: now_ms(), ..Default::default() };
-        producer.send("latest", 0, &[again]).await.unwrap();
+        let record = OutgoingRecord { key: Some("key".into()), timestamp_ms: now_ms(), ..Default::default() };
+        producer.send("latest", 0, &[record]).await.unwrap();
         observed.scrape(broker);
     }
 }

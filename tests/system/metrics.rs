@@ -131,11 +131,11 @@ async fn transaction_metrics_count_commits_aborts_and_timeouts() {
     ]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "work", 1, &[]).await;
-    for (id, ends) in [("one", Some(true)), ("two", Some(true)), ("three", Some(false)), ("late", None)] {
-        let timeout_ms = if ends.is_some() { 60_000 } else { 100 };
+    for (id, commit) in [("one", Some(true)), ("two", Some(true)), ("three", Some(false)), ("late", None)] {
+        let timeout_ms = if commit.is_some() { 60_000 } else { 100 };
         let mut producer = RawTransactionalProducer::init(&cluster, id, TransactionProtocol::V2, timeout_ms).await;
         assert_eq!(producer.send("work", 0, &["a"]).await, ErrorCode::NONE);
-        if let Some(committed) = ends {
+        if let Some(committed) = commit {
             assert_eq!(producer.end(committed).await, ErrorCode::NONE);
         }
     }
@@ -203,7 +203,7 @@ async fn offset_metric_matches_consumed_records() {
 }
 
 #[tokio::test]
-async fn labels_are_bounded_however_many_partitions_there_are() {
+async fn metric_cardinality_is_bounded_by_partition_and_group_limits() {
     let broker = BrokerProcess::start(&["ottla.metrics.partitions.max=10", "ottla.metrics.groups.max=0"]);
     let (cluster, _member) = generate_activity(&broker).await;
     create_topic(&cluster, "wide", 9, &[]).await;
@@ -234,28 +234,28 @@ async fn labels_are_bounded_however_many_partitions_there_are() {
 async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
-    let few = get(&broker.http_address(), "/metrics").body;
+    let without_topics = get(&broker.http_address(), "/metrics").body;
     for topic in 0..10 {
         create_topic(&cluster, &format!("a-topic-with-an-ordinary-name-{topic}"), 100, &[]).await;
     }
-    let many = get(&broker.http_address(), "/metrics").body;
+    let with_topics = get(&broker.http_address(), "/metrics").body;
     // 16 samples per partition, 21 per topic, and a few for the APIs that created them.
-    let grown = many.lines().count() - few.lines().count();
+    let grown = with_topics.lines().count() - without_topics.lines().count();
     assert!((16_000..16_000 + 10 * 21 + 200).contains(&grown), "{grown} lines more");
-    let bytes_each = (many.len() - few.len()) / grown;
+    let bytes_each = (with_topics.len() - without_topics.len()) / grown;
     assert!(bytes_each < 110, "{bytes_each} bytes per line");
-    assert!(few.len() < 64 << 10, "{} bytes without topics", few.len());
+    assert!(without_topics.len() < 64 << 10, "{} bytes without topics", without_topics.len());
     let before = broker.resident_bytes();
     for _ in 0..20 {
         get(&broker.http_address(), "/metrics");
     }
-    let step = broker.resident_bytes().saturating_sub(before);
+    let rss_growth = broker.resident_bytes().saturating_sub(before);
     eprintln!(
-        "1,000 partitions: {} bytes in {} lines; 20 scrapes leave {step} bytes",
-        many.len(),
-        many.lines().count()
+        "1,000 partitions: {} bytes in {} lines; 20 scrapes leave {rss_growth} bytes",
+        with_topics.len(),
+        with_topics.lines().count()
     );
-    assert!(step < 2 * MIB, "{step} bytes more after 20 scrapes");
+    assert!(rss_growth < 2 * MIB, "{rss_growth} bytes more after 20 scrapes");
 }
 
 /// Every family has HELP and TYPE, no family or sample is duplicated, and promtool (if installed) accepts the output.

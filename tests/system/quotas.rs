@@ -71,8 +71,8 @@ async fn fetch(connection: &Connection, topic: &str, offset: i64) -> FetchRespon
 async fn assert_muted(connection: &Connection, since: Instant, throttle_time_ms: i32) -> Duration {
     let throttle = Duration::from_millis(u64::try_from(throttle_time_ms).unwrap());
     connection.send(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() }).await.unwrap();
-    let after = since.elapsed();
-    assert!(after >= throttle, "throttled for {throttle:?}, but unmuted after {after:?}");
+    let elapsed = since.elapsed();
+    assert!(elapsed >= throttle, "throttled for {throttle:?}, but unmuted after {elapsed:?}");
     throttle
 }
 
@@ -150,7 +150,7 @@ async fn consumer_is_throttled_to_its_quota() {
     }
     set_quota(&cluster, &[("client-id", None)], "consumer_byte_rate", LIMIT).await;
     let slow = connect(&broker, "slow").await;
-    let (mut offset, mut read, mut withheld) = (0, 0.0, 0);
+    let (mut offset, mut read, mut throttled_fetches) = (0, 0.0, 0);
     while offset < 3 {
         let since = Instant::now();
         let response = fetch(&slow, "t", offset).await;
@@ -164,7 +164,7 @@ async fn consumer_is_throttled_to_its_quota() {
                 throttle.as_millis() as f64 <= quota_time_ms * 1.01 - FULL_WINDOWS_MS,
                 "{throttle:?} of {quota_time_ms}"
             );
-            withheld += 1;
+            throttled_fetches += 1;
             continue;
         };
         let bytes = topic.partitions[0].records.as_ref().map_or(0, |records| records.len());
@@ -172,7 +172,7 @@ async fn consumer_is_throttled_to_its_quota() {
         read += bytes as f64;
         offset += (bytes / BYTES) as i64;
     }
-    assert!(withheld > 0, "three times {BYTES} bytes are more than 10 s of {LIMIT}");
+    assert!(throttled_fetches > 0, "three times {BYTES} bytes are more than 10 s of {LIMIT}");
     assert_quota_metrics(&broker, "fetch", &["byte_rate", "throttle_time"], "", "slow");
     assert_eq!(
         fetch(&connect(&broker, "").await, "t", 0).await.throttle_time_ms,
@@ -285,15 +285,15 @@ async fn quotas_survive_a_crash() {
     };
     let before = described(&cluster).await;
     assert_eq!(before.len(), 2);
-    for ending in ["crash", "stop"] {
-        match ending {
+    for shutdown_kind in ["crash", "stop"] {
+        match shutdown_kind {
             "crash" => broker.crash(),
             _ => assert!(broker.stop().success()),
         }
         broker = broker.restart();
         let cluster = Cluster::connect(&broker.address, "admin").await.unwrap();
-        assert_eq!(described(&cluster).await, before, "after a {ending}");
+        assert_eq!(described(&cluster).await, before, "after a {shutdown_kind}");
         let response = produce(&connect(&broker, "slow").await, "t", 20_000).await;
-        assert!(response.throttle_time_ms > 0, "after a {ending}");
+        assert!(response.throttle_time_ms > 0, "after a {shutdown_kind}");
     }
 }

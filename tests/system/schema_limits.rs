@@ -20,13 +20,13 @@ fn deeply_nested_and_empty_schemas_are_rejected() {
             assert_eq!(post(path, text).status, 422, "{path}");
         }
     }
-    let entry_of_itself = "syntax = 'proto3'; message E { option map_entry = true; string key = 1; E value = 2; }";
-    assert!(post("/subjects/s/versions", entry_of_itself).body.contains("\"id\":1,"));
-    assert_eq!(post("/compatibility/subjects/s/versions", entry_of_itself).body, r#"{"is_compatible":true}"#);
+    let recursive_map_entry = "syntax = 'proto3'; message E { option map_entry = true; string key = 1; E value = 2; }";
+    assert!(post("/subjects/s/versions", recursive_map_entry).body.contains("\"id\":1,"));
+    assert_eq!(post("/compatibility/subjects/s/versions", recursive_map_entry).body, r#"{"is_compatible":true}"#);
 }
 
 #[tokio::test]
-async fn permissions_on_topics_do_not_allow_choosing_ids() {
+async fn topic_permissions_do_not_allow_importing_schema_ids() {
     const CLUSTER: i8 = 4;
     const ALTER: i8 = 7;
     const DENY: i8 = 2;

@@ -8,7 +8,8 @@ use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{
-    BOTH_PROTOCOLS, RawTransactionalProducer, TransactionProtocol, await_committed_values, read, stable_offset,
+    BOTH_PROTOCOLS, RawTransactionalProducer, TransactionProtocol, await_committed_values, read_visible_values,
+    stable_offset,
 };
 
 /// Longer than any test.
@@ -34,12 +35,13 @@ async fn read_committed_sees_committed_and_never_aborted_records() {
         let topic = format!("all-{protocol:?}");
         create_topic(&cluster, &topic, 2, &[]).await;
         let mut producer = RawTransactionalProducer::init(&cluster, &topic, protocol, LONG_TIMEOUT_MS).await;
-        let committed = async |partition| read(&cluster, &topic, partition, Isolation::ReadCommitted).await;
+        let committed =
+            async |partition| read_visible_values(&cluster, &topic, partition, Isolation::ReadCommitted).await;
         assert_eq!(producer.send(&topic, 0, &["1", "2"]).await, ErrorCode::NONE);
         assert_eq!(producer.send(&topic, 1, &["3"]).await, ErrorCode::NONE);
         assert_eq!(producer.send(&topic, 0, &["4"]).await, ErrorCode::NONE);
         assert!(committed(0).await.is_empty() && committed(1).await.is_empty(), "before the transaction ends");
-        assert_eq!(read(&cluster, &topic, 0, Isolation::ReadUncommitted).await, ["1", "2", "4"]);
+        assert_eq!(read_visible_values(&cluster, &topic, 0, Isolation::ReadUncommitted).await, ["1", "2", "4"]);
         assert_eq!(producer.end(true).await, ErrorCode::NONE);
         await_committed_values(&cluster, &topic, 0, &["1", "2", "4"]).await;
         await_committed_values(&cluster, &topic, 1, &["3"]).await;
@@ -49,7 +51,10 @@ async fn read_committed_sees_committed_and_never_aborted_records() {
         assert_eq!(producer.send(&topic, 0, &["5"]).await, ErrorCode::NONE);
         assert_eq!(producer.end(true).await, ErrorCode::NONE);
         await_committed_values(&cluster, &topic, 0, &["1", "2", "4", "5"]).await;
-        assert_eq!(read(&cluster, &topic, 0, Isolation::ReadUncommitted).await, ["1", "2", "4", "no", "5"]);
+        assert_eq!(
+            read_visible_values(&cluster, &topic, 0, Isolation::ReadUncommitted).await,
+            ["1", "2", "4", "no", "5"]
+        );
     }
 }
 
@@ -86,7 +91,7 @@ async fn write_to_partition_not_in_transaction_is_rejected() {
     await_committed_values(&cluster, "a", 1, &["kept"]).await;
     assert_eq!(producer.produce("a", 1, &["after"]).await, ErrorCode::TRANSACTION_ABORTABLE);
     await_committed_values(&cluster, "a", 1, &["kept"]).await;
-    assert!(read(&cluster, "a", 0, Isolation::ReadUncommitted).await.is_empty());
+    assert!(read_visible_values(&cluster, "a", 0, Isolation::ReadUncommitted).await.is_empty());
 }
 
 /// A dead producer blocks consumers only until its transaction timeout.
@@ -129,7 +134,7 @@ async fn open_and_committed_transactions_survive_broker_crash() {
             producer = producer.reconnected(&cluster);
             assert_eq!(stable_offset(&cluster, "readers", "b").await, Err(ErrorCode::UNSTABLE_OFFSET_COMMIT));
             let visible: Vec<&str> = expected.iter().map(String::as_str).collect();
-            assert_eq!(read(&cluster, "a", 0, Isolation::ReadCommitted).await, visible);
+            assert_eq!(read_visible_values(&cluster, "a", 0, Isolation::ReadCommitted).await, visible);
             assert_eq!(producer.send("a", 0, &[&after]).await, ErrorCode::NONE);
             assert_eq!(producer.send("b", 0, &[&after]).await, ErrorCode::NONE);
             assert_eq!(producer.end(true).await, ErrorCode::NONE);
@@ -141,8 +146,8 @@ async fn open_and_committed_transactions_survive_broker_crash() {
             expected.extend([before, after]);
             let visible: Vec<&str> = expected.iter().map(String::as_str).collect();
             await_committed_values(&cluster, "a", 0, &visible).await;
-            let of_b: Vec<&str> = visible.iter().copied().filter(|value| value.ends_with("after")).collect();
-            await_committed_values(&cluster, "b", 0, &of_b).await;
+            let visible_in_b: Vec<&str> = visible.iter().copied().filter(|value| value.ends_with("after")).collect();
+            await_committed_values(&cluster, "b", 0, &visible_in_b).await;
             await_stable_offset(&cluster, Ok(round)).await;
         }
     }
@@ -217,7 +222,7 @@ async fn deleting_a_topic_does_not_block_its_transaction() {
         assert_eq!(producer.end(committed).await, ErrorCode::NONE, "{name}");
         let first: &[&str] = if committed { &["1"] } else { &[] };
         await_committed_values(&cluster, &name, 0, first).await;
-        assert!(read(&cluster, &recreated, 0, Isolation::ReadUncommitted).await.is_empty(), "{name}");
+        assert!(read_visible_values(&cluster, &recreated, 0, Isolation::ReadUncommitted).await.is_empty(), "{name}");
 
         assert_eq!(producer.send(&name, 0, &["2"]).await, ErrorCode::NONE, "{name}");
         assert_eq!(producer.end(true).await, ErrorCode::NONE, "{name}");

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use test_support::command::{interrupt, ottla, run_to_completion};
-use test_support::tool_broker::{Broker, DEADLINE};
+use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 /// Idle timeout that signals the end of input. The broker responds to a fetch within half of it.
 const IDLE_TIMEOUT_MS: &str = "1500";
@@ -16,7 +16,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Waits until the group's description satisfies `condition`.
-fn await_group(broker: &Broker, group: &str, condition: impl Fn(&Value) -> bool) -> Value {
+fn await_group(broker: &ToolBroker, group: &str, condition: impl Fn(&Value) -> bool) -> Value {
     let started = Instant::now();
     loop {
         let output = run_to_completion(broker.tool(&["group", "describe", group, "-o", "json"]), "");
@@ -36,7 +36,7 @@ fn sorted(text: &str) -> Vec<&str> {
 
 #[test]
 fn topics_are_created_listed_described_and_deleted() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let created = broker.run(&["topic", "create", "orders", "--partitions", "3", "--config", "retention.ms=60000"]);
     assert_eq!(created, "created topic orders with 3 partitions and 1 replica\n");
     assert_eq!(broker.run(&["topic", "create", "plain"]), "created topic plain with 1 partition and 1 replica\n");
@@ -75,7 +75,7 @@ fn topics_are_created_listed_described_and_deleted() {
 
 #[test]
 fn config_show_set_and_unset_work() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     assert_eq!(broker.run(&["config", "show", "--topic", "t"]), "NAME  VALUE  SOURCE\n");
     let set = broker.run(&["config", "set", "--topic", "t", "retention.ms=60000", "cleanup.policy=compact,delete"]);
@@ -101,7 +101,7 @@ fn config_show_set_and_unset_work() {
 
 #[test]
 fn topic_grow_and_purge_work() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     assert_eq!(broker.run(&["topic", "grow", "t", "--partitions", "2"]), "topic t now has 2 partitions\n");
     let error = broker.run_failing(&["topic", "grow", "t", "--partitions", "1"], "");
@@ -119,16 +119,18 @@ fn topic_grow_and_purge_work() {
 
 #[test]
 fn consume_supports_filter_since_and_csv() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     let produce = ["produce", "t", "--key-separator", "|", "--header", "trace=4711", "-H", "none="];
     broker.run_with_stdin(&produce, "k1|{\"id\":1}\n=k2|{\"id\":2}\nk3|=1+1\n");
-    let found = |more: &[&str]| broker.run(&[&["consume", "t", "--timeout-ms", IDLE_TIMEOUT_MS][..], more].concat());
-    assert_eq!(found(&["--from-beginning", "--filter", "$.id == 2 && headers.trace == 4711"]), "{\"id\":2}\n");
-    assert_eq!(found(&["--from-beginning", "-n", "1", "--filter", "key contains 'k3' || $.id > 1"]), "{\"id\":2}\n");
-    assert_eq!(found(&["--since-ms", "0", "-n", "1"]), "{\"id\":1}\n");
-    assert_eq!(found(&["--since-ms", "99999999999999"]), "");
-    let csv = found(&["--from-beginning", "--csv", "--filter", "$.id != 1"]);
+    let consume = |extra_args: &[&str]| {
+        broker.run(&[&["consume", "t", "--timeout-ms", IDLE_TIMEOUT_MS][..], extra_args].concat())
+    };
+    assert_eq!(consume(&["--from-beginning", "--filter", "$.id == 2 && headers.trace == 4711"]), "{\"id\":2}\n");
+    assert_eq!(consume(&["--from-beginning", "-n", "1", "--filter", "key contains 'k3' || $.id > 1"]), "{\"id\":2}\n");
+    assert_eq!(consume(&["--since-ms", "0", "-n", "1"]), "{\"id\":1}\n");
+    assert_eq!(consume(&["--since-ms", "99999999999999"]), "");
+    let csv = consume(&["--from-beginning", "--csv", "--filter", "$.id != 1"]);
     let rows: Vec<&str> = csv.split("\r\n").collect();
     assert!(rows[0].ends_with("key_format,key,value_format,value,headers"), "{csv}");
     assert!(rows[1].contains(r#",text,"'=k2",text,"{""id"":2}","[{""name"":""trace"",""value"":""4711""}"#), "{csv}");
@@ -143,13 +145,13 @@ fn consume_supports_filter_since_and_csv() {
 
 #[test]
 fn consume_newest_merges_all_partitions() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     let lines = |count: u32, to: &str| (0..count).map(|number| format!("{to}{number}\n")).collect::<String>();
     for (partition, input) in [("0", lines(2000, "a")), ("1", lines(3, "b")), ("0", lines(1, "c"))] {
         broker.run_with_stdin(&["produce", "t", "--partition", partition], &input);
     }
-    let newest = |more: &[&str]| broker.run(&[&["consume", "t", "--newest"][..], more].concat());
+    let newest = |extra_args: &[&str]| broker.run(&[&["consume", "t", "--newest"][..], extra_args].concat());
     assert_eq!(newest(&["5"]), "c0\nb2\nb1\nb0\na1999\n");
     assert_eq!(newest(&["2", "--filter", "value contains 'a1'"]), "a1999\na1998\n");
     assert_eq!(newest(&["3", "--filter", "value == 'a7' || value == 'b1'"]), "b1\na7\n", "only two records match");
@@ -159,7 +161,7 @@ fn consume_newest_merges_all_partitions() {
 #[test]
 fn produced_records_are_consumed_with_every_codec_and_acks() {
     // Start the broker without the `broker` subcommand.
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     for codec in ["none", "gzip", "snappy", "lz4", "zstd"] {
         broker.run_with_stdin(&["produce", "t", "-k", ":", "-z", codec], &format!("key:{codec}\r\n"));
@@ -192,16 +194,16 @@ fn produced_records_are_consumed_with_every_codec_and_acks() {
 
 #[test]
 fn large_input_round_trips_in_order() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let lines: String = (0..200_000).map(|number| format!("line {number}\n")).collect();
     broker.run_with_stdin(&["produce", "fresh", "-z", "lz4"], &lines);
-    let back = broker.run(&["consume", "fresh", "--from-beginning", "-n", "200000"]);
-    assert!(back == lines, "{} bytes in, {} bytes out", lines.len(), back.len());
+    let consumed = broker.run(&["consume", "fresh", "--from-beginning", "-n", "200000"]);
+    assert!(consumed == lines, "{} bytes in, {} bytes out", lines.len(), consumed.len());
 }
 
 #[test]
 fn group_members_share_partitions_and_commit_offsets() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     broker.run_with_stdin(&["produce", "t", "-p", "0"], "a\nb\n");
     broker.run_with_stdin(&["produce", "t", "-p", "1"], "c\n");
@@ -270,7 +272,7 @@ fn unreachable_broker_is_named_and_bad_usage_exits_with_2() {
 
 #[test]
 fn broker_stops_on_sigint_and_keeps_topics_and_offsets() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--config", "max.message.bytes=5000"]);
     broker.run_with_stdin(&["produce", "t"], "kept\n");
     broker.run(&["consume", "t", "--group", "g", "--from-beginning", "-n", "1"]);
@@ -287,7 +289,7 @@ fn broker_stops_on_sigint_and_keeps_topics_and_offsets() {
 
 #[test]
 fn quota_set_list_and_unset_work() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&[
         "quota",
         "set",
@@ -337,7 +339,7 @@ fn ottla_with(args: &[&str]) -> Command {
 
 #[test]
 fn unreachable_advertised_address_is_reported_and_timeout_is_respected() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t"]);
     let unreachable_address = "127.0.0.1:1";
     let setting = format!("advertised.listeners=PLAINTEXT://{unreachable_address}");
@@ -361,8 +363,8 @@ fn unreachable_advertised_address_is_reported_and_timeout_is_respected() {
     );
     let started = Instant::now();
     run_to_completion(broker.tool(&[&consumer[..], &["--group", "g"]].concat()), "");
-    let took = started.elapsed();
-    assert!(took.as_secs() >= 2 && took < DEADLINE / 2, "it took {took:?}");
+    let elapsed = started.elapsed();
+    assert!(elapsed.as_secs() >= 2 && elapsed < DEADLINE / 2, "it took {elapsed:?}");
     let stderr = broker.run_failing(&["group", "describe", "g"], "");
     assert!(stderr.contains("advertised.listeners"), "{stderr}");
 }

@@ -11,7 +11,7 @@ use protocol::messages::create_partitions::{CreatePartitionsRequest, CreateParti
 use protocol::messages::create_topics::{CreatableTopic, CreateTopicsRequest};
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use protocol::records::Codec;
-use test_support::tool_broker::{Broker, DEADLINE};
+use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 const SHORT_WAIT: Duration = Duration::from_millis(50);
 
@@ -20,7 +20,7 @@ fn record(timestamp_ms: i64, value: impl ToString) -> OutgoingRecord {
 }
 
 /// A cluster with topic `t`.
-async fn cluster_with_topic(broker: &Broker, partitions: i32) -> Cluster {
+async fn cluster_with_topic(broker: &ToolBroker, partitions: i32) -> Cluster {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let topic =
         CreatableTopic { name: "t".into(), num_partitions: partitions, replication_factor: 1, ..Default::default() };
@@ -45,7 +45,7 @@ fn pairs(expected: &[(i64, &str)]) -> Vec<(i64, String)> {
 
 #[tokio::test]
 async fn producer_and_consumer_survive_broker_restart() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let mut producer = Producer::idempotent(&cluster, Codec::Zstd).await.unwrap();
     let mut consumer = Consumer::new(&cluster);
@@ -61,7 +61,7 @@ async fn producer_and_consumer_survive_broker_restart() {
 
 #[tokio::test]
 async fn list_offsets_by_time_and_out_of_range_reset_work() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let topic_partition = TopicPartition::new("t", 0);
     let topic_partitions = std::slice::from_ref(&topic_partition);
@@ -100,7 +100,7 @@ async fn list_offsets_by_time_and_out_of_range_reset_work() {
 
 #[tokio::test]
 async fn group_consumer_detects_new_partitions_and_commits_only_delivered_records() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     let cluster = cluster_with_topic(&broker, 1).await;
     let config = GroupConfig {
         start: StartOffset::Earliest,
@@ -143,7 +143,7 @@ async fn group_consumer_detects_new_partitions_and_commits_only_delivered_record
 
 #[tokio::test]
 async fn static_member_rejoins_without_rebalance() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     let cluster = cluster_with_topic(&broker, 2).await;
     let config = GroupConfig { group_instance_id: Some("one".into()), ..GroupConfig::new("g", &["t"]) };
     let mut member = GroupConsumer::new(&cluster, config.clone());
@@ -160,7 +160,7 @@ async fn static_member_rejoins_without_rebalance() {
 /// KIP-848: the coordinator assigns partitions, not a member.
 #[tokio::test]
 async fn consumer_protocol_members_follow_server_side_assignment() {
-    let broker = Broker::start(&["--set", "group.consumer.heartbeat.interval.ms=50"]);
+    let broker = ToolBroker::start(&["--set", "group.consumer.heartbeat.interval.ms=50"]);
     let cluster = cluster_with_topic(&broker, 2).await;
     let config = GroupConfig {
         protocol: GroupProtocol::Consumer,

@@ -5,15 +5,15 @@ use std::net::TcpListener;
 use serde_json::{Value, json};
 use test_support::broker_process::BrokerProcess;
 use test_support::command::{ottla, run_to_completion};
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 fn split_args(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 
 #[test]
-fn a_bounded_read_prints_its_range_and_exits() {
-    let broker = Broker::start(&[]);
+fn bounded_consume_prints_its_range_and_exits() {
+    let broker = ToolBroker::start(&[]);
     let run = |line: &str| broker.run(&split_args(line)).replace('\n', "");
     run("topic create t -p 3");
     assert_eq!(run("consume t -e"), "");
@@ -48,7 +48,7 @@ fn a_bounded_read_prints_its_range_and_exits() {
 
 #[test]
 fn arguments_take_durations_and_sizes() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     broker.run(&split_args("topic create t -c retention.ms=7d -c segment.ms=1h"));
     broker.run(&split_args("config set --topic t segment.bytes=1GiB"));
     broker.run(&split_args("topic alter t -p 2 -c retention.bytes=2MiB --delete-config segment.ms"));
@@ -65,7 +65,7 @@ fn free_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// Starts a broker with its own value of `ottla.registry.listener`, which `Broker` overrides.
+/// Starts a broker with its own value of `ottla.registry.listener`, which `ToolBroker` overrides.
 fn start_with_registry(registry_listener: &str) -> BrokerProcess {
     let registry = format!("ottla.registry.listener={registry_listener}");
     BrokerProcess::start_with_command(ottla(), &["ottla.http.listener=none", &registry])
@@ -101,8 +101,8 @@ fn registry_is_discovered_from_each_broker() {
 }
 
 #[test]
-fn the_registry_of_another_cluster_is_not_used() {
-    let other = Broker::start(&[]);
+fn registry_of_another_cluster_is_not_used() {
+    let other = ToolBroker::start(&[]);
     let files = tempfile::tempdir().unwrap();
     let file = files.path().join("age.avsc");
     std::fs::write(&file, r#"{"type": "record", "name": "R", "fields": [{"name": "age", "type": "int"}]}"#).unwrap();

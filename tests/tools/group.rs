@@ -6,11 +6,11 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use test_support::command::interrupt;
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 /// Creates a topic with partitions of four and two records, and a group at offset 2 of the first partition.
-fn start_with_lagging_group() -> Broker {
-    let broker = Broker::start(&["broker"]);
+fn start_with_lagging_group() -> ToolBroker {
+    let broker = ToolBroker::start(&["broker"]);
     broker.run(&["topic", "create", "t", "--partitions", "2"]);
     broker.run_with_stdin(&["produce", "t", "-p", "0"], "a\nb\nc\nd\n");
     broker.run_with_stdin(&["produce", "t", "-p", "1"], "e\nf\n");
@@ -28,7 +28,7 @@ fn group_lag_is_shown_in_records_and_time() {
     let behind_ms = position["behind_ms"].as_u64().unwrap();
     assert!(u128::from(behind_ms) <= started.elapsed().as_millis(), "{behind_ms}");
     let history = broker.run_json(&["group", "history", "g", "-o", "json"]);
-    let lags: Vec<&Value> = history.as_array().unwrap().iter().map(|moment| &moment["lag"]).collect();
+    let lags: Vec<&Value> = history.as_array().unwrap().iter().map(|sample| &sample["lag"]).collect();
     assert_eq!((lags.len(), lags[0], lags[12]), (13, &Value::Null, &json!(2)), "the group had no offsets an hour ago");
     broker.run(&["group", "reset", "g", "--to", "latest"]);
     assert!(broker.run(&["group", "describe", "g"]).contains(" 0s "), "the time lag is zero");
@@ -42,15 +42,15 @@ fn group_reset_previews_with_dry_run_and_moves_offsets() {
         preview,
         "TOPIC  PARTITION  FROM  TO  REPLAYED  SKIPPED\nt              0     2   0         2        0\n"
     );
-    let to = |args: &[&str]| {
+    let reset_to = |args: &[&str]| {
         let resets = broker.run_json(&[&["group", "reset", "g", "-o", "json"], args].concat());
         resets.as_array().unwrap().iter().map(|reset| reset["to"].as_i64().unwrap()).collect::<Vec<_>>()
     };
-    assert_eq!(to(&["--to", "+1"]), [3], "the dry run changed nothing");
-    assert_eq!(to(&["--to", "-2"]), [1]);
-    assert_eq!(to(&["--to", "99"]), [4], "clamped to the log end offset");
+    assert_eq!(reset_to(&["--to", "+1"]), [3], "the dry run changed nothing");
+    assert_eq!(reset_to(&["--to", "-2"]), [1]);
+    assert_eq!(reset_to(&["--to", "99"]), [4], "clamped to the log end offset");
     assert_eq!(
-        to(&["--to", "2000-01-01T00:00", "--topic", "t"]),
+        reset_to(&["--to", "2000-01-01T00:00", "--topic", "t"]),
         [0, 0],
         "includes partitions without a committed offset"
     );

@@ -12,4 +12,4 @@ mod schema;
 mod secured;
 mod startup;
 mod topic_apply;
-mod user_files;
+mod user_input;

@@ -5,44 +5,44 @@ use std::time::Instant;
 
 use serde_json::Value;
 use test_support::command::{interrupt, ottla};
-use test_support::tool_broker::{Broker, DEADLINE};
+use test_support::tool_broker::{DEADLINE, ToolBroker};
 
-fn perf(broker: &Broker, args: &str) -> Output {
+fn perf(broker: &ToolBroker, args: &str) -> Output {
     let mut command = ottla();
     command.arg("perf").args(args.split_whitespace()).args(["--quiet", "-o", "json", "-b", &broker.address]);
     command.output().unwrap()
 }
 
 /// Runs a load, asserts success and returns its summary.
-fn perf_summary(broker: &Broker, args: &str) -> Value {
+fn perf_summary(broker: &ToolBroker, args: &str) -> Value {
     let output = perf(broker, args);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(0), "{args}: {stderr}");
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
-fn tool(broker: &Broker, args: &str) -> Value {
+fn tool_json(broker: &ToolBroker, args: &str) -> Value {
     let output = ottla().args(args.split_whitespace()).args(["-o", "json", "-b", &broker.address]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{args}: {}", String::from_utf8_lossy(&output.stderr));
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// The names of all topics.
-fn topics(broker: &Broker) -> Vec<String> {
-    let list = tool(broker, "topic list");
+fn topics(broker: &ToolBroker) -> Vec<String> {
+    let list = tool_json(broker, "topic list");
     list.as_array().unwrap().iter().map(|topic| topic["name"].as_str().unwrap().to_string()).collect()
 }
 
 /// The number of records in a topic.
-fn records_in(broker: &Broker, topic: &str) -> u64 {
-    let described = tool(broker, &format!("topic describe {topic}"));
+fn records_in(broker: &ToolBroker, topic: &str) -> u64 {
+    let described = tool_json(broker, &format!("topic describe {topic}"));
     let partitions = described[0]["partitions"].as_array().unwrap();
     partitions.iter().map(|partition| partition["next_offset"].as_u64().unwrap()).sum()
 }
 
 #[test]
 fn produced_count_matches_broker_for_every_producer_mode() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     for (number, flags) in [
         "",
         "--pre-encoded",
@@ -80,7 +80,7 @@ fn produced_count_matches_broker_for_every_producer_mode() {
 
 #[test]
 fn perf_deletes_only_the_topics_it_created() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     tool_ok(&broker, "topic create mine --partitions 2");
     assert_eq!(perf_summary(&broker, "produce -t mine --records 10")["produced"]["records"], 10);
     assert_eq!(perf_summary(&broker, "produce --records 10 --partitions 2")["produced"]["records"], 10);
@@ -103,14 +103,14 @@ fn perf_deletes_only_the_topics_it_created() {
     assert_eq!(topics(&broker), ["mine"]);
 }
 
-fn tool_ok(broker: &Broker, args: &str) {
+fn tool_ok(broker: &ToolBroker, args: &str) {
     let output = ottla().args(args.split_whitespace()).args(["-b", &broker.address]).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{args}: {}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
 fn end_to_end_measures_every_record_for_every_group() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     for flags in ["", "--pre-encoded", "-z snappy", "--join", "--backlog 100KB --pre-encoded"] {
         let args = "end-to-end --partitions 4 --records 4000 --rate 8000 -s 100 --groups 2 --consumers 2";
         let summary = perf_summary(&broker, &format!("{args} --warmup 200ms {flags}"));
@@ -127,7 +127,7 @@ fn end_to_end_measures_every_record_for_every_group() {
 
 #[test]
 fn target_rate_is_sustained_or_shortfall_is_reported() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let sustained = perf_summary(&broker, "produce --partitions 2 --rate 2000 --duration 2s --warmup 100ms");
     assert_eq!((&sustained["produced"]["records"], &sustained["unsent"]), (&4000.into(), &0.into()), "{sustained}");
     let rate = sustained["produced"]["records_per_second"].as_f64().unwrap();
@@ -142,7 +142,7 @@ fn target_rate_is_sustained_or_shortfall_is_reported() {
 
 #[test]
 fn produce_errors_are_counted_by_code_and_fail_the_run() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let output = perf(&broker, "produce --partitions 1 --records 50 -s 2KiB --config max.message.bytes=1000");
     let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(summary["produced"]["errors"]["MESSAGE_TOO_LARGE"], 50, "{summary}");
@@ -152,7 +152,7 @@ fn produce_errors_are_counted_by_code_and_fail_the_run() {
 
 #[test]
 fn invalid_options_fail_with_a_remedy() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     for (args, remedy) in [
         ("consume -t nothing", "ottla perf produce --topic nothing --keep"),
         ("end-to-end -s 8", "at least 16 bytes"),
@@ -175,7 +175,7 @@ fn invalid_options_fail_with_a_remedy() {
 
 #[test]
 fn workload_file_is_executed() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("w.yaml");
     let text = "name: two topics\ntopics: 2\npartitionsPerTopic: 3\nmessageSize: 64\nuseRandomizedPayloads: true\n\
@@ -192,7 +192,7 @@ fn workload_file_is_executed() {
 
 #[test]
 fn rebalance_times_are_measured_for_joins_and_leaves() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let summary = perf_summary(&broker, "rebalance --members 4 --rounds 2 --partitions 6 --heartbeat 20ms");
     assert_eq!((&summary["members"], &summary["partitions"]), (&4.into(), &6.into()));
     for step in ["all_join", "one_joins", "one_leaves"] {
@@ -204,9 +204,9 @@ fn rebalance_times_are_measured_for_joins_and_leaves() {
 
 #[test]
 fn committed_transaction_counts_match_readable_records() {
-    let broker = Broker::start(&["broker"]);
-    let size = ["--transaction-records 30 --batch-records 20", "--transaction-duration 20ms --batch-records 20"];
-    for (number, flags) in size.into_iter().enumerate() {
+    let broker = ToolBroker::start(&["broker"]);
+    let size_flags = ["--transaction-records 30 --batch-records 20", "--transaction-duration 20ms --batch-records 20"];
+    for (number, flags) in size_flags.into_iter().enumerate() {
         let topic = format!("committed-{number}");
         let run = |duration_ms: u32| {
             let args = format!(
@@ -217,8 +217,8 @@ fn committed_transaction_counts_match_readable_records() {
         };
         // On a slow disk, the shortest run may not complete a transaction.
         let mut runs = [500, 2000, 8000, 30_000].into_iter().map(run);
-        let ended = |summary: &Value| summary["transactions"].as_u64() > Some(0);
-        let summary = runs.find(ended).expect("no transaction was counted");
+        let has_transactions = |summary: &Value| summary["transactions"].as_u64() > Some(0);
+        let summary = runs.find(has_transactions).expect("no transaction was counted");
         let [transactions, records] = ["transactions", "records"].map(|field| summary[field].as_u64().unwrap());
         for latency in ["begin_to_commit", "commit"] {
             assert_eq!(summary[latency]["count"], transactions, "{flags}: {summary}");
@@ -234,7 +234,7 @@ fn committed_transaction_counts_match_readable_records() {
         // The topic also has markers, and the last transactions, which ended too late to be counted.
         let read = perf_summary(&broker, &format!("consume -t {topic}"));
         assert!(read["consumed"]["records"].as_u64() >= Some(records), "{flags}: {read}");
-        let listed = tool(&broker, &format!("topic describe {topic}"));
+        let listed = tool_json(&broker, &format!("topic describe {topic}"));
         assert_eq!(listed[0]["partitions"].as_array().map(Vec::len), Some(3));
     }
     // 1,000 records per second for two seconds. Each producer's last transaction may be cut short.

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tempfile::TempDir;
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
-const ID: &str =
+const SCHEMA_WITH_ID: &str =
     r#"{"type": "record", "name": "Order", "namespace": "com.acme", "fields": [{"name": "id", "type": "long"}]}"#;
-const ID_AND_NOTE: &str = r#"{"type": "record", "name": "Order", "namespace": "com.acme", "fields": [{"name": "id", "type": "long"},
+const SCHEMA_WITH_ID_AND_NOTE: &str = r#"{"type": "record", "name": "Order", "namespace": "com.acme", "fields": [{"name": "id", "type": "long"},
     {"name": "note", "type": "string"}]}"#;
 
 /// A temporary directory for schema files.
@@ -29,8 +29,8 @@ impl SchemaFiles {
 
 #[test]
 fn schemas_are_registered_listed_shown_and_checked() {
-    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
-    let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
+    let (broker, files) = (ToolBroker::start(&[]), SchemaFiles::new());
+    let (id, note) = (files.write("id.avsc", SCHEMA_WITH_ID), files.write("note.avsc", SCHEMA_WITH_ID_AND_NOTE));
     assert_eq!(broker.run(&["schema", "list"]), "SUBJECT  VERSIONS  TYPE  ID\n");
     let first = broker.run(&["schema", "check", "orders-value", &id]);
     assert_eq!(first, "orders-value has no versions yet, so this schema can be registered as its first version\n");
@@ -47,7 +47,8 @@ fn schemas_are_registered_listed_shown_and_checked() {
     }
     let error = broker.run_failing(&["schema", "register", "orders-value", &note], "");
     assert!(error.contains("note") && error.contains("to fix"), "{error}");
-    let compatible = files.write("passes.avsc", &ID_AND_NOTE.replace("\"string\"", "\"string\", \"default\": \"\""));
+    let compatible =
+        files.write("passes.avsc", &SCHEMA_WITH_ID_AND_NOTE.replace("\"string\"", "\"string\", \"default\": \"\""));
     assert_eq!(
         broker.run(&["schema", "check", "orders-value", &compatible]),
         "the schema is compatible with orders-value\n"
@@ -65,7 +66,7 @@ fn schemas_are_registered_listed_shown_and_checked() {
     let shown = broker.run(&["schema", "show", "orders-value", "1"]);
     assert!(shown.starts_with("orders-value  version 1  id 1  AVRO\n{\n  \"type\": \"record\",\n"), "{shown}");
     let raw = broker.run(&["schema", "show", "--id", "1", "--raw"]);
-    assert_eq!(raw, format!("{}\n", ID.replace(", ", ",").replace(": ", ":")));
+    assert_eq!(raw, format!("{}\n", SCHEMA_WITH_ID.replace(", ", ",").replace(": ", ":")));
     assert!(broker.run(&["schema", "show", "x-value"]).contains("message X {\n  int32 a = 1;\n}\n"));
     let missing = broker.run_failing(&["schema", "show", "nobody"], "");
     assert!(missing.contains("not found") && missing.contains("`ottla schema list`"), "{missing}");
@@ -73,7 +74,7 @@ fn schemas_are_registered_listed_shown_and_checked() {
 
 #[test]
 fn invalid_and_oversized_schemas_are_rejected_quickly() {
-    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
+    let (broker, files) = (ToolBroker::start(&[]), SchemaFiles::new());
     let started = Instant::now();
     for (name, text, reason) in [
         ("broken.avsc", "{\"type\":".to_owned(), "Invalid schema of type AVRO"),
@@ -94,8 +95,8 @@ fn invalid_and_oversized_schemas_are_rejected_quickly() {
 
 #[test]
 fn produce_and_consume_encode_and_decode_with_schemas() {
-    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
-    let avro = files.write("id.avsc", ID);
+    let (broker, files) = (ToolBroker::start(&[]), SchemaFiles::new());
+    let avro = files.write("id.avsc", SCHEMA_WITH_ID);
     let json = files.write("n.json", r#"{"type": "object", "properties": {"n": {"type": "integer"}}}"#);
     let base = files.write("base.proto", "syntax = \"proto3\"; package b; message Id { int32 n = 1; }");
     let proto = files.write("x.proto", "syntax = \"proto3\"; import \"base.proto\"; message X { b.Id id = 1; }");
@@ -127,7 +128,7 @@ fn produce_and_consume_encode_and_decode_with_schemas() {
 
 #[test]
 fn piped_output_has_readable_decimals_and_keeps_timestamps_as_numbers() {
-    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
+    let (broker, files) = (ToolBroker::start(&[]), SchemaFiles::new());
     let schema = json!({"type": "record", "name": "Payment", "fields": [
         {"name": "amount", "type": {"type": "bytes", "logicalType": "decimal", "precision": 6, "scale": 2}},
         {"name": "at", "type": {"type": "long", "logicalType": "timestamp-millis"}},
@@ -141,9 +142,9 @@ fn piped_output_has_readable_decimals_and_keeps_timestamps_as_numbers() {
 }
 
 #[test]
-fn versions_are_compared_and_deleted_and_levels_are_set() {
-    let (broker, files) = (Broker::start(&[]), SchemaFiles::new());
-    let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
+fn schema_diff_delete_config_and_mode_work() {
+    let (broker, files) = (ToolBroker::start(&[]), SchemaFiles::new());
+    let (id, note) = (files.write("id.avsc", SCHEMA_WITH_ID), files.write("note.avsc", SCHEMA_WITH_ID_AND_NOTE));
     broker.run(&["schema", "register", "s", &id]);
     let diff = broker.run(&["schema", "diff", "s", &note]);
     assert!(diff.starts_with(&format!("--- s version 1\n+++ {note}\n")), "{diff}");
@@ -180,10 +181,10 @@ fn versions_are_compared_and_deleted_and_levels_are_set() {
 
 #[test]
 fn schema_export_and_import_round_trip_idempotently() {
-    let (from, to, files) = (Broker::start(&[]), Broker::start(&[]), SchemaFiles::new());
+    let (from, to, files) = (ToolBroker::start(&[]), ToolBroker::start(&[]), SchemaFiles::new());
     let base = files.write("base.proto", "syntax = \"proto3\"; package b; message Id { int32 n = 1; }");
     let proto = files.write("x.proto", "syntax = \"proto3\"; import \"base.proto\"; message X { b.Id id = 1; }");
-    let (id, note) = (files.write("id.avsc", ID), files.write("note.avsc", ID_AND_NOTE));
+    let (id, note) = (files.write("id.avsc", SCHEMA_WITH_ID), files.write("note.avsc", SCHEMA_WITH_ID_AND_NOTE));
     from.run(&["schema", "register", "z-base", &base]);
     from.run(&["schema", "register", "a/value", &proto, "--reference", "base.proto=z-base:1"]);
     from.run(&["schema", "config", "s", "--set", "none"]);
@@ -216,7 +217,7 @@ fn schema_export_and_import_round_trip_idempotently() {
 
 #[test]
 fn confluent_console_producers_and_consumers_work() {
-    let broker = Broker::start(&[]);
+    let broker = ToolBroker::start(&[]);
     let url = format!("schema.registry.url={}", broker.registry);
     let common = ["--bootstrap-server", &broker.address, "--property", &url, "--topic"];
     let avro = [&["kafka-avro-console-producer"], &common[..], &["t", "--property", "parse.key=true"]].concat();

@@ -9,11 +9,11 @@ use std::thread;
 
 use serde_json::Value;
 use test_support::command::ottla;
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 /// A broker with SASL over TLS, and a directory with certificates and the properties of two users.
 struct Fixture {
-    broker: Broker,
+    broker: ToolBroker,
     files: tempfile::TempDir,
 }
 
@@ -24,7 +24,7 @@ impl Fixture {
         let created = ottla().args(["cert", "server", "--dir"]).arg(&certs).output().unwrap();
         assert!(created.status.success(), "{created:?}");
         let key_store = format!("ssl.keystore.location={}", certs.join("server.pem").display());
-        let broker = Broker::start(&[
+        let broker = ToolBroker::start(&[
             "broker",
             "--set",
             "listener.security.protocol.map=PLAINTEXT:SASL_SSL",
@@ -186,16 +186,16 @@ fn doctor_diagnoses_certificate_and_authentication_failures() {
     };
     let ca = |dir: &Path| format!("ssl.ca.location={}\n", dir.join("ca.crt").display());
     let certs = fixture.files.path().join("certs");
-    let login = "sasl.mechanisms=PLAIN\nsasl.username=admin\nsasl.password=wrong\n";
+    let sasl_settings = "sasl.mechanisms=PLAIN\nsasl.username=admin\nsasl.password=wrong\n";
     let line = doctor("plain", "");
     assert!(line.starts_with("FAIL  protocol") && line.contains("security.protocol"), "{line}");
-    let line = doctor("login", &format!("security.protocol=SASL_SSL\n{login}{}", ca(&certs)));
+    let line = doctor("login", &format!("security.protocol=SASL_SSL\n{sasl_settings}{}", ca(&certs)));
     assert!(line.starts_with("FAIL  login") && line.contains("Invalid username or password"), "{line}");
     let line = doctor("no-login", &format!("security.protocol=SSL\n{}", ca(&certs)));
     assert!(line.starts_with("FAIL  metadata") && line.contains("sasl.jaas.config"), "{line}");
-    let others = fixture.files.path().join("others");
-    assert!(ottla().args(["cert", "client", "x", "--dir"]).arg(&others).output().unwrap().status.success());
-    let line = doctor("stranger", &format!("security.protocol=SASL_SSL\n{login}{}", ca(&others)));
+    let other_certs = fixture.files.path().join("others");
+    assert!(ottla().args(["cert", "client", "x", "--dir"]).arg(&other_certs).output().unwrap().status.success());
+    let line = doctor("stranger", &format!("security.protocol=SASL_SSL\n{sasl_settings}{}", ca(&other_certs)));
     assert!(line.starts_with("FAIL  tls") && line.contains("certificate"), "{line}");
 }
 
@@ -273,10 +273,10 @@ fn ottla_users_are_super_users_by_default_and_cannot_be_altered_by_cli() {
         let mut args = vec!["broker", "--set", "ottla.users=admin:secret,alice:secret"];
         args.extend(["--set", "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"]);
         args.extend(super_users.into_iter().flat_map(|setting| ["--set", setting]));
-        let fixture = Fixture { broker: Broker::start(&args), files: tempfile::tempdir().unwrap() };
-        let login =
+        let fixture = Fixture { broker: ToolBroker::start(&args), files: tempfile::tempdir().unwrap() };
+        let sasl_settings =
             "security.protocol=SASL_PLAINTEXT\nsasl.mechanisms=PLAIN\nsasl.username=admin\nsasl.password=secret";
-        std::fs::write(fixture.path("admin"), format!("bootstrap.servers={}\n{login}", fixture.broker.address))
+        std::fs::write(fixture.path("admin"), format!("bootstrap.servers={}\n{sasl_settings}", fixture.broker.address))
             .unwrap();
 
         let (found, verdict, _) = fixture.run("admin", "acl check alice write topic:t");

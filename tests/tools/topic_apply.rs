@@ -5,7 +5,7 @@ use std::process::Output;
 
 use serde_json::{Value, json};
 use test_support::command::{ottla, run_to_completion};
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 const TOPICS: &str = "\
 apiVersion: kafka.strimzi.io/v1beta2
@@ -37,7 +37,7 @@ metadata: {name: kafka-metrics}
 ";
 
 /// Runs a tool and returns its exit code, stdout and stderr.
-fn tool(broker: &Broker, args: &[&str], input: &str) -> (Option<i32>, String, String) {
+fn tool(broker: &ToolBroker, args: &[&str], input: &str) -> (Option<i32>, String, String) {
     let mut command = ottla();
     command.args(args).env("OTTLA_BOOTSTRAP_SERVER", &broker.address);
     let Output { status, stdout, stderr } = run_to_completion(command, input);
@@ -45,23 +45,23 @@ fn tool(broker: &Broker, args: &[&str], input: &str) -> (Option<i32>, String, St
 }
 
 /// Applies `input` and asserts success.
-fn apply(broker: &Broker, input: &str) -> String {
+fn apply(broker: &ToolBroker, input: &str) -> String {
     let (code, printed, stderr) = tool(broker, &["topic", "apply", "-f", "-"], input);
     assert_eq!(code, Some(0), "{stderr}");
     printed
 }
 
 /// Partitions and settings of a topic.
-fn describe_topic(broker: &Broker, topic: &str) -> (usize, Value) {
+fn describe_topic(broker: &ToolBroker, topic: &str) -> (usize, Value) {
     let (code, printed, stderr) = tool(broker, &["topic", "describe", topic, "-o", "json"], "");
     assert_eq!(code, Some(0), "{stderr}");
-    let describe_topic: Value = serde_json::from_str(&printed).unwrap();
-    (describe_topic[0]["partitions"].as_array().unwrap().len(), describe_topic[0]["configs"].clone())
+    let described: Value = serde_json::from_str(&printed).unwrap();
+    (described[0]["partitions"].as_array().unwrap().len(), described[0]["configs"].clone())
 }
 
 #[test]
 fn strimzi_topics_are_applied_idempotently_and_updated() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let file = ["topic", "apply", "-f", "-"];
     let (code, dry, _) = tool(&broker, &[&file[..], &["--dry-run"]].concat(), TOPICS);
     assert_eq!(
@@ -84,11 +84,11 @@ fn strimzi_topics_are_applied_idempotently_and_updated() {
     assert_eq!(describe_topic(&broker, "clicks"), (1, json!({"cleanup.policy": "compact,delete"})));
     assert_eq!(apply(&broker, TOPICS), "todo.tasks.created: unchanged\nclicks: unchanged\n");
 
-    let more = TOPICS
+    let updated_topics = TOPICS
         .replace("partitions: 3", "partitions: 5")
         .replace("retention.ms: 604800000", "retention.ms: 1000")
         .replace("compression.type: snappy", "max.message.bytes: 5000");
-    let (code, dry, _) = tool(&broker, &[&file[..], &["--dry-run"]].concat(), &more);
+    let (code, dry, _) = tool(&broker, &[&file[..], &["--dry-run"]].concat(), &updated_topics);
     assert_eq!(
         (code, dry.as_str()),
         (
@@ -99,18 +99,18 @@ fn strimzi_topics_are_applied_idempotently_and_updated() {
     );
     assert_eq!(describe_topic(&broker, "todo.tasks.created").0, 3, "a dry run changes nothing");
     assert_eq!(
-        apply(&broker, &more),
+        apply(&broker, &updated_topics),
         "todo.tasks.created: changed: partitions 3 -> 5, max.message.bytes set to 5000, \
          retention.ms 604800000 -> 1000, compression.type snappy -> default\nclicks: unchanged\n"
     );
     let settings = json!({"retention.ms": "1000", "max.message.bytes": "5000", "preallocate": "false"});
     assert_eq!(describe_topic(&broker, "todo.tasks.created"), (5, settings));
-    assert_eq!(apply(&broker, &more), "todo.tasks.created: unchanged\nclicks: unchanged\n");
+    assert_eq!(apply(&broker, &updated_topics), "todo.tasks.created: unchanged\nclicks: unchanged\n");
 }
 
 #[test]
 fn failed_topics_are_reported_and_others_are_applied() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     apply(&broker, "topics:\n  - name: wide\n    partitions: 3\n");
     let list = "\
 topics:
@@ -154,19 +154,20 @@ topics:
 
 #[test]
 fn apply_reads_files_and_directories_and_prints_json() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
-    let at = |name: &str| directory.path().join(name).display().to_string();
-    fs::write(at("b.yaml"), "topics: [second]\n").unwrap();
-    fs::write(at("a.yml"), "- first\n").unwrap();
-    fs::write(at("c.json"), "{\"topics\": [{\"name\": \"third\", \"partitions\": 2}]}").unwrap();
-    fs::write(at("notes.txt"), "no list").unwrap();
-    let here = directory.path().display().to_string();
-    let (code, printed, stderr) = tool(&broker, &["topic", "apply", "-f", &here], "");
+    let path_of = |name: &str| directory.path().join(name).display().to_string();
+    fs::write(path_of("b.yaml"), "topics: [second]\n").unwrap();
+    fs::write(path_of("a.yml"), "- first\n").unwrap();
+    fs::write(path_of("c.json"), "{\"topics\": [{\"name\": \"third\", \"partitions\": 2}]}").unwrap();
+    fs::write(path_of("notes.txt"), "no list").unwrap();
+    let directory_path = directory.path().display().to_string();
+    let (code, printed, stderr) = tool(&broker, &["topic", "apply", "-f", &directory_path], "");
     assert_eq!((code, printed.as_str()), (Some(0), "first: created\nsecond: created\nthird: created\n"), "{stderr}");
 
-    fs::write(at("b.yaml"), "topics:\n  - name: second\n    partitions: 4\n  - {name: [}\n").unwrap();
-    let args = ["topic", "apply", "-f", &at("a.yml"), "-f", &at("b.yaml"), "-f", &at("c.json"), "-o", "json"];
+    fs::write(path_of("b.yaml"), "topics:\n  - name: second\n    partitions: 4\n  - {name: [}\n").unwrap();
+    let args =
+        ["topic", "apply", "-f", &path_of("a.yml"), "-f", &path_of("b.yaml"), "-f", &path_of("c.json"), "-o", "json"];
     let (code, printed, _) = tool(&broker, &args, "");
     assert_eq!(code, Some(1), "one file is not valid YAML");
     let applied: Value = serde_json::from_str(&printed).unwrap();
@@ -221,7 +222,7 @@ const PLAIN_SPELLINGS: &str = "\
 
 #[test]
 fn equivalent_value_spellings_are_unchanged() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     assert_eq!(apply(&broker, UNUSUAL_SPELLINGS), "odd: created\n");
     for again in [UNUSUAL_SPELLINGS, PLAIN_SPELLINGS, UNUSUAL_SPELLINGS] {
         assert_eq!(apply(&broker, again), "odd: unchanged\n");
@@ -239,7 +240,7 @@ fn equivalent_value_spellings_are_unchanged() {
 
 #[test]
 fn utf16_bom_and_json_escapes_are_decoded() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let directory = tempfile::tempdir().unwrap();
     let text = "# Gr\u{fc}\u{df}e \u{1f600}\r\ntopics:\r\n  - name: windows\r\n    partitions: 2\r\n";
     let units = text.encode_utf16();
@@ -268,8 +269,8 @@ fn utf16_bom_and_json_escapes_are_decoded() {
 }
 
 #[test]
-fn a_rejected_config_adds_no_partitions() {
-    let broker = Broker::start(&[]);
+fn rejected_config_adds_no_partitions() {
+    let broker = ToolBroker::start(&[]);
     apply(&broker, "topics:\n  - {name: t, partitions: 1}\n");
     let invalid = "topics:\n  - {name: t, partitions: 2, config: {cleanup.policy: never}}\n";
     let (code, _, errors) = tool(&broker, &["topic", "apply", "-f", "-"], invalid);

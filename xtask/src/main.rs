@@ -9,11 +9,11 @@
 
 mod crash;
 mod dist;
-mod gate;
 mod image;
 mod mutants;
 mod oracle;
 mod paths;
+mod perf_gate;
 mod process;
 mod simulate;
 mod test;
@@ -53,7 +53,7 @@ fn main() -> ExitCode {
     let outcome = match command {
         "crash" => crash::run(rest),
         "dist" => dist::run(rest),
-        "gate" => gate::run(rest),
+        "gate" => perf_gate::run(rest),
         "image" => image::run(rest),
         "mutants" => mutants::run(rest),
         "oracle" => oracle::run(rest),

@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 /// Runs Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would recompile everything,
 /// which takes minutes.
-pub(crate) const LINTED: [(&str, &str); 2] =
+pub(crate) const CLIPPY_ENV: [(&str, &str); 2] =
     [("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")];
 
-const POLL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time between SIGTERM and SIGKILL.
-const GRACE: Duration = Duration::from_secs(10);
+const KILL_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Returns the exit status, or `None` if the child timed out and was killed.
 pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
@@ -21,7 +21,7 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
     loop {
         match child.try_wait().map_err(|e| e.to_string())? {
             Some(status) => return Ok(Some(status)),
-            None if Instant::now() < deadline => sleep(POLL),
+            None if Instant::now() < deadline => sleep(POLL_INTERVAL),
             None => break,
         }
     }
@@ -34,9 +34,9 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
 fn kill_tree(child: &mut Child) {
     let process_tree = descendants(child.id());
     signal(&process_tree, "TERM");
-    let deadline = Instant::now() + GRACE;
+    let deadline = Instant::now() + KILL_GRACE_PERIOD;
     while Instant::now() < deadline && matches!(child.try_wait(), Ok(None)) {
-        sleep(POLL);
+        sleep(POLL_INTERVAL);
     }
     signal(&process_tree, "KILL");
     let _ = child.wait();
@@ -72,8 +72,8 @@ mod tests {
     fn timed_out_process_is_killed_with_its_children() {
         let child = Command::new("sh").args(["-c", "sleep 1000 & wait"]).spawn().expect("sh exists");
         let process_tree = descendants(child.id());
-        let ended = wait(child, Duration::from_millis(300)).expect("waiting for the child succeeds");
-        assert!(ended.is_none());
+        let status = wait(child, Duration::from_millis(300)).expect("waiting for the child succeeds");
+        assert!(status.is_none());
         let is_running =
             |pid: &u32| fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.contains("sleep"));
         assert!(!process_tree.iter().any(is_running));

@@ -16,7 +16,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     let mut cargo = Command::new("cargo");
     cargo.envs(variable);
-    // Optimising these takes minutes, and the quorum spends no time in them.
+    // Optimizing these crates takes minutes, and the quorum spends no time in them.
     for package in ["protocol", "storage"] {
         cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
     }

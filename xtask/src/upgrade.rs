@@ -22,7 +22,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let mut cargo = Command::new("cargo");
     // The whole workspace, as in every other check, so that nothing is compiled again.
     cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
-    run_checked(cargo.envs(process::LINTED).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
+    run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
 }
 
 /// Builds the previous release from the git history, once, and returns its program.

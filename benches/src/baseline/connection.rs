@@ -151,11 +151,11 @@ fn for_each_partition(
     let mut parse = || -> Option<io::Result<(i32, i16)>> {
         cursor.take(4)?; // key and version
         let correlation_id = cursor.i32()?;
-        let client_id = i16::from_be_bytes(cursor.take(2)?.try_into().ok()?);
-        cursor.take(usize::try_from(client_id).unwrap_or(0))?;
+        let client_id_len = i16::from_be_bytes(cursor.take(2)?.try_into().ok()?);
+        cursor.take(usize::try_from(client_id_len).unwrap_or(0))?;
         cursor.no_tags()?;
-        let transactional_id = cursor.uvarint()?;
-        cursor.take(transactional_id.saturating_sub(1))?;
+        let transactional_id_len = cursor.uvarint()?;
+        cursor.take(transactional_id_len.saturating_sub(1))?;
         let acks = i16::from_be_bytes(cursor.take(2)?.try_into().ok()?);
         cursor.i32()?; // timeout
         for _ in 1..cursor.uvarint()? {

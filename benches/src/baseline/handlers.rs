@@ -196,20 +196,23 @@ fn read_all(
     server: &BaselineServer,
     files: &mut FileRanges,
 ) -> io::Result<(usize, Vec<FetchableTopicResponse>)> {
-    let mut left = usize::try_from(request.max_bytes).unwrap_or(0);
+    let mut remaining_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
     let mut total = 0;
     let mut responses = Vec::new();
     for topic in &request.topics {
         let mut partitions = Vec::new();
-        for wanted in &topic.partitions {
-            let mut data = PartitionData { partition_index: wanted.partition, ..Default::default() };
-            match server.log(&topic.topic, wanted.partition) {
+        for requested in &topic.partitions {
+            let mut data = PartitionData { partition_index: requested.partition, ..Default::default() };
+            match server.log(&topic.topic, requested.partition) {
                 None => data.error_code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 Some(log) => {
-                    let max_bytes = usize::try_from(wanted.partition_max_bytes).unwrap_or(0).min(left);
-                    let records =
-                        if left == 0 { Bytes::new() } else { read(&log, wanted.fetch_offset, max_bytes, files)? };
-                    left = left.saturating_sub(records.len());
+                    let max_bytes = usize::try_from(requested.partition_max_bytes).unwrap_or(0).min(remaining_bytes);
+                    let records = if remaining_bytes == 0 {
+                        Bytes::new()
+                    } else {
+                        read(&log, requested.fetch_offset, max_bytes, files)?
+                    };
+                    remaining_bytes = remaining_bytes.saturating_sub(records.len());
                     total += records.len();
                     data.high_watermark = log.end_offset();
                     data.last_stable_offset = data.high_watermark;

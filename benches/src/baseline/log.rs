@@ -75,8 +75,9 @@ impl Log {
                 let after = state.batches.partition_point(|(_, position)| *position <= limit);
                 // Exclude the batch that straddles the limit.
                 let last = after.saturating_sub(1).max(first + 1);
-                let whole = state.position <= limit;
-                let to = state.batches.get(last).filter(|_| !whole).map_or(state.position, |(_, position)| *position);
+                let fits_to_end = state.position <= limit;
+                let to =
+                    state.batches.get(last).filter(|_| !fits_to_end).map_or(state.position, |(_, position)| *position);
                 *from..to
             }
             _ => 0..0,
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_batch_is_not_written() {
+    fn corrupt_batch_is_not_written() {
         let directory = tempfile::tempdir().unwrap();
         let log = Log::create(&directory.path().join("t-0.log")).unwrap();
         let mut damaged = batch(1);

@@ -132,7 +132,7 @@ fn busiest_non_controller_leader(topic: &TopicMetadata, controller: i32) -> Opti
 async fn wait_for_full_isr(cluster: &Cluster) -> BenchResult<Arc<TopicMetadata>> {
     let started = Instant::now();
     loop {
-        let seen = match timeout(PRODUCE_TIMEOUT, cluster.topic(TOPIC)).await {
+        let last_status = match timeout(PRODUCE_TIMEOUT, cluster.topic(TOPIC)).await {
             Ok(Ok(topic)) => {
                 let has_full_isr = |partition: &client::PartitionMetadata| {
                     partition.leader.is_some() && partition.isr.len() == BROKER_IDS.len()
@@ -146,7 +146,7 @@ async fn wait_for_full_isr(cluster: &Cluster) -> BenchResult<Arc<TopicMetadata>>
             Err(_) => "no response".to_owned(),
         };
         if started.elapsed() > RECOVERY_TIMEOUT {
-            return Err(format!("the replicas are still out of sync after {RECOVERY_TIMEOUT:?}: {seen}").into());
+            return Err(format!("the replicas are still out of sync after {RECOVERY_TIMEOUT:?}: {last_status}").into());
         }
         sleep(SEND_INTERVAL).await;
     }
@@ -177,10 +177,10 @@ impl Producers {
 
     /// Waits until every partition has acknowledged a record sent after this call began.
     async fn wait_for_acks(&self) -> BenchResult<()> {
-        let now = || self.acknowledged.each_ref().map(|count| count.load(Ordering::Acquire));
-        let (started, before) = (Instant::now(), now());
+        let ack_counts = || self.acknowledged.each_ref().map(|count| count.load(Ordering::Acquire));
+        let (started, before) = (Instant::now(), ack_counts());
         // The first acknowledgement may be for a request that was already in flight.
-        while now().iter().zip(before).any(|(now, before)| *now < before + 2) {
+        while ack_counts().iter().zip(before).any(|(ack_counts, before)| *ack_counts < before + 2) {
             if started.elapsed() > RECOVERY_TIMEOUT {
                 return Err(format!("a partition has acknowledged no records for {RECOVERY_TIMEOUT:?}").into());
             }

@@ -15,7 +15,7 @@ use crate::usage::is_running;
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Number of clusters that this process has started.
-static STARTED: AtomicU32 = AtomicU32::new(0);
+static CLUSTERS_STARTED: AtomicU32 = AtomicU32::new(0);
 
 /// Starts a broker by ID on its existing data, if any, and waits until it listens.
 type StartFn = Box<dyn Fn(i32) -> Result<RunningServer, String> + Send + Sync>;
@@ -43,7 +43,7 @@ impl BrokerCluster {
     fn start_ottla(directory: &Path, binary: &Path, durability: &'static str) -> Result<BrokerCluster, String> {
         // All of 127/8 is loopback. Each node gets its own address, so it can use Kafka's default ports across
         // restarts.
-        let number = STARTED.fetch_add(1, Ordering::Relaxed);
+        let number = CLUSTERS_STARTED.fetch_add(1, Ordering::Relaxed);
         let subnet = format!("127.{}.{}", 2 + std::process::id() % 250, number % 256);
         let bootstrap = BROKER_IDS.map(|id| format!("{subnet}.{id}:9092")).join(",");
         let (directory, binary) = (directory.to_owned(), binary.to_owned());
@@ -64,8 +64,10 @@ impl BrokerCluster {
 
     fn start_kafka(directory: &Path, heap: &'static str) -> Result<BrokerCluster, String> {
         let addresses = kafka::start_all(directory, heap, BROKER_IDS.len())?;
-        let running =
-            BROKER_IDS.iter().zip(&addresses).map(|(id, address)| Ok((*id, kafka::node(directory, *id, address)?)));
+        let running = BROKER_IDS
+            .iter()
+            .zip(&addresses)
+            .map(|(id, address)| Ok((*id, kafka::running_node(directory, *id, address)?)));
         let running = running.collect::<Result<BTreeMap<_, _>, String>>()?;
         let (directory, bootstrap) = (directory.to_owned(), addresses.join(","));
         Ok(BrokerCluster { bootstrap, running, start: Box::new(move |id| kafka::restart(&directory, id, heap)) })

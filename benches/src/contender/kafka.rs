@@ -34,13 +34,13 @@ pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Ve
     let (host, port) = output.trim().rsplit_once(':').ok_or_else(invalid_address)?;
     let port: usize = port.parse().map_err(|_| invalid_address())?;
     // Client and controller ports alternate.
-    Ok((0..nodes).map(|node| format!("{host}:{}", port + 2 * node)).collect())
+    Ok((0..nodes).map(|running_node| format!("{host}:{}", port + 2 * running_node)).collect())
 }
 
 /// Starts a broker and returns its TLS address. TLS is a second listener because the readiness check uses plaintext on
 /// the first.
 fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<String, String> {
-    let port = free_ports()?;
+    let port = find_free_port_range()?;
     let plaintext = format!("PLAINTEXT://127.0.0.1:{port}");
     let address = format!("127.0.0.1:{}", port + 2);
     let mut arguments = vec![
@@ -63,7 +63,7 @@ fn launch(directory: &Path, heap: &str, arguments: &[String]) -> Result<String, 
 
 /// Returns the first of `PORT_COUNT` consecutive free ports. They are below the ephemeral range, so outgoing connections
 /// cannot take them.
-fn free_ports() -> Result<u16, String> {
+fn find_free_port_range() -> Result<u16, String> {
     let first = 20_000 + (std::process::id() % 10_000) as u16;
     let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
     let mut candidates = (first..32_000).step_by(usize::from(PORT_COUNT));
@@ -82,7 +82,7 @@ pub(super) fn live_heap_bytes(pid: u32) -> Result<u64, String> {
 }
 
 /// Returns a handle to the running broker `id`.
-pub(super) fn node(directory: &Path, id: i32, bootstrap: &str) -> Result<RunningServer, String> {
+pub(super) fn running_node(directory: &Path, id: i32, bootstrap: &str) -> Result<RunningServer, String> {
     let pid = pid(directory, id)?;
     Ok(RunningServer { bootstrap: bootstrap.to_owned(), pid, stop: Box::new(move || signals::kill_and_wait(pid)) })
 }
@@ -98,5 +98,5 @@ pub(super) fn restart(directory: &Path, id: i32, heap: &str) -> Result<RunningSe
     let mut command = workspace::xtask();
     command.args(["oracle", "restart"]).arg(directory).args([&id.to_string(), "--heap", heap]);
     let bootstrap = workspace::output(command)?;
-    node(directory, id, bootstrap.trim())
+    running_node(directory, id, bootstrap.trim())
 }

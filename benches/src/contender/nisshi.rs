@@ -12,24 +12,24 @@ use crate::workspace;
 const VERSION: &str = "0.8.1";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-fn root() -> PathBuf {
+fn install_dir() -> PathBuf {
     workspace::target_dir().join(format!("benches-nisshi-{VERSION}"))
 }
 
-fn program() -> PathBuf {
-    root().join("bin/nisshi")
+fn binary_path() -> PathBuf {
+    install_dir().join("bin/nisshi")
 }
 
 /// Builds Nisshi unless it is already built.
 pub(crate) fn prepare() -> Result<(), String> {
-    if program().exists() {
+    if binary_path().exists() {
         return Ok(());
     }
     eprintln!("building nisshi {VERSION}, which takes about 15 minutes");
     let mut install = workspace::cargo();
     // Some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
-    install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(root());
+    install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(install_dir());
     workspace::output(install).map(drop)
 }
 
@@ -38,7 +38,7 @@ pub(super) fn start(directory: &Path) -> Result<RunningServer, String> {
     let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
     let address = free.map_err(|error| error.to_string())?;
     let url = format!("tcp://{address}");
-    let mut command = Command::new(program());
+    let mut command = Command::new(binary_path());
     command.args(["broker", "--silent", "--storage-engine", "sqlite://nisshi.db"]).current_dir(directory);
     command.args(["--listener-url", &url, "--advertised-listener-url", &url]);
     let process = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().map_err(|error| error.to_string())?;

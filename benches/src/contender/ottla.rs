@@ -28,14 +28,14 @@ pub(super) fn start_node(
     subnet: &str,
     id: i32,
 ) -> Result<RunningServer, String> {
-    let [clients, controllers] = PORTS;
-    let voters = super::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controllers}")).join(",");
+    let [client_port, controller_port] = PORTS;
+    let voters = super::BROKER_IDS.map(|id| format!("{id}@{subnet}.{id}:{controller_port}")).join(",");
     let settings = [
         format!("node.id={id}"),
         "process.roles=broker,controller".to_owned(),
         "controller.listener.names=CONTROLLER".to_owned(),
         format!("controller.quorum.voters={voters}"),
-        format!("listeners=PLAINTEXT://{subnet}.{id}:{clients},CONTROLLER://{subnet}.{id}:{controllers}"),
+        format!("listeners=PLAINTEXT://{subnet}.{id}:{client_port},CONTROLLER://{subnet}.{id}:{controller_port}"),
     ];
     launch(data, binary, durability, &settings)
 }

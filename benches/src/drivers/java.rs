@@ -63,16 +63,16 @@ fn tool(name: &str, bootstrap: &str) -> Command {
 fn parse_producer_output(output: &str) -> Option<ToolReport> {
     let summaries: Vec<&str> = output.lines().filter(|line| line.contains("99.9th")).collect();
     let (all, steady) = (summaries.first()?, summaries.last()?);
-    let before = |line: &str, label: &str| -> Option<f64> {
+    let number_before = |line: &str, label: &str| -> Option<f64> {
         let (text, _) = line.split_once(label)?;
         text.split([' ', ',']).rfind(|word| !word.is_empty())?.parse().ok()
     };
     let sent = |line: &str| line.split(' ').next()?.parse::<f64>().ok();
     let records = sent(steady)?;
-    let latencies = LATENCIES.iter().filter_map(|(label, metric)| Some((*metric, before(steady, label)?)));
+    let latencies = LATENCIES.iter().filter_map(|(label, metric)| Some((*metric, number_before(steady, label)?)));
     Some(ToolReport {
         records,
-        seconds: records / before(steady, "records/sec")?,
+        seconds: records / number_before(steady, "records/sec")?,
         records_with_warmup: sent(all)?.max(records),
         latencies: Measurements::from_iter(latencies),
     })

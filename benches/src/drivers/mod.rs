@@ -85,12 +85,12 @@ pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Clust
 
 async fn run_timed(job: &DriverJob, server: &RunningServer) -> BenchResult<Measurements> {
     let (task, bootstrap) = (job.task.clone(), server.bootstrap.clone());
-    let work = match job.tool {
+    let run_tool = match job.tool {
         Tool::Librdkafka => rdkafka::run,
         Tool::JavaTools => java::run,
     };
     let before = Usage::of(server.pid)?;
-    let report = tokio::task::spawn_blocking(move || work(&task, &bootstrap)).await??;
+    let report = tokio::task::spawn_blocking(move || run_tool(&task, &bootstrap)).await??;
     let after = Usage::of(server.pid)?;
     Ok(measurements(report, job.task.record_bytes(), before, after))
 }
@@ -132,12 +132,12 @@ mod tests {
             ToolReport { records: 1e6, seconds: 2.0, records_with_warmup: 2e6, latencies: Measurements::new() };
         let usage = |seconds, written_bytes| Usage { cpu: Duration::from_secs(seconds), written_bytes };
         let measurements = measurements(report, 1000, usage(1, 0), usage(5, 3_000_000));
-        let wanted = [
+        let expected = [
             (Metric::MbPerSecond, 500.0),
             (Metric::RecordsPerSecond, 500_000.0),
             (Metric::CpuSecondsPerGb, 2.0),
             (Metric::DiskMb, 3.0),
         ];
-        assert_eq!(measurements, Measurements::from(wanted));
+        assert_eq!(measurements, Measurements::from(expected));
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn prepare() -> Result<(), String> {
     if workspace::output(probe).is_ok() {
         return Ok(());
     }
-    eprintln!("bringing {PACKAGE}");
+    eprintln!("installing {PACKAGE}");
     let mut create_venv = Command::new("python3");
     create_venv.args(["-m", "venv", "--clear"]).arg(venv_dir());
     workspace::output(create_venv)

@@ -17,10 +17,10 @@ pub(super) struct CallTree {
 impl CallTree {
     /// Folds the output of `perf script --fields comm,ip,sym`. Each sample is a thread name, the frames (innermost
     /// first) and a blank line.
-    pub(super) fn from_perf_script(printed: &str) -> CallTree {
+    pub(super) fn from_perf_script(perf_output: &str) -> CallTree {
         let mut root = CallTree::default();
         let (mut thread, mut frames) = (None, Vec::new());
-        for line in printed.lines().chain([""]) {
+        for line in perf_output.lines().chain([""]) {
             match (line.trim(), thread) {
                 ("", Some(name)) => {
                     root.add(name, &frames);

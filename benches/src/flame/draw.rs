@@ -57,15 +57,15 @@ impl Drawing {
             colour(&name, node.is_kernel),
         );
         if width >= MIN_LABEL_WIDTH {
-            let short: String = name.chars().take(((width - 6.0) / CHAR_WIDTH) as usize).collect();
+            let label: String = name.chars().take(((width - 6.0) / CHAR_WIDTH) as usize).collect();
             let _ =
-                write!(self.svg, "<text x=\"{:.1}\" y=\"{:.0}\">{}</text>", left + 3.0, top + 11.0, escape_xml(&short));
+                write!(self.svg, "<text x=\"{:.1}\" y=\"{:.0}\">{}</text>", left + 3.0, top + 11.0, escape_xml(&label));
         }
         self.svg.push_str("</g>\n");
-        let mut at = left;
+        let mut callee_left = left;
         for (name, callee) in &node.callees {
-            self.draw(name, callee, at, level + 1);
-            at += WIDTH * callee.samples as f64 / self.total_samples;
+            self.draw(name, callee, callee_left, level + 1);
+            callee_left += WIDTH * callee.samples as f64 / self.total_samples;
         }
     }
 }
@@ -88,8 +88,8 @@ mod tests {
     #[test]
     fn box_width_is_proportional_to_samples() {
         let thread = |frame: &str| format!("t\n\t10 {frame}\n\t20 main\n\n");
-        let printed = thread("<a as broker::B>").repeat(3) + &thread("c");
-        let svg = svg(&CallTree::from_perf_script(&printed));
+        let perf_output = thread("<a as broker::B>").repeat(3) + &thread("c");
+        let svg = svg(&CallTree::from_perf_script(&perf_output));
         assert!(svg.contains("4 samples;"), "{svg}");
         let row = svg.lines().find(|line| line.contains("&lt;a as broker::B&gt;: 3 samples, 75.0 %")).unwrap();
         assert!(row.contains("width=\"1049.5\"") && row.contains("#7fc8a9") && row.contains("x=\"0.0\""), "{row}");

@@ -22,8 +22,8 @@ pub(crate) struct FlameGraph {
 /// Checks that `perf` is installed. The error names the package to install.
 pub(crate) fn check_perf_installed() -> Result<(), String> {
     let mut perf = Command::new("perf");
-    let found = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    match found {
+    let exit_status = perf.arg("--version").stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
+    match exit_status {
         Ok(status) if status.success() => Ok(()),
         _ => Err("--flame requires perf; on Debian, install the package linux-perf".into()),
     }
@@ -32,19 +32,19 @@ pub(crate) fn check_perf_installed() -> Result<(), String> {
 /// A running `perf record`, stopped on drop.
 pub(crate) struct Recording {
     perf: Child,
-    data: PathBuf,
+    data_path: PathBuf,
 }
 
 impl Recording {
     /// Starts sampling a process. The samples are stored in `directory` until they are rendered.
     pub(crate) fn start(pid: u32, directory: &Path) -> Result<Recording, String> {
-        let data = directory.join("perf.data");
+        let data_path = directory.join("perf.data");
         let mut perf = Command::new("perf");
         perf.args(["record", "--quiet", "--call-graph", "fp", "--freq", SAMPLES_PER_SECOND, "--pid", &pid.to_string()]);
-        perf.arg("--output").arg(&data);
+        perf.arg("--output").arg(&data_path);
         perf.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let perf = perf.spawn().map_err(|error| format!("perf: {error}"))?;
-        Ok(Recording { perf, data })
+        Ok(Recording { perf, data_path })
     }
 
     /// Stops sampling and renders the graph.
@@ -60,16 +60,16 @@ impl Recording {
             // Best effort: stderr is only used in error messages.
             let _ = stderr.read_to_string(&mut stderr_text);
         }
-        if !self.data.exists() {
+        if !self.data_path.exists() {
             return Err(format!("perf record: {}", stderr_text.trim()));
         }
         let mut script = Command::new("perf");
         // Resolving inlined functions takes minutes.
-        script.args(["script", "--no-inline", "--fields", "comm,ip,sym", "--input"]).arg(&self.data);
+        script.args(["script", "--no-inline", "--fields", "comm,ip,sym", "--input"]).arg(&self.data_path);
         let output = script.stdin(Stdio::null()).stderr(Stdio::null()).output();
         let output = output.map_err(|error| format!("perf script: {error}"))?;
         // Best effort: the next recording overwrites a leftover file.
-        let _ = std::fs::remove_file(&self.data);
+        let _ = std::fs::remove_file(&self.data_path);
         let call_tree = CallTree::from_perf_script(&String::from_utf8_lossy(&output.stdout));
         match call_tree.samples() {
             0 => Err(format!("perf recorded no samples: {}", stderr_text.trim())),
@@ -101,9 +101,9 @@ mod tests {
     use super::*;
 
     /// A process that spins until dropped.
-    struct Busy(Child);
+    struct BusyProcess(Child);
 
-    impl Drop for Busy {
+    impl Drop for BusyProcess {
         fn drop(&mut self) {
             let _ = self.0.kill();
             let _ = self.0.wait();
@@ -117,7 +117,7 @@ mod tests {
             return;
         }
         let directory = tempfile::tempdir().unwrap();
-        let busy = Busy(Command::new("sh").args(["-c", "while :; do :; done"]).spawn().unwrap());
+        let busy = BusyProcess(Command::new("sh").args(["-c", "while :; do :; done"]).spawn().unwrap());
         let deadline = Instant::now() + Duration::from_secs(30);
         let mut length = Duration::from_millis(200);
         loop {

@@ -62,13 +62,13 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
     let RunInfo { machine, rounds, seconds, .. } = run_info;
     let gigabytes = |bytes: u64| format!("{:.1} GB", bytes as f64 / 1e9);
     let memory = &machine.memory;
-    let condition = match run_info.is_cold {
+    let start_mode_note = match run_info.is_cold {
         true => "Contenders\nwere restarted for each round.",
         false => "Contenders\nkept running, and were warmed up on each workload until their performance was steady.",
     };
     let _ = writeln!(
         text,
-        "{rounds} rounds, {seconds} s each, in alternating order; clients and brokers share the machine. {condition}\n\
+        "{rounds} rounds, {seconds} s each, in alternating order; clients and brokers share the machine. {start_mode_note}\n\
          Values are medians, with the range in brackets. Ratios are computed per round. Memory is the peak during a\n\
          workload, on a contender that has already run other workloads; the partition and connection scaling workloads\n\
          use a newly started one.\n\n\
@@ -102,11 +102,11 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
 fn write_section(text: &mut String, table: &ResultTable, workload: &str) {
     let contenders = table.contenders();
     let metrics = table.metrics(workload);
-    let is_known = |numerator, denominator| {
+    let has_ratio = |numerator, denominator| {
         metrics.iter().any(|metric| table.ratio(workload, *metric, numerator, denominator).is_some())
     };
     let ratios: Vec<_> =
-        RATIOS.into_iter().filter(|(_, numerator, denominator)| is_known(*numerator, *denominator)).collect();
+        RATIOS.into_iter().filter(|(_, numerator, denominator)| has_ratio(*numerator, *denominator)).collect();
     let titles = contenders.iter().map(|contender| contender.name()).chain(ratios.iter().map(|ratio| ratio.0));
     let titles: Vec<&str> = titles.collect();
     let _ = writeln!(text, "\n## {workload}\n\n| | {} |\n|---|{}", titles.join(" | "), "---|".repeat(titles.len()));

@@ -86,7 +86,7 @@ pub(crate) fn progress_line(measurements: &Measurements) -> String {
 }
 
 /// Formats the target results for the final summary.
-pub(crate) fn verdicts(verdicts: &[targets::Verdict]) -> String {
+pub(crate) fn format_verdicts(verdicts: &[targets::Verdict]) -> String {
     let mut text = String::new();
     for verdict in verdicts {
         let targets::Verdict { workload, metric, target, measured, is_met } = verdict;
@@ -154,10 +154,10 @@ mod tests {
         };
         write(directory.path(), &report).unwrap();
         let text = fs::read_to_string(directory.path().join("report.md")).unwrap();
-        for wanted in
+        for expected in
             ["throughput.svg", "(flame-ottla-produce-16-kb-1-partitions.svg)", "it broke", "page cache", "Linux"]
         {
-            assert!(text.contains(wanted), "{wanted} is not in\n{text}");
+            assert!(text.contains(expected), "{expected} is not in\n{text}");
         }
         let flame = directory.path().join("flame-ottla-produce-16-kb-1-partitions.svg");
         assert_eq!(fs::read_to_string(flame).unwrap(), "<svg/>");

@@ -37,8 +37,8 @@ pub(super) fn plots(table: &ResultTable) -> Vec<Image> {
             plots.push(Image { file, title, svg: bar_chart(table, metric, &workloads) });
         }
     }
-    for (axis, drawn) in AXES {
-        for &(name, metric) in drawn {
+    for (axis, axis_metrics) in AXES {
+        for &(name, metric) in axis_metrics {
             let points = longest_series(table, axis);
             if points.len() > 2 {
                 let (file, title) = (
@@ -86,7 +86,7 @@ pub(crate) fn escape_xml(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
 
-fn frame(width: f64, height: f64, title: &str) -> String {
+fn svg_header(width: f64, height: f64, title: &str) -> String {
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" font-family=\"sans-serif\" \
          font-size=\"12\">\n<rect width=\"100%\" height=\"100%\" fill=\"white\"/>\n\
@@ -94,7 +94,7 @@ fn frame(width: f64, height: f64, title: &str) -> String {
     )
 }
 
-fn legend(svg: &mut String, contenders: &[Contender], width: f64) {
+fn write_legend(svg: &mut String, contenders: &[Contender], width: f64) {
     let mut x = width - 110.0 * contenders.len() as f64;
     for contender in contenders {
         let _ = writeln!(
@@ -110,15 +110,15 @@ fn legend(svg: &mut String, contenders: &[Contender], width: f64) {
 
 fn bar_chart(table: &ResultTable, metric: Metric, workloads: &[&String]) -> String {
     let contenders = table.contenders();
-    let group = BAR_HEIGHT * contenders.len() as f64 + GAP;
+    let group_height = BAR_HEIGHT * contenders.len() as f64 + GAP;
     let medians = |workload: &str, contender| table.spread(workload, metric, contender).map(|spread| spread.median);
     let all =
         workloads.iter().flat_map(|workload| contenders.iter().filter_map(|contender| medians(workload, *contender)));
     let max = all.fold(f64::MIN_POSITIVE, f64::max);
-    let mut svg = frame(WIDTH, HEADER_HEIGHT + group * workloads.len() as f64, metric.title());
-    legend(&mut svg, &contenders, WIDTH);
+    let mut svg = svg_header(WIDTH, HEADER_HEIGHT + group_height * workloads.len() as f64, metric.title());
+    write_legend(&mut svg, &contenders, WIDTH);
     for (row, workload) in workloads.iter().enumerate() {
-        let top = HEADER_HEIGHT + group * row as f64;
+        let top = HEADER_HEIGHT + group_height * row as f64;
         let _ = writeln!(svg, "<text x=\"8\" y=\"{}\">{}</text>", top + BAR_HEIGHT, escape_xml(workload));
         for (index, contender) in contenders.iter().enumerate() {
             let Some(value) = medians(workload, *contender) else { continue };
@@ -150,8 +150,8 @@ fn line_chart(table: &ResultTable, metric: Metric, title: &str, points: &[(f64, 
     let x = |count: f64| left + PLOT_SIZE.0 * x_scale.position(count);
     let y = |value: f64| top + PLOT_SIZE.1 * (1.0 - y_scale.position(value));
     let (width, height) = (left + PLOT_SIZE.0 + 40.0, top + PLOT_SIZE.1 + 40.0);
-    let mut svg = frame(width, height, title);
-    legend(&mut svg, &contenders, width);
+    let mut svg = svg_header(width, height, title);
+    write_legend(&mut svg, &contenders, width);
     for value in y_scale.ticks() {
         let (at, right) = (y(value), left + PLOT_SIZE.0);
         let _ = writeln!(
@@ -163,21 +163,22 @@ fn line_chart(table: &ResultTable, metric: Metric, title: &str, points: &[(f64, 
             format_number(value)
         );
     }
-    for (steps, _) in points {
-        let (x, y) = (x(*steps), top + PLOT_SIZE.1 + 18.0);
+    for (count, _) in points {
+        let (x, y) = (x(*count), top + PLOT_SIZE.1 + 18.0);
         let _ = writeln!(
             svg,
             "<text x=\"{x:.1}\" y=\"{y:.1}\" text-anchor=\"middle\">{}</text>",
-            format_count(*steps as usize)
+            format_count(*count as usize)
         );
     }
     for contender in contenders {
-        let known = points.iter().filter_map(|(count, workload)| Some((x(*count), y(median(workload, contender)?))));
-        let (known, colour): (Vec<(f64, f64)>, _) = (known.collect(), colour(contender));
-        let path: Vec<String> = known.iter().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
+        let coordinates =
+            points.iter().filter_map(|(count, workload)| Some((x(*count), y(median(workload, contender)?))));
+        let (coordinates, colour): (Vec<(f64, f64)>, _) = (coordinates.collect(), colour(contender));
+        let path: Vec<String> = coordinates.iter().map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
         let path = path.join(" ");
         let _ = writeln!(svg, "<polyline points=\"{path}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"2\"/>");
-        for (x, y) in known {
+        for (x, y) in coordinates {
             let _ = writeln!(svg, "<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\" fill=\"{colour}\"/>");
         }
     }
@@ -225,9 +226,9 @@ mod tests {
     fn series_is_ordered_by_the_number_before_the_axis_name() {
         let mut table = ResultTable::default();
         for count in ["1,000", "1", "12"] {
-            let measures = [(Metric::MbPerSecond, 5.0), (Metric::AnonymousMb, 3.0), (Metric::ResidentMb, 8.0)];
-            let numbers = Measurements::from(measures);
-            table.add(0, &format!("produce 16 KB, {count} partitions"), Contender::Ottla, &numbers);
+            let metrics = [(Metric::MbPerSecond, 5.0), (Metric::AnonymousMb, 3.0), (Metric::ResidentMb, 8.0)];
+            let measurements = Measurements::from(metrics);
+            table.add(0, &format!("produce 16 KB, {count} partitions"), Contender::Ottla, &measurements);
         }
         let counts: Vec<f64> = longest_series(&table, "partitions").into_iter().map(|(count, _)| count).collect();
         assert_eq!(counts, [1.0, 12.0, 1000.0]);
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scale_has_whole_decades_and_its_ticks() {
+    fn log_scale_spans_whole_decades_with_a_tick_at_each() {
         let scale = LogScale::spanning_decades([25.0, 900.0].into_iter());
         assert_eq!(scale.ticks().map(f64::round).collect::<Vec<_>>(), [10.0, 100.0, 1000.0]);
         assert_eq!((scale.position(10.0), scale.position(1000.0)), (0.0, 1.0));

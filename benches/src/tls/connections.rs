@@ -36,7 +36,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_MAX_BYTES: usize = 1 << 20;
 /// The first ApiVersions version with the client software name.
-const VERSION: i16 = 3;
+const API_VERSIONS_VERSION: i16 = 3;
 
 /// Measures the rate of connect, request and disconnect cycles.
 pub(super) async fn measure_reconnects(
@@ -125,7 +125,7 @@ impl TlsClient {
         Ok(TlsClient {
             address: target.bootstrap.parse()?,
             connector: TlsConnector::from(Arc::new(config)),
-            request_frame: encode_request(&request, VERSION, 0, Some("benches")).concat(),
+            request_frame: encode_request(&request, API_VERSIONS_VERSION, 0, Some("benches")).concat(),
         })
     }
 

@@ -28,11 +28,11 @@ pub(super) fn produce(name: &str, partitions: i32, produce: ProducerSettings, se
 pub(super) fn end_to_end(
     name: &str,
     partitions: i32,
-    from: ProducerSettings,
-    to: ConsumerSettings,
+    producers: ProducerSettings,
+    consumers: ConsumerSettings,
     seconds: f64,
 ) -> Benchmark {
-    let workload = Workload { produce: Some(from), consume: Some(to), ..timed(partitions, seconds) };
+    let workload = Workload { produce: Some(producers), consume: Some(consumers), ..timed(partitions, seconds) };
     benchmark(name, Kind::Load(Box::new(workload)))
 }
 

@@ -29,8 +29,8 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     ]
 }
 
-fn replicated(from: ProducerSettings, seconds: f64) -> Kind {
-    let mut workload = produce_only(PARTITIONS, from, seconds);
+fn replicated(producers: ProducerSettings, seconds: f64) -> Kind {
+    let mut workload = produce_only(PARTITIONS, producers, seconds);
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = BROKER_IDS.len() as i16;
         create.settings = vec![("min.insync.replicas".to_owned(), "2".to_owned())];

@@ -22,13 +22,13 @@ use builders::{benchmark, catch_up, cold_catch_up, core, end_to_end, produce, sc
 pub(crate) use files::from_file;
 
 pub(crate) const START: &str = "start to first acknowledged produce";
-pub(crate) const LARGE: &str = "produce 64 KB batches, acks=1";
-pub(crate) const LARGEST: &str = "produce 1 MB batches, acks=1";
-pub(crate) const DURABLE_1: &str = "produce 64 KB batches, acks=all, 1 producer";
-pub(crate) const DURABLE_4: &str = "produce 64 KB batches, acks=all, 4 producers";
-pub(crate) const DURABLE_16: &str = "produce 64 KB batches, acks=all, 16 producers";
-pub(crate) const SMALL: &str = "produce single 1 KB records, acks=1";
-pub(crate) const SMALLEST: &str = "produce single 100 B records, acks=1";
+pub(crate) const LARGE_BATCHES: &str = "produce 64 KB batches, acks=1";
+pub(crate) const LARGEST_BATCHES: &str = "produce 1 MB batches, acks=1";
+pub(crate) const DURABLE_1_PRODUCER: &str = "produce 64 KB batches, acks=all, 1 producer";
+pub(crate) const DURABLE_4_PRODUCERS: &str = "produce 64 KB batches, acks=all, 4 producers";
+pub(crate) const DURABLE_16_PRODUCERS: &str = "produce 64 KB batches, acks=all, 16 producers";
+pub(crate) const SMALL_REQUESTS: &str = "produce single 1 KB records, acks=1";
+pub(crate) const SMALLEST_REQUESTS: &str = "produce single 100 B records, acks=1";
 pub(crate) const BATCHED: &str = "produce 100 B records in 16 KB batches, acks=1";
 pub(crate) const CATCH_UP: &str = "catch up, 1 consumer, 1 partition";
 pub(crate) const CATCH_UP_WIDE: &str = "catch up, 1 consumer, 100 partitions";
@@ -37,7 +37,7 @@ pub(crate) const CATCH_UP_MANY_WIDE: &str = "catch up, 16 consumers, 100 partiti
 pub(crate) const CATCH_UP_COLD: &str = "catch up, 1 consumer, 1 partition, from the disk";
 pub(crate) const TAIL: &str = "1 producer at 50 MB/s, 3 groups at its heels";
 pub(crate) const PACED: &str = "10,000 records of 1 KB a second, acks=all, end to end";
-pub(crate) const MILLION: &str = "1,000,000 records of 100 B a second, produced and consumed";
+pub(crate) const MILLION_RECORDS_PER_SECOND: &str = "1,000,000 records of 100 B a second, produced and consumed";
 pub(crate) const THOUSAND_PARTITIONS: &str = "1,000 partitions, a record each";
 pub(crate) const TRANSACTIONS: &str = "transactions of 100 records on 4 partitions, 16 producers";
 pub(crate) const TRANSACTIONS_ONE_PRODUCER: &str = "transactions of 100 records on 4 partitions, 1 producer";
@@ -50,11 +50,11 @@ pub(crate) const TLS_RESUMED: &str = "over TLS, the same with the session before
 pub(crate) const TLS_IDLE: &str = "over TLS, clients that do nothing";
 pub(crate) const CLUSTER_LARGE: &str = "three brokers, 64 KB batches";
 /// The workload that uses the most memory.
-pub(crate) const HEAVIEST: &str = MILLION;
+pub(crate) const MOST_MEMORY_INTENSIVE: &str = MILLION_RECORDS_PER_SECOND;
 
 const MB: usize = 1_000_000;
 /// Bytes that third-party consumers read.
-const BACKLOG: u64 = 1 << 30;
+const BACKLOG_BYTES: u64 = 1 << 30;
 
 /// A named workload.
 #[derive(Clone)]
@@ -107,7 +107,7 @@ pub(crate) enum Kind {
     /// A third-party client.
     Driver(DriverJob),
     ThousandPartitions,
-    TopicStorm,
+    TopicChurn,
     WideMetadata,
     Rebalance,
     IdleConnections,
@@ -197,7 +197,7 @@ impl Benchmark {
             Kind::Start => 0.1,
             Kind::Restart { .. } => 1.0,
             Kind::ThousandPartitions | Kind::IdleConnections => 3.0,
-            Kind::TopicStorm | Kind::WideMetadata | Kind::Rebalance => 8.0,
+            Kind::TopicChurn | Kind::WideMetadata | Kind::Rebalance => 8.0,
         };
         Duration::from_secs_f64(seconds)
     }
@@ -246,13 +246,13 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
     let tailing =
         |name: &str, groups| end_to_end(name, 12, tail.clone(), consumers_from(groups, StartPosition::Latest), seconds);
     let mut benchmarks = vec![
-        core(produce(LARGE, 12, large(Acks::Leader), seconds)),
-        core(produce(LARGEST, 12, producers(4, KIB, MB, Acks::Leader), seconds)),
-        core(produce(DURABLE_1, 12, producers(1, KIB, 64 * KIB, Acks::All), seconds)),
-        core(produce(DURABLE_4, 12, large(Acks::All), seconds)),
-        core(produce(DURABLE_16, 12, producers(16, KIB, 64 * KIB, Acks::All), seconds)),
-        core(produce(SMALL, 16, producers(16, KIB, 1, Acks::Leader), seconds)),
-        core(produce(SMALLEST, 16, producers(16, 100, 1, Acks::Leader), seconds)),
+        core(produce(LARGE_BATCHES, 12, large(Acks::Leader), seconds)),
+        core(produce(LARGEST_BATCHES, 12, producers(4, KIB, MB, Acks::Leader), seconds)),
+        core(produce(DURABLE_1_PRODUCER, 12, producers(1, KIB, 64 * KIB, Acks::All), seconds)),
+        core(produce(DURABLE_4_PRODUCERS, 12, large(Acks::All), seconds)),
+        core(produce(DURABLE_16_PRODUCERS, 12, producers(16, KIB, 64 * KIB, Acks::All), seconds)),
+        core(produce(SMALL_REQUESTS, 16, producers(16, KIB, 1, Acks::Leader), seconds)),
+        core(produce(SMALLEST_REQUESTS, 16, producers(16, 100, 1, Acks::Leader), seconds)),
         core(produce(BATCHED, 12, producers(4, 100, 16 * KIB, Acks::Leader), seconds)),
         core(catch_up(CATCH_UP, 1, 1, seconds)),
         core(catch_up(CATCH_UP_WIDE, 1, 100, seconds)),
@@ -264,7 +264,13 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
         cold_catch_up("catch up, 16 consumers, 100 partitions, from the disk", 16, 100),
         core(tailing(TAIL, 3)),
         core(end_to_end(PACED, 12, paced, consumers_from(1, StartPosition::Latest), 2.0 * seconds)),
-        core(end_to_end(MILLION, 12, million, consumers_from(1, StartPosition::Latest), 2.0 * seconds)),
+        core(end_to_end(
+            MILLION_RECORDS_PER_SECOND,
+            12,
+            million,
+            consumers_from(1, StartPosition::Latest),
+            2.0 * seconds,
+        )),
         core(scenario(THOUSAND_PARTITIONS, Kind::ThousandPartitions)),
         tailing("1 producer at 50 MB/s, 1 group at its heels", 1),
         tailing("1 producer at 50 MB/s, 10 groups at its heels", 10),
@@ -296,7 +302,7 @@ fn scenarios(seconds: f64) -> [Benchmark; 8] {
         transactions(TRANSACTIONS, 16),
         transactions(TRANSACTIONS_ONE_PRODUCER, 1),
         Benchmark { needs_restart: true, ..scenario(TRANSACTIONAL_IDS, Kind::TransactionalIds) },
-        scenario("200 topics created and deleted", Kind::TopicStorm),
+        scenario("200 topics created and deleted", Kind::TopicChurn),
         scenario("metadata of 5,000 partitions", Kind::WideMetadata),
         scenario("50 members join a group, 500 partitions", Kind::Rebalance),
         scenario("1,000 idle connections", Kind::IdleConnections),
@@ -304,7 +310,7 @@ fn scenarios(seconds: f64) -> [Benchmark; 8] {
 }
 
 fn drivers(seconds: f64) -> Vec<Benchmark> {
-    let drive = |name: &str, tool, task| {
+    let driver_benchmark = |name: &str, tool, task| {
         let name = match tool {
             Tool::Librdkafka => format!("librdkafka: {name}"),
             Tool::JavaTools => format!("Kafka's perf tools: {name}"),
@@ -315,10 +321,10 @@ fn drivers(seconds: f64) -> Vec<Benchmark> {
     for tool in [Tool::Librdkafka, Tool::JavaTools] {
         let produce = |value_bytes, acks, rate| Task::Produce { value_bytes, acks, seconds, rate };
         benchmarks.extend([
-            drive("produce 1 KB, acks=all", tool, produce(1024, "all", None)),
-            drive("produce 100 B, acks=1", tool, produce(100, "1", None)),
-            drive("produce 10,000 of 1 KB a second, acks=all", tool, produce(1024, "all", Some(10_000))),
-            drive("consume 1 KB", tool, Task::Consume { bytes: BACKLOG }),
+            driver_benchmark("produce 1 KB, acks=all", tool, produce(1024, "all", None)),
+            driver_benchmark("produce 100 B, acks=1", tool, produce(100, "1", None)),
+            driver_benchmark("produce 10,000 of 1 KB a second, acks=all", tool, produce(1024, "all", Some(10_000))),
+            driver_benchmark("consume 1 KB", tool, Task::Consume { bytes: BACKLOG_BYTES }),
         ]);
     }
     benchmarks
@@ -379,7 +385,7 @@ mod tests {
         assert!(
             runs_on_baseline("growth")
                 && runs_on_baseline(CATCH_UP)
-                && runs_on_baseline(MILLION)
+                && runs_on_baseline(MILLION_RECORDS_PER_SECOND)
                 && runs_on_baseline(TLS_NEW)
         );
         assert!(

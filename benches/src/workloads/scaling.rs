@@ -19,7 +19,7 @@ const LOGS_GIGABYTES: [u32; 3] = [1, 10, 100];
 /// Fixed partition and connection counts, used while the other dimension varies.
 const FEW_PARTITIONS: i32 = 12;
 const FEW_CONNECTIONS: usize = 4;
-/// Apache Kafka refuses to create more than 9,999 partitions at once, so larger counts are split across topics.
+/// Apache Kafka cannot create more than 9,999 partitions at once, so larger counts are split across topics.
 const TOPIC_PARTITIONS_MAX: i32 = 5000;
 /// Extra warm-up per partition, so that each gets its first batch (which creates its files) before the measurement.
 const WARM_UP_PER_PARTITION: Duration = Duration::from_millis(2);

@@ -15,8 +15,8 @@ const WARM_UP: Duration = Duration::from_millis(500);
 
 pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let over_tls = |name: &str, bench| Benchmark { group: Group::Tls, ..benchmark(name, Kind::Tls(bench)) };
-    let load = |partitions, from: ProducerSettings| {
-        let workload = Workload { warmup: WARM_UP, ..produce_only(partitions, from, seconds) };
+    let load = |partitions, settings: ProducerSettings| {
+        let workload = Workload { warmup: WARM_UP, ..produce_only(partitions, settings, seconds) };
         TlsBench::Load(Box::new(workload))
     };
     let reconnects = |resumes| TlsBench::Reconnects { duration: Duration::from_secs_f64(seconds / 2.0), resumes };

@@ -8,7 +8,7 @@ use security::{
     BearerIdentity, DelegationTokenCredential, HmacAlgorithm, Mechanism, PasswordCheck, ScramCredential, ScramDecoys,
     ScramParameters, Secret, base64,
 };
-use state::cluster::{Image, ScramCredentials, StoredScram};
+use state::cluster::{Image, ScramCredentials, StoredScramCredential};
 
 use super::jwks_cache::JwksCache;
 use crate::clock::wall_ms;
@@ -63,7 +63,7 @@ impl CommonAccounts {
             partitions: Arc::clone(partitions),
             users: users.collect(),
             cluster_secret: cluster_secret.map(Password::new),
-            token_secret: config.tokens.as_ref().map(|tokens| tokens.secret.clone()),
+            token_secret: config.delegation_tokens.as_ref().map(|tokens| tokens.secret.clone()),
             decoys: Mutex::default(),
         }
     }
@@ -75,7 +75,7 @@ impl CommonAccounts {
 
     /// Whether the cluster metadata still has the user's credential for `mechanism`. For PLAIN, any SCRAM credential
     /// counts.
-    pub(super) fn has_stored(&self, mechanism: Mechanism, user: &str) -> bool {
+    pub(super) fn has_stored_credential(&self, mechanism: Mechanism, user: &str) -> bool {
         let image = self.partitions.image();
         match mechanism_id(mechanism) {
             Some(mechanism_id) => image.scram_credential(user, mechanism_id).is_some(),
@@ -84,7 +84,7 @@ impl CommonAccounts {
     }
 
     /// Returns all of a user's SCRAM credentials in the cluster metadata.
-    pub(super) fn stored(&self, user: &str) -> Option<ScramCredentials> {
+    pub(super) fn stored_credentials(&self, user: &str) -> Option<ScramCredentials> {
         self.partitions.image().scram_credentials(user).cloned()
     }
 
@@ -94,11 +94,10 @@ impl CommonAccounts {
     }
 
     fn credential(&self, mechanism: Mechanism, user: &str) -> Option<ScramCredential> {
-        let known = if self.is_broker(user) { self.cluster_secret.as_ref() } else { self.users.get(user) };
-        match known {
-            Some(password) => {
-                mechanism_id(mechanism).map(|_| password.credential(mechanism, self.parameters(mechanism, user)))
-            }
+        let configured = if self.is_broker(user) { self.cluster_secret.as_ref() } else { self.users.get(user) };
+        match configured {
+            Some(password) => mechanism_id(mechanism)
+                .map(|_| password.credential(mechanism, self.derived_parameters(mechanism, user))),
             None => self.partitions.image().scram_credential(user, mechanism_id(mechanism)?).map(credential),
         }
     }
@@ -108,7 +107,7 @@ impl CommonAccounts {
         let image = self.partitions.image();
         let token = image.token(id).filter(|token| !token.is_expired(wall_ms()))?;
         let password = Secret::new(base64::encode(&HmacAlgorithm::Sha512.sign(secret, id.as_bytes())));
-        let ScramParameters { salt, iterations } = self.parameters(mechanism, id);
+        let ScramParameters { salt, iterations } = self.derived_parameters(mechanism, id);
         Some(DelegationTokenCredential {
             credential: ScramCredential::from_password(mechanism, &password, salt, iterations),
             owner: token.owner.strip_prefix(USER_PREFIX)?.to_owned(),
@@ -116,9 +115,9 @@ impl CommonAccounts {
         })
     }
 
-    /// The salt and iteration count of every name without a stored credential: accounts in the settings, delegation tokens, and
-    /// users that do not exist. The key is the same on all brokers, and unauthenticated clients do not know it.
-    fn parameters(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
+    /// Derives the salt and iteration count for a name without a stored credential: a configured user, a token or an
+    /// unknown user. The derivation key is the same on all brokers, and unauthenticated clients do not know it.
+    fn derived_parameters(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
         let image = self.partitions.image();
         let key = image.brokers().next().map(|broker| broker.directory_id.to_string()).unwrap_or_default();
         let mut decoys = lock(&self.decoys);
@@ -176,8 +175,8 @@ impl ListenerAccounts {
 
     /// Waits for a JWKS refresh if the token may be signed with a new key.
     pub(super) async fn await_signing_key(&self, token: &str) {
-        if let Some(keys) = &self.bearer {
-            keys.await_signing_key(token).await;
+        if let Some(jwks) = &self.bearer {
+            jwks.await_signing_key(token).await;
         }
     }
 
@@ -217,30 +216,32 @@ impl ListenerAccounts {
     }
 
     /// Whether the user's credential is in the cluster metadata, and can therefore be revoked.
-    pub(super) fn is_stored(&self, mechanism: Mechanism, user: &str) -> bool {
-        let is_listed = mechanism == Mechanism::Plain && self.settings.plain_users.contains_key(user);
+    pub(super) fn is_stored_user(&self, mechanism: Mechanism, user: &str) -> bool {
+        let is_listener_user = mechanism == Mechanism::Plain && self.settings.plain_users.contains_key(user);
         let is_broker_wide = self.common.is_broker(user) || self.common.users.contains_key(user);
-        mechanism != Mechanism::OAuthBearer && !is_listed && !is_broker_wide
+        mechanism != Mechanism::OAuthBearer && !is_listener_user && !is_broker_wide
     }
 }
 
 impl security::CredentialStore for ListenerAccounts {
     /// A failure costs the same PBKDF2 work whether or not the user exists, so timing does not reveal user names.
     fn plain(&self, user: &str, password: &Secret) -> PasswordCheck {
-        let broker_wide = || self.common.users.get(user).map(|known| &known.password);
-        let listed = self.settings.plain_users.get(user).or_else(broker_wide);
-        if listed.is_some_and(|known| known == password) {
+        let broker_wide = || self.common.users.get(user).map(|configured| &configured.password);
+        let configured_password = self.settings.plain_users.get(user).or_else(broker_wide);
+        if configured_password.is_some_and(|configured| configured == password) {
             return PasswordCheck::Correct;
         }
         let image = self.common.partitions.image();
-        let mut is_known = listed.is_some();
+        let mut is_known = configured_password.is_some();
         for mechanism in [Mechanism::ScramSha512, Mechanism::ScramSha256] {
             let mechanism_id = mechanism_id(mechanism).unwrap_or_default();
-            let stored = image.scram_credential(user, mechanism_id).filter(|_| listed.is_none()).map(credential);
+            let stored =
+                image.scram_credential(user, mechanism_id).filter(|_| configured_password.is_none()).map(credential);
             is_known |= stored.is_some();
-            let is_stored = stored.is_some();
-            let credential = stored.unwrap_or_else(|| decoy_credential(self.common.parameters(mechanism, user)));
-            if credential.matches_password(mechanism, password) && is_stored {
+            let is_stored_user = stored.is_some();
+            let credential =
+                stored.unwrap_or_else(|| decoy_credential(self.common.derived_parameters(mechanism, user)));
+            if credential.matches_password(mechanism, password) && is_stored_user {
                 return PasswordCheck::Correct;
             }
         }
@@ -258,12 +259,12 @@ impl security::CredentialStore for ListenerAccounts {
     }
 
     fn bearer(&self, token: &str) -> Result<BearerIdentity, String> {
-        let keys = self.bearer.as_ref().ok_or("this listener is not configured to verify tokens")?;
-        keys.verifier.verify(token, wall_ms()).map_err(|reason| format!("token rejected: {reason}"))
+        let jwks = self.bearer.as_ref().ok_or("this listener is not configured to verify tokens")?;
+        jwks.verifier.verify(token, wall_ms()).map_err(|reason| format!("token rejected: {reason}"))
     }
 
     fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
-        self.common.parameters(mechanism, user)
+        self.common.derived_parameters(mechanism, user)
     }
 }
 
@@ -284,8 +285,8 @@ fn mechanism_index(mechanism: Mechanism) -> usize {
     usize::from(mechanism != Mechanism::ScramSha256)
 }
 
-fn credential(stored: &StoredScram) -> ScramCredential {
-    let StoredScram { salt, stored_key, server_key, iterations } = stored.clone();
+fn credential(stored: &StoredScramCredential) -> ScramCredential {
+    let StoredScramCredential { salt, stored_key, server_key, iterations } = stored.clone();
     ScramCredential { salt, stored_key, server_key, iterations }
 }
 

@@ -42,7 +42,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// A message with the remedy, if no principal mapping rule matches.
-    pub(crate) fn principal_of(&self, certificate: Option<&[u8]>) -> Result<Principal, String> {
+    pub(crate) fn certificate_principal(&self, certificate: Option<&[u8]>) -> Result<Principal, String> {
         principal_by_certificate(&self.listener, certificate.filter(|_| self.accounts.is_none()))
     }
 
@@ -68,7 +68,8 @@ impl Authenticator {
     /// be sent.
     pub(crate) fn record_failure(&self, peer: SocketAddr, reason: &str) -> Duration {
         let (key, now_ms) = ((&self.listener.name, reason), self.clock.monotonic_ms());
-        let FailureOutcome { wait, line } = self.failures.record(peer.ip(), key, self.failure_delay, now_ms);
+        let FailureOutcome { delay: wait, suppressed_lines: line } =
+            self.failures.record(peer.ip(), key, self.failure_delay, now_ms);
         if let Some(suppressed) = line {
             let suppressed = (suppressed > 0).then_some(suppressed);
             info!(client = %peer, listener = self.listener.name, suppressed = suppressed, "failed authentication: {reason}");

@@ -53,7 +53,7 @@ impl ListenerCertificates {
     /// A message that names the setting and the remedy.
     pub(crate) fn load(listener: &Listener, settings: TlsSettings) -> Result<Arc<ListenerCertificates>, String> {
         let name = &listener.name;
-        let tls = ServerTls::load(&settings).map_err(|problem| format!("listener {name}: {problem}"))?;
+        let tls = ServerTls::load(&settings).map_err(|error| format!("listener {name}: {error}"))?;
         tls.warnings().iter().for_each(|warning| warn!("listener {name}: {warning}"));
         let certificates = ListenerCertificates {
             listener: name.clone(),
@@ -82,8 +82,8 @@ impl ListenerCertificates {
             return;
         }
         self.settings.store(Arc::new(settings.clone()));
-        if let Err(problem) = self.reload() {
-            warn!("listener {}: failed to reload certificates; keeping the current ones: {problem}", self.listener);
+        if let Err(error) = self.reload() {
+            warn!("listener {}: failed to reload certificates; keeping the current ones: {error}", self.listener);
         }
     }
 
@@ -94,7 +94,7 @@ impl ListenerCertificates {
         let files = match self.settings.load().digest() {
             Ok(digest) if digest == self.current.load().digest() => FileState::Unchanged,
             Ok(digest) => FileState::Changed(digest),
-            Err(problem) => FileState::Unreadable(problem),
+            Err(error) => FileState::Unreadable(error),
         };
         if last_check.files != files {
             (last_check.files, last_check.is_handled) = (files, false);
@@ -102,12 +102,12 @@ impl ListenerCertificates {
             let reloaded = match &last_check.files {
                 FileState::Unchanged => Ok(()),
                 FileState::Changed(_) => self.reload(),
-                FileState::Unreadable(problem) => Err(problem.clone()),
+                FileState::Unreadable(error) => Err(error.clone()),
             };
             match reloaded {
                 Ok(()) => last_check.is_expiry_logged &= last_check.files == FileState::Unchanged,
-                Err(problem) => warn!(
-                    "listener {}: failed to reload certificates; keeping the current ones: {problem}",
+                Err(error) => warn!(
+                    "listener {}: failed to reload certificates; keeping the current ones: {error}",
                     self.listener
                 ),
             }
@@ -126,8 +126,9 @@ impl ListenerCertificates {
 
     fn warn_on_expiry(&self, last_check: &mut LastCheck) {
         let (tls, now) = (self.current.load(), wall_ms() / 1000);
-        let soon = tls.certificates().iter().find(|certificate| certificate.not_after - now < EXPIRY_WARNING_SECONDS);
-        let Some(certificate) = soon else { return };
+        let expiring =
+            tls.certificates().iter().find(|certificate| certificate.not_after - now < EXPIRY_WARNING_SECONDS);
+        let Some(certificate) = expiring else { return };
         if std::mem::replace(&mut last_check.is_expiry_logged, true) {
             return;
         }
@@ -206,11 +207,11 @@ mod tests {
         let other_path = dir.path().join("server.pem");
         let other = issue();
         fs::write(&other_path, format!("{}{}", other.key_pem.reveal(), other.certificate_pem)).unwrap();
-        let named = TlsSettings::for_server(&|name| {
+        let new_settings = TlsSettings::for_server(&|name| {
             (name == "ssl.keystore.location").then(|| other_path.display().to_string())
         });
         let before = current();
-        certificates.apply_settings(&named.unwrap());
+        certificates.apply_settings(&new_settings.unwrap());
         assert_ne!(current(), before, "the keystore location changed");
         fs::remove_file(&other_path).unwrap();
         let reloaded = current();

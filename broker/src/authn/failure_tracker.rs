@@ -45,40 +45,40 @@ struct LogLimiter {
 }
 
 struct TokenBucket {
-    left: u64,
-    max: u64,
-    filled_ms: u64,
+    tokens: u64,
+    capacity: u64,
+    last_refill_ms: u64,
 }
 
 /// How to handle a failed authentication.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FailureOutcome {
     /// The delay before responding.
-    pub(super) wait: Duration,
+    pub(super) delay: Duration,
     /// `None` to suppress the log line, or else the number of lines suppressed before it.
-    pub(super) line: Option<u64>,
+    pub(super) suppressed_lines: Option<u64>,
 }
 
 impl FailureTracker {
-    /// Records a failure from `ip`, with `reason` identifying the reason. Responses to one address are spaced `delay`
+    /// Records a failure from `ip`. `reason` is only hashed. Responses to one address are spaced `delay`
     /// apart, so that guessing on many connections is no faster than on one.
     pub(super) fn record(&self, ip: IpAddr, reason: impl Hash, delay: Duration, now_ms: u64) -> FailureOutcome {
         let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
-        let latest_ms = now_ms.saturating_add(MAX_DELAY_MS.max(delay_ms));
+        let max_due_ms = now_ms.saturating_add(MAX_DELAY_MS.max(delay_ms));
         self.with_address(ip, now_ms, |failures| {
-            failures.response_due_ms = failures.response_due_ms.saturating_add(delay_ms).min(latest_ms);
-            let line = failures.authn_log.next(reason, now_ms);
-            FailureOutcome { wait: Duration::from_millis(failures.response_due_ms - now_ms), line }
+            failures.response_due_ms = failures.response_due_ms.saturating_add(delay_ms).min(max_due_ms);
+            let suppressed_lines = failures.authn_log.admit(reason, now_ms);
+            FailureOutcome { delay: Duration::from_millis(failures.response_due_ms - now_ms), suppressed_lines }
         })
     }
 
     /// Records a client that uses the wrong protocol, which adds no authentication delay. The result is as for
-    /// [`FailureOutcome::line`].
+    /// [`FailureOutcome::suppressed_lines`].
     pub(super) fn record_protocol_mismatch(&self, ip: IpAddr, reason: impl Hash, now_ms: u64) -> Option<u64> {
-        self.with_address(ip, now_ms, |failures| failures.mismatch_log.next(reason, now_ms))
+        self.with_address(ip, now_ms, |failures| failures.mismatch_log.admit(reason, now_ms))
     }
 
-    fn with_address<T>(&self, ip: IpAddr, now_ms: u64, act: impl FnOnce(&mut AddressFailures) -> T) -> T {
+    fn with_address<T>(&self, ip: IpAddr, now_ms: u64, update: impl FnOnce(&mut AddressFailures) -> T) -> T {
         let mut by_ip = lock(&self.0);
         let ip = address_key(ip);
         if by_ip.len() >= MAX_ADDRESSES && !by_ip.contains_key(&ip) {
@@ -87,25 +87,25 @@ impl FailureTracker {
                 by_ip.clear();
             }
         }
-        let lines = || LogLimiter {
-            any_reason: TokenBucket { left: LOG_BURST, max: LOG_BURST, filled_ms: now_ms },
-            new_reason: TokenBucket { left: NEW_REASON_BURST, max: NEW_REASON_BURST, filled_ms: now_ms },
+        let new_limiter = || LogLimiter {
+            any_reason: TokenBucket { tokens: LOG_BURST, capacity: LOG_BURST, last_refill_ms: now_ms },
+            new_reason: TokenBucket { tokens: NEW_REASON_BURST, capacity: NEW_REASON_BURST, last_refill_ms: now_ms },
             recent_reasons: VecDeque::new(),
             suppressed: 0,
         };
         let failures = by_ip.entry(ip).or_insert_with(|| AddressFailures {
             response_due_ms: 0,
-            authn_log: lines(),
-            mismatch_log: lines(),
+            authn_log: new_limiter(),
+            mismatch_log: new_limiter(),
         });
         failures.response_due_ms = failures.response_due_ms.max(now_ms);
-        act(failures)
+        update(failures)
     }
 }
 
 impl LogLimiter {
     /// Returns `None` to suppress the line, or else the number of lines suppressed before it.
-    fn next(&mut self, reason: impl Hash, now_ms: u64) -> Option<u64> {
+    fn admit(&mut self, reason: impl Hash, now_ms: u64) -> Option<u64> {
         let mut hasher = DefaultHasher::new();
         reason.hash(&mut hasher);
         let reason = hasher.finish();
@@ -124,12 +124,12 @@ impl LogLimiter {
 
 impl TokenBucket {
     fn take(&mut self, now_ms: u64) -> bool {
-        let more = now_ms.saturating_sub(self.filled_ms) / REFILL_INTERVAL_MS;
-        self.left = (self.left + more).min(self.max);
-        self.filled_ms += more * REFILL_INTERVAL_MS;
-        let is_left = self.left > 0;
-        self.left -= u64::from(is_left);
-        is_left
+        let new_tokens = now_ms.saturating_sub(self.last_refill_ms) / REFILL_INTERVAL_MS;
+        self.tokens = (self.tokens + new_tokens).min(self.capacity);
+        self.last_refill_ms += new_tokens * REFILL_INTERVAL_MS;
+        let has_token = self.tokens > 0;
+        self.tokens -= u64::from(has_token);
+        has_token
     }
 }
 
@@ -159,27 +159,33 @@ mod tests {
     #[test]
     fn repeated_failures_are_delayed_and_their_logging_is_rate_limited() {
         let (tracker, ip) = (FailureTracker::default(), IpAddr::from([127, 0, 0, 1]));
-        let outcome: Vec<FailureOutcome> = (0..100).map(|_| tracker.record(ip, 0, DELAY, 1_000)).collect();
-        assert_eq!(outcome[0], FailureOutcome { wait: DELAY, line: Some(0) });
-        assert_eq!(outcome[9].wait, 10 * DELAY);
-        assert_eq!(outcome[99].wait, Duration::from_millis(MAX_DELAY_MS));
-        assert_eq!(outcome.iter().filter(|outcome| outcome.line.is_some()).count() as u64, LOG_BURST);
+        let outcomes: Vec<FailureOutcome> = (0..100).map(|_| tracker.record(ip, 0, DELAY, 1_000)).collect();
+        assert_eq!(outcomes[0], FailureOutcome { delay: DELAY, suppressed_lines: Some(0) });
+        assert_eq!(outcomes[9].delay, 10 * DELAY);
+        assert_eq!(outcomes[99].delay, Duration::from_millis(MAX_DELAY_MS));
+        assert_eq!(outcomes.iter().filter(|outcomes| outcomes.suppressed_lines.is_some()).count() as u64, LOG_BURST);
         assert_eq!(
-            tracker.record(IpAddr::from([127, 0, 0, 2]), 0, DELAY, 1_000).wait,
+            tracker.record(IpAddr::from([127, 0, 0, 2]), 0, DELAY, 1_000).delay,
             DELAY,
             "other addresses are not delayed"
         );
         let later = tracker.record("::ffff:127.0.0.1".parse().unwrap(), 0, DELAY, 1_000 + REFILL_INTERVAL_MS);
-        assert_eq!(later, FailureOutcome { wait: DELAY, line: Some(100 - LOG_BURST) });
+        assert_eq!(later, FailureOutcome { delay: DELAY, suppressed_lines: Some(100 - LOG_BURST) });
     }
 
     #[test]
     fn new_failure_reason_is_logged_despite_the_rate_limit() {
         let (tracker, ip) = (FailureTracker::default(), IpAddr::from([127, 0, 0, 1]));
-        let lines = |reason: &str| (0..50).filter(|_| tracker.record(ip, reason, DELAY, 1_000).line.is_some()).count();
-        assert_eq!(["mechanism", "password", "mechanism", "certificate"].map(lines), [LOG_BURST as usize, 1, 0, 1]);
+        let logged_lines = |reason: &str| {
+            (0..50).filter(|_| tracker.record(ip, reason, DELAY, 1_000).suppressed_lines.is_some()).count()
+        };
+        assert_eq!(
+            ["mechanism", "password", "mechanism", "certificate"].map(logged_lines),
+            [LOG_BURST as usize, 1, 0, 1]
+        );
         // Made-up user names also count as new reasons.
-        let made_up = (0..1_000).filter(|name| tracker.record(ip, name, DELAY, 1_000).line.is_some()).count();
+        let made_up =
+            (0..1_000).filter(|name| tracker.record(ip, name, DELAY, 1_000).suppressed_lines.is_some()).count();
         assert_eq!(made_up as u64, NEW_REASON_BURST - 2);
     }
 
@@ -188,7 +194,7 @@ mod tests {
         let (tracker, ip) = (FailureTracker::default(), IpAddr::from([127, 0, 0, 1]));
         let logged: Vec<_> = (0..100).filter_map(|_| tracker.record_protocol_mismatch(ip, 0, 1_000)).collect();
         assert_eq!(logged, [0; LOG_BURST as usize]);
-        assert_eq!(tracker.record(ip, 0, DELAY, 1_000), FailureOutcome { wait: DELAY, line: Some(0) });
+        assert_eq!(tracker.record(ip, 0, DELAY, 1_000), FailureOutcome { delay: DELAY, suppressed_lines: Some(0) });
         assert_eq!(tracker.record_protocol_mismatch(ip, 0, 1_000 + REFILL_INTERVAL_MS), Some(100 - LOG_BURST));
     }
 
@@ -201,6 +207,6 @@ mod tests {
         }
         let prefixed = |host: u16| IpAddr::from([0x2001, 0xdb8, 0, 1, 0, 0, 0, host]);
         tracker.record(prefixed(1), 0, DELAY, 0);
-        assert_eq!(tracker.record(prefixed(2), 0, DELAY, 0).wait, 2 * DELAY);
+        assert_eq!(tracker.record(prefixed(2), 0, DELAY, 0).delay, 2 * DELAY);
     }
 }

@@ -30,13 +30,13 @@ pub(crate) struct HttpAuthenticator {
     for_loopback: HttpAccounts,
     /// Excludes the accounts of Kafka listeners that only this machine can reach.
     for_network: HttpAccounts,
-    key: OnceLock<Secret>,
+    hmac_key: OnceLock<Secret>,
     cache: Mutex<VecDeque<CachedCredential>>,
 }
 
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reachability {
+pub(crate) enum RequestSource {
     /// Directly from this machine.
     Loopback,
     Network,
@@ -63,7 +63,7 @@ impl HttpAccounts {
 
 /// A cache entry for verified credentials.
 struct CachedCredential {
-    hash: Vec<u8>,
+    cache_key: Vec<u8>,
     principal: Principal,
     /// The user's stored credentials at the time of verification. Configured accounts never change.
     stored: Option<ScramCredentials>,
@@ -78,11 +78,15 @@ enum HttpCredentials {
 }
 
 impl HttpAuthenticator {
-    /// Returns `None` if the listener requires no authentication. `others` are the authenticators of the Kafka
+    /// Returns `None` if the listener requires no authentication. `kafka_authenticators` are the authenticators of the Kafka
     /// listeners.
-    pub(super) fn new(authenticator: Arc<Authenticator>, others: &[Arc<Authenticator>]) -> Option<HttpAuthenticator> {
+    pub(super) fn new(
+        authenticator: Arc<Authenticator>,
+        kafka_authenticators: &[Arc<Authenticator>],
+    ) -> Option<HttpAuthenticator> {
         let common = &authenticator.accounts.as_ref()?.common;
-        let mut listeners: Vec<&Arc<Authenticator>> = others.iter().filter(|other| other.accounts.is_some()).collect();
+        let mut listeners: Vec<&Arc<Authenticator>> =
+            kafka_authenticators.iter().filter(|other| other.accounts.is_some()).collect();
         let for_loopback = HttpAccounts::new(common, &listeners);
         listeners.retain(|other| !other.listener.is_loopback_only());
         let for_network = HttpAccounts::new(common, &listeners);
@@ -90,38 +94,38 @@ impl HttpAuthenticator {
             authenticator,
             for_loopback,
             for_network,
-            key: OnceLock::new(),
+            hmac_key: OnceLock::new(),
             cache: Mutex::default(),
         })
     }
 
-    fn accounts(&self, reachability: Reachability) -> &HttpAccounts {
-        if reachability == Reachability::Loopback { &self.for_loopback } else { &self.for_network }
+    fn accounts(&self, source: RequestSource) -> &HttpAccounts {
+        if source == RequestSource::Loopback { &self.for_loopback } else { &self.for_network }
     }
 
-    pub(super) fn listener(&self) -> &str {
+    pub(super) fn listener_name(&self) -> &str {
         &self.authenticator.listener.name
     }
 
     /// Returns the cached principal for an `Authorization` header, if the entry is still valid.
-    pub(crate) fn cached_principal(&self, authorization: &str, reachability: Reachability) -> Option<Principal> {
-        let hash = self.hash(authorization, reachability)?;
+    pub(crate) fn cached_principal(&self, authorization: &str, source: RequestSource) -> Option<Principal> {
+        let cache_key = self.cache_key(authorization, source)?;
         let cache = lock(&self.cache);
-        let cache = cache.iter().find(|cache| cache.hash == hash)?;
-        (self.stored(&cache.principal, reachability) == cache.stored).then(|| cache.principal.clone())
+        let cache = cache.iter().find(|cache| cache.cache_key == cache_key)?;
+        (self.stored_credentials(&cache.principal, source) == cache.stored).then(|| cache.principal.clone())
     }
 
     /// Verifies an `Authorization` header that is not cached.
     ///
     /// # Errors
     /// The delay before the failure may be reported to the client.
-    pub(crate) async fn check(
+    pub(crate) async fn authenticate(
         &self,
         peer: SocketAddr,
         authorization: &str,
-        reachability: Reachability,
+        source: RequestSource,
     ) -> Result<Principal, Duration> {
-        let HttpAccounts { passwords, tokens } = self.accounts(reachability);
+        let HttpAccounts { passwords, tokens } = self.accounts(source);
         let (mechanism, message, accounts) = match HttpCredentials::parse(authorization) {
             Some(HttpCredentials::Password(message)) => (Mechanism::Plain, message, Arc::clone(passwords)),
             Some(HttpCredentials::Token(token)) => {
@@ -152,7 +156,7 @@ impl HttpAuthenticator {
         let principal = passwords.principal(mechanism, &user, false);
         // Tokens are not cached, because they expire and are cheap to verify.
         if mechanism == Mechanism::Plain {
-            self.add_to_cache(authorization, reachability, &principal);
+            self.add_to_cache(authorization, source, &principal);
         }
         Ok(principal)
     }
@@ -163,29 +167,29 @@ impl HttpAuthenticator {
         self.authenticator.record_failure(peer, reason)
     }
 
-    fn add_to_cache(&self, authorization: &str, reachability: Reachability, principal: &Principal) {
-        let Some(hash) = self.hash(authorization, reachability) else { return };
-        let stored = self.stored(principal, reachability);
+    fn add_to_cache(&self, authorization: &str, source: RequestSource, principal: &Principal) {
+        let Some(cache_key) = self.cache_key(authorization, source) else { return };
+        let stored_credentials = self.stored_credentials(principal, source);
         let mut cache = lock(&self.cache);
-        cache.retain(|cache| cache.hash != hash);
+        cache.retain(|cache| cache.cache_key != cache_key);
         cache.truncate(MAX_CACHED - 1);
-        cache.push_front(CachedCredential { hash, principal: principal.clone(), stored });
+        cache.push_front(CachedCredential { cache_key, principal: principal.clone(), stored: stored_credentials });
     }
 
-    fn stored(&self, principal: &Principal, reachability: Reachability) -> Option<ScramCredentials> {
-        let accounts = &self.accounts(reachability).passwords;
-        let is_stored = accounts.is_stored(Mechanism::Plain, principal.name());
-        is_stored.then(|| accounts.common.stored(principal.name())).flatten()
+    fn stored_credentials(&self, principal: &Principal, source: RequestSource) -> Option<ScramCredentials> {
+        let accounts = &self.accounts(source).passwords;
+        let is_stored = accounts.is_stored_user(Mechanism::Plain, principal.name());
+        is_stored.then(|| accounts.common.stored_credentials(principal.name())).flatten()
     }
 
     /// Returns the cache key, or `None` if the system cannot supply random bytes, which disables the cache.
-    fn hash(&self, authorization: &str, reachability: Reachability) -> Option<Vec<u8>> {
-        if self.key.get().is_none() {
-            let mut key = [0; KEY_BYTES];
-            getrandom::fill(&mut key).ok()?;
-            let _ = self.key.set(Secret::new(base64::encode(&key)));
+    fn cache_key(&self, authorization: &str, source: RequestSource) -> Option<Vec<u8>> {
+        if self.hmac_key.get().is_none() {
+            let mut hmac_key = [0; KEY_BYTES];
+            getrandom::fill(&mut hmac_key).ok()?;
+            let _ = self.hmac_key.set(Secret::new(base64::encode(&hmac_key)));
         }
-        Some(HmacAlgorithm::Sha512.sign(self.key.get()?, &[&[reachability as u8], authorization.as_bytes()].concat()))
+        Some(HmacAlgorithm::Sha512.sign(self.hmac_key.get()?, &[&[source as u8], authorization.as_bytes()].concat()))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Refreshes the keys that verify OAuth tokens: periodically, and when a token is signed with a key that is not known yet.
+//! Refreshes the keys that verify OAuth tokens: periodically, and when a token is signed with an unknown key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,58 +21,58 @@ const MAX_WAIT: Duration = Duration::from_secs(5);
 pub(super) struct JwksCache {
     pub(super) verifier: BearerVerifier,
     /// Locked during a refresh, so that an older key set cannot replace a newer one.
-    last: Mutex<LastRefresh>,
+    last_refresh: Mutex<LastRefresh>,
 }
 
 #[derive(Default)]
 struct LastRefresh {
     started: Option<Instant>,
     /// The error that was logged, if the refresh failed.
-    problem: Option<String>,
+    error: Option<String>,
 }
 
 impl JwksCache {
     pub(super) fn new(settings: BearerSettings) -> Arc<JwksCache> {
-        Arc::new(JwksCache { verifier: BearerVerifier::new(settings), last: Mutex::default() })
+        Arc::new(JwksCache { verifier: BearerVerifier::new(settings), last_refresh: Mutex::default() })
     }
 
     pub(super) async fn refresh_if_due(self: &Arc<Self>) {
-        let mut last = self.last.lock().await;
+        let mut last_refresh = self.last_refresh.lock().await;
         if self.verifier.needs_refresh(wall_ms()) {
-            self.refresh(&mut last).await;
+            self.refresh(&mut last_refresh).await;
         }
     }
 
     /// If newer keys could make the token valid, waits for a refresh that starts after this call.
     pub(super) async fn await_signing_key(self: &Arc<Self>, token: &str) {
-        let (arrived, keys, token) = (Instant::now(), Arc::clone(self), token.to_owned());
-        if !run_limited(async move { keys.verifier.may_need_new_key(&token, wall_ms()) }).await.unwrap_or(false) {
+        let (called_at, jwks, token) = (Instant::now(), Arc::clone(self), token.to_owned());
+        if !run_limited(async move { jwks.verifier.may_need_new_key(&token, wall_ms()) }).await.unwrap_or(false) {
             return;
         }
-        let keys = Arc::clone(self);
+        let jwks = Arc::clone(self);
         // Use a separate task, so that the lock is held until the refresh ends even if the authentication is
         // cancelled.
         let refreshed = tokio::spawn(async move {
-            let mut last = keys.last.lock().await;
-            match last.started {
-                Some(started) if started > arrived => return,
+            let mut last_refresh = jwks.last_refresh.lock().await;
+            match last_refresh.started {
+                Some(started) if started > called_at => return,
                 Some(started) => sleep_until(started + ON_DEMAND_INTERVAL).await,
                 None => {}
             }
-            keys.refresh(&mut last).await;
+            jwks.refresh(&mut last_refresh).await;
         });
         // On timeout, the token is rejected and the reason is logged.
         let _ = timeout(MAX_WAIT, refreshed).await;
     }
 
-    async fn refresh(self: &Arc<Self>, last: &mut LastRefresh) {
-        last.started = Some(Instant::now());
-        let keys = Arc::clone(self);
+    async fn refresh(self: &Arc<Self>, last_refresh: &mut LastRefresh) {
+        last_refresh.started = Some(Instant::now());
+        let jwks = Arc::clone(self);
         // The panic hook has already reported any panic.
-        let problem = spawn_blocking(move || keys.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
-        if let Some(problem) = problem.as_ref().filter(|problem| last.problem.as_ref() != Some(problem)) {
+        let problem = spawn_blocking(move || jwks.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
+        if let Some(problem) = problem.as_ref().filter(|problem| last_refresh.error.as_ref() != Some(problem)) {
             warn!("failed to refresh the JWKS: {problem}");
         }
-        last.problem = problem;
+        last_refresh.error = problem;
     }
 }

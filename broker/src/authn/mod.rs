@@ -27,7 +27,7 @@ use crate::partition::Partitions;
 pub(crate) use authenticator::{Authenticator, principal_by_certificate};
 pub(crate) use certificates::ListenerCertificates;
 pub(crate) use crypto_pool::run_limited;
-pub(crate) use http_authenticator::{HttpAuthenticator, Reachability};
+pub(crate) use http_authenticator::{HttpAuthenticator, RequestSource};
 pub(crate) use refresh::{fetch_jwks, run_refresh};
 pub(crate) use sasl_session::{HandshakeOutcome, SaslReply, SaslSession, SessionValidity};
 
@@ -58,9 +58,10 @@ pub(crate) fn load_certificates(config: &BrokerConfig) -> Result<Vec<Arc<Listene
 /// Returns the TLS settings of all listeners that use TLS.
 fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, String> {
     let client_listeners = config.listeners.iter().chain(config.http_listeners().map(|http| &http.listener));
-    let named = client_listeners.filter_map(|listener| Some(((**listener).clone(), listener.security.tls.clone()?)));
-    let mut found: Vec<_> = named.collect();
-    let Some(membership) = &config.membership else { return Ok(found) };
+    let client_tls =
+        client_listeners.filter_map(|listener| Some(((**listener).clone(), listener.security.tls.clone()?)));
+    let mut all_tls: Vec<_> = client_tls.collect();
+    let Some(membership) = &config.membership else { return Ok(all_tls) };
     for listener in membership.listeners() {
         let Some(settings) = listener.security.tls.clone() else { continue };
         // Without a secret, nodes authenticate each other only by certificate.
@@ -68,18 +69,20 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
         let by_certificate = membership.secret.is_none() && membership.requires_certificates;
         let settings = if by_certificate { settings.restrict_to_nodes(hosts()) } else { Ok(settings) };
         let settings = settings.map_err(|problem| format!("listener {}: {problem}", listener.name))?;
-        found.push((listener, settings));
+        all_tls.push((listener, settings));
     }
-    Ok(found)
+    Ok(all_tls)
 }
 
 impl Authenticators {
     /// Reloads certificates whose settings or file contents have changed. Blocks on disk I/O.
     fn reload_certificates(&self, config: &BrokerConfig) {
         // Any error was already reported to the client that changed the configuration.
-        let named = tls_settings(config).unwrap_or_default();
+        let listener_tls = tls_settings(config).unwrap_or_default();
         for certificates in &self.certificates {
-            if let Some((_, settings)) = named.iter().find(|(listener, _)| listener.name == certificates.listener()) {
+            if let Some((_, settings)) =
+                listener_tls.iter().find(|(listener, _)| listener.name == certificates.listener())
+            {
                 certificates.apply_settings(settings);
             }
             certificates.check_files();
@@ -98,7 +101,7 @@ impl Authenticators {
             let sasl = listener.security.sasl.as_ref();
             Arc::new(Authenticator {
                 listener: Arc::clone(listener),
-                certificates: certificates.iter().find(|known| known.listener() == listener.name).cloned(),
+                certificates: certificates.iter().find(|loaded| loaded.listener() == listener.name).cloned(),
                 accounts: sasl.map(|settings| Arc::new(ListenerAccounts::new(&common, settings))),
                 failures: Arc::clone(&failures),
                 failure_delay: config.failed_authentication_delay,
@@ -130,7 +133,7 @@ impl Authenticators {
 
     /// Returns the authenticator of the named HTTP listener, if it requires authentication.
     pub(crate) fn http(&self, listener: &str) -> Option<&Arc<HttpAuthenticator>> {
-        self.http.iter().find(|authenticator| authenticator.listener() == listener)
+        self.http.iter().find(|authenticator| authenticator.listener_name() == listener)
     }
 
     /// Returns the authenticators in the order of `listeners`.

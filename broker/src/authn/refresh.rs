@@ -17,7 +17,7 @@ use crate::partition::Partitions;
 /// The interval between checks of the certificate files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The shorter delay before the next check after a SIGHUP or a metadata change.
-const PROMPT_CHECK_DELAY: Duration = Duration::from_secs(1);
+const SHORT_CHECK_DELAY: Duration = Duration::from_secs(1);
 /// The interval between checks whether the JWKS is due for a refresh.
 const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -29,8 +29,8 @@ pub(crate) async fn run_refresh(
     images: watch::Receiver<Arc<Image>>,
     stop: watch::Receiver<bool>,
 ) {
-    for keys in jwks_caches(&authenticators) {
-        tokio::spawn(refresh_jwks(keys, stop.clone()));
+    for jwks in jwks_caches(&authenticators) {
+        tokio::spawn(refresh_jwks(jwks, stop.clone()));
     }
     if !authenticators.certificates.is_empty() {
         refresh_certificates(authenticators, partitions, images, stop).await;
@@ -49,10 +49,10 @@ async fn refresh_certificates(
     loop {
         tokio::select! {
             () = sleep(delay) => delay = CHECK_INTERVAL,
-            () = next_signal(&mut hangups) => delay = PROMPT_CHECK_DELAY,
+            () = next_signal(&mut hangups) => delay = SHORT_CHECK_DELAY,
             // A dynamic config change may name a new store, or the same one again, which is how Kafka is asked to
             // reload. Most metadata changes are unrelated, so ignore them while a check is already pending.
-            Ok(()) = images.changed(), if delay != PROMPT_CHECK_DELAY => delay = PROMPT_CHECK_DELAY,
+            Ok(()) = images.changed(), if delay != SHORT_CHECK_DELAY => delay = SHORT_CHECK_DELAY,
             _ = stop.changed() => return,
         }
         let (authenticators, config) = (Arc::clone(&authenticators), Arc::clone(&partitions.config()));
@@ -71,8 +71,8 @@ async fn next_signal(signals: &mut Option<Signal>) {
 /// Fetches every listener's JWKS, so that the first clients are not rejected for lack of keys. A failed fetch is
 /// retried later.
 pub(crate) async fn fetch_jwks(authenticators: &Authenticators) {
-    for keys in jwks_caches(authenticators) {
-        keys.refresh_if_due().await;
+    for jwks in jwks_caches(authenticators) {
+        jwks.refresh_if_due().await;
     }
 }
 
@@ -84,10 +84,10 @@ fn jwks_caches(authenticators: &Authenticators) -> Vec<Arc<JwksCache>> {
         .collect()
 }
 
-async fn refresh_jwks(keys: Arc<JwksCache>, mut stop: watch::Receiver<bool>) {
+async fn refresh_jwks(jwks: Arc<JwksCache>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
-            () = sleep(JWKS_CHECK_INTERVAL) => keys.refresh_if_due().await,
+            () = sleep(JWKS_CHECK_INTERVAL) => jwks.refresh_if_due().await,
             _ = stop.changed() => return,
         }
     }

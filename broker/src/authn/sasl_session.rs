@@ -44,7 +44,7 @@ pub(crate) struct SaslSession {
     /// The time of the last re-authentication request; 0 if there was none.
     reauthenticated_ms: AtomicU64,
     /// The metadata log index at which the user's credential was last known to exist.
-    seen_index: AtomicU64,
+    last_checked_index: AtomicU64,
 }
 
 struct Identity {
@@ -97,7 +97,7 @@ pub(crate) enum SaslReply {
         principal: Principal,
         lifetime_ms: i64,
     },
-    /// Authentication failed. `client_message` is sent after the delay `delay`, and the connection is closed.
+    /// Authentication failed. `client_message` is sent after `delay`, and the connection is closed.
     Failed {
         client_message: String,
         delay: Duration,
@@ -118,7 +118,7 @@ impl SaslSession {
             identity: OnceLock::new(),
             exchange_state: Mutex::default(),
             reauthenticated_ms: AtomicU64::new(0),
-            seen_index: AtomicU64::new(0),
+            last_checked_index: AtomicU64::new(0),
         })
     }
 
@@ -160,43 +160,43 @@ impl SaslSession {
     /// Checks that the credential still exists. This is only an index comparison while the metadata is unchanged.
     fn is_still_stored(&self, identity: &Identity) -> bool {
         let index = self.accounts.common.applied_index();
-        if self.seen_index.load(Ordering::Relaxed) == index {
+        if self.last_checked_index.load(Ordering::Relaxed) == index {
             return true;
         }
-        let is_stored = self.accounts.common.has_stored(identity.mechanism, identity.principal.name());
+        let is_stored = self.accounts.common.has_stored_credential(identity.mechanism, identity.principal.name());
         if is_stored {
-            self.seen_index.store(index, Ordering::Relaxed);
+            self.last_checked_index.store(index, Ordering::Relaxed);
         }
         is_stored
     }
 
     /// Handles a SaslHandshake request of `version` for `mechanism`.
-    pub(crate) fn handshake(&self, mechanism: &str, version: i16, is_peer: bool) -> HandshakeOutcome {
+    pub(crate) fn handshake(&self, mechanism: &str, version: i16, is_inter_broker: bool) -> HandshakeOutcome {
         let (identity, is_framed) = (self.identity.get(), version >= FIRST_FRAMED_VERSION);
         if identity.is_some() && !(is_framed && self.may_reauthenticate()) {
             return HandshakeOutcome::IllegalState;
         }
-        let is_enabled = |wanted: &Mechanism| {
-            let is_offered = self.accounts.mechanisms().contains(wanted);
-            is_offered || (is_peer && self.accounts.supports(*wanted))
+        let is_enabled = |selected: &Mechanism| {
+            let is_offered = self.accounts.mechanisms().contains(selected);
+            is_offered || (is_inter_broker && self.accounts.supports(*selected))
         };
-        let Some(wanted) = mechanism.parse::<Mechanism>().ok().filter(is_enabled) else {
-            let known = self.mechanisms().join(", ");
+        let Some(selected) = mechanism.parse::<Mechanism>().ok().filter(is_enabled) else {
+            let enabled = self.mechanisms().join(", ");
             // Escape the untrusted name, so that it cannot inject a line break into the log.
             let requested: String = mechanism.escape_debug().take(MAX_LOGGED_MECHANISM_CHARS).collect();
             let reason = format!(
-                "the client requested SASL mechanism {requested}, but the enabled mechanisms are {known}: set the \
+                "the client requested SASL mechanism {requested}, but the enabled mechanisms are {enabled}: set the \
                      client's sasl.mechanism to one of these"
             );
             return HandshakeOutcome::Unsupported(self.reject(&reason));
         };
         *lock(&self.exchange_state) = match identity {
-            None => ExchangeState::InProgress(wanted, Box::new(ServerExchange::new(wanted))),
-            Some(identity) if identity.mechanism == wanted => {
-                ExchangeState::InProgress(wanted, Box::new(ServerExchange::reauthentication(wanted)))
+            None => ExchangeState::InProgress(selected, Box::new(ServerExchange::new(selected))),
+            Some(identity) if identity.mechanism == selected => {
+                ExchangeState::InProgress(selected, Box::new(ServerExchange::reauthentication(selected)))
             }
             Some(Identity { mechanism, .. }) => ExchangeState::PendingFailure(format!(
-                "SASL mechanism '{wanted}' requested by client is not supported for re-authentication of mechanism \
+                "SASL mechanism '{selected}' requested by client is not supported for re-authentication of mechanism \
                  '{mechanism}'"
             )),
         };
@@ -211,9 +211,9 @@ impl SaslSession {
     fn may_reauthenticate(&self) -> bool {
         let now_ms = self.authenticator.clock.monotonic_ms().max(1);
         let reauthenticated_ms = self.reauthenticated_ms.load(Ordering::Relaxed);
-        let is_interval_over =
+        let has_interval_elapsed =
             reauthenticated_ms == 0 || now_ms.saturating_sub(reauthenticated_ms) >= REAUTH_MIN_INTERVAL_MS;
-        let is_allowed = is_interval_over && self.expires_ms.load(Ordering::Relaxed) != NEVER_EXPIRES;
+        let is_allowed = has_interval_elapsed && self.expires_ms.load(Ordering::Relaxed) != NEVER_EXPIRES;
         if is_allowed {
             self.reauthenticated_ms.store(now_ms, Ordering::Relaxed);
         }
@@ -273,24 +273,27 @@ impl SaslSession {
         supports_reauth: bool,
     ) -> Result<(Principal, i64), String> {
         let counters = &self.authenticator.traffic.authn;
-        if let Some(Identity { principal: before, .. }) = self.identity.get() {
-            if *before != principal {
-                let (before, principal) = (before.name(), principal.name());
+        if let Some(Identity { principal: previous, .. }) = self.identity.get() {
+            if *previous != principal {
+                let (previous, principal) = (previous.name(), principal.name());
                 return Err(format!(
-                    "Cannot change principals during re-authentication from User.{before}: User.{principal}"
+                    "Cannot change principals during re-authentication from User.{previous}: User.{principal}"
                 ));
             }
             counters.reauth_succeeded.add(1);
         } else {
             counters.succeeded.add(1);
             counters.succeeded_without_reauth.add(u64::from(!supports_reauth));
-            let is_stored = !principal.is_token_authenticated && self.accounts.is_stored(mechanism, principal.name());
+            let is_stored =
+                !principal.is_token_authenticated && self.accounts.is_stored_user(mechanism, principal.name());
             let _ = self.identity.set(Identity { principal: principal.clone(), mechanism, is_stored });
         }
         let now = self.authenticator.clock.now();
         // A credential that has just expired, perhaps because of clock skew, still gets a minimal session.
-        let left = expires_unix_ms.map(|end| u64::try_from(end.saturating_sub(now.wall_ms)).unwrap_or(0).max(1));
-        let lifetime_ms = left.into_iter().chain(self.accounts.session_max_ms(mechanism)).min();
+        let credential_ttl_ms = expires_unix_ms.map(|record_session_end| {
+            u64::try_from(record_session_end.saturating_sub(now.wall_ms)).unwrap_or(0).max(1)
+        });
+        let lifetime_ms = credential_ttl_ms.into_iter().chain(self.accounts.session_max_ms(mechanism)).min();
         let expires_ms =
             lifetime_ms.map_or(NEVER_EXPIRES, |ms| now.monotonic_ms.saturating_add(ms).max(RAW_FRAMES + 1));
         self.expires_ms.store(expires_ms, Ordering::Relaxed);
@@ -314,7 +317,7 @@ impl SaslSession {
     }
 
     /// Counts and logs a connection that is closed because its session has ended.
-    pub(crate) fn end(&self, reason: &str) {
+    pub(crate) fn record_session_end(&self, reason: &str) {
         self.authenticator.traffic.authn.expired.add(1);
         self.authenticator.record_failure(self.peer, reason);
     }

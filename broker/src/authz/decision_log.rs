@@ -21,7 +21,7 @@ const LOGGER: &str = "kafka::authorizer";
 /// The maximum number of denials of one `DenialKey` that are logged per `RATE_LIMIT_WINDOW`.
 const MAX_LINES_PER_WINDOW: u32 = 10;
 const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
-/// The maximum number of tracked kinds. Further kinds are not logged at INFO until tracked ones expire.
+/// The maximum number of tracked `DenialKey`s. Further keys are not logged at INFO until tracked ones expire.
 const MAX_DENIAL_KEYS: usize = 1_000;
 
 /// The key for rate limiting denials, which is needed because a denied client keeps retrying.
@@ -31,7 +31,7 @@ type DenialKey = (String, Operation, ResourceType);
 pub(super) struct DecisionLog(Mutex<HashMap<DenialKey, DenialWindow>>);
 
 struct DenialWindow {
-    since: Instant,
+    started_at: Instant,
     count: u32,
 }
 
@@ -40,7 +40,7 @@ impl DecisionLog {
     pub(super) fn log(
         &self,
         is_allowed: bool,
-        rules: &AclSnapshot,
+        snapshot: &AclSnapshot,
         caller: Caller<'_>,
         operation: Operation,
         resource: Resource<'_>,
@@ -57,12 +57,12 @@ impl DecisionLog {
         if admitted.is_none() && !enabled!(target: LOGGER, Level::DEBUG) {
             return;
         }
-        let decision = Decision::new(is_allowed, rules, caller, operation, resource);
+        let decision = Decision::new(is_allowed, snapshot, caller, operation, resource);
         match admitted {
             None => debug!(target: LOGGER, "{decision}"),
-            Some(0) => info!(target: LOGGER, "{decision}; {}", decision.remedy(rules)),
+            Some(0) => info!(target: LOGGER, "{decision}; {}", decision.remedy(snapshot)),
             Some(suppressed) => {
-                info!(target: LOGGER, "{decision}; {}; {suppressed} similar messages suppressed", decision.remedy(rules));
+                info!(target: LOGGER, "{decision}; {}; {suppressed} similar messages suppressed", decision.remedy(snapshot));
             }
         }
     }
@@ -71,18 +71,18 @@ impl DecisionLog {
     /// the last logged one.
     fn admit(&self, key: DenialKey, now: Instant) -> Option<u32> {
         let mut windows = lock(&self.0);
-        let is_expired = |window: &DenialWindow| now.saturating_duration_since(window.since) >= RATE_LIMIT_WINDOW;
+        let is_expired = |window: &DenialWindow| now.saturating_duration_since(window.started_at) >= RATE_LIMIT_WINDOW;
         if windows.len() >= MAX_DENIAL_KEYS && !windows.contains_key(&key) {
             windows.retain(|_, window| !is_expired(window));
             if windows.len() >= MAX_DENIAL_KEYS {
                 return None;
             }
         }
-        let window = windows.entry(key).or_insert(DenialWindow { since: now, count: 0 });
+        let window = windows.entry(key).or_insert(DenialWindow { started_at: now, count: 0 });
         let mut suppressed = 0;
         if is_expired(window) {
             suppressed = window.count.saturating_sub(MAX_LINES_PER_WINDOW);
-            *window = DenialWindow { since: now, count: 0 };
+            *window = DenialWindow { started_at: now, count: 0 };
         }
         window.count = window.count.saturating_add(1);
         (window.count <= MAX_LINES_PER_WINDOW).then_some(suppressed)
@@ -129,21 +129,21 @@ impl<'a> Decision<'a> {
     /// Finds the deciding rule by scanning all ACLs, so use this only for logs and explanations.
     pub(super) fn new(
         is_allowed: bool,
-        rules: &'a AclSnapshot,
+        snapshot: &'a AclSnapshot,
         caller: Caller<'a>,
         operation: Operation,
         resource: Resource<'a>,
     ) -> Decision<'a> {
         let principal = caller.principal.as_str();
         let decision = Decision { is_allowed, caller, operation, resource, rule: Rule::SuperUser };
-        if rules.config.super_users.contains(principal) {
+        if snapshot.config.super_users.contains(principal) {
             return decision;
         }
         let permission = if is_allowed { Permission::Allow } else { Permission::Deny };
         let decides = |acl: &&AclBinding| {
             acl.permission == permission && acl.matches_principal(principal) && decision.applies(acl)
         };
-        let rule = rules.image.acls().find(decides).map_or(Rule::Default, Rule::MatchingAcl);
+        let rule = snapshot.image.acls().find(decides).map_or(Rule::Default, Rule::MatchingAcl);
         Decision { rule, ..decision }
     }
 
@@ -151,7 +151,7 @@ impl<'a> Decision<'a> {
         acl.matches_action(self.caller.host, self.operation, self.resource)
     }
 
-    pub(super) fn verdict(&self, rules: &AclSnapshot) -> Verdict {
+    pub(super) fn verdict(&self, snapshot: &AclSnapshot) -> Verdict {
         let reason = match &self.rule {
             Rule::SuperUser => "the principal is a super user".to_owned(),
             Rule::MatchingAcl(acl) => format!("an ACL matches: {}", format_acl(acl)),
@@ -161,12 +161,12 @@ impl<'a> Decision<'a> {
             Rule::Default => "no ACL allows it".to_owned(),
         };
         let rule = if let Rule::MatchingAcl(acl) = self.rule { Some(acl.clone()) } else { None };
-        Verdict { is_allowed: self.is_allowed, reason, rule, remedy: (!self.is_allowed).then(|| self.remedy(rules)) }
+        Verdict { is_allowed: self.is_allowed, reason, rule, remedy: (!self.is_allowed).then(|| self.remedy(snapshot)) }
     }
 
     /// Returns the command that would allow the denied operation, and mentions any ACL that was probably meant for
     /// this principal.
-    fn remedy(&self, rules: &AclSnapshot) -> String {
+    fn remedy(&self, snapshot: &AclSnapshot) -> String {
         let principal = self.caller.principal.as_str();
         if let Rule::MatchingAcl(acl) = self.rule {
             let (principal_flag, host) =
@@ -188,7 +188,7 @@ impl<'a> Decision<'a> {
                 && self.applies(acl)
                 && common_name(&acl.principal) == common_name(principal)
         };
-        if let Some(acl) = rules.image.acls().find(is_near_match) {
+        if let Some(acl) = snapshot.image.acls().find(is_near_match) {
             remedy +=
                 &format!("; a matching ACL exists for {}, which is a different principal", ShellWord(&acl.principal));
         }
@@ -371,17 +371,17 @@ mod tests {
     #[test]
     fn repeated_denials_are_rate_limited_and_counted() {
         let (decisions, start) = (DecisionLog::default(), Instant::now());
-        let kind = |user: &str| (user.to_owned(), Operation::Read, ResourceType::Topic);
+        let key = |user: &str| (user.to_owned(), Operation::Read, ResourceType::Topic);
         for _ in 0..MAX_LINES_PER_WINDOW {
-            assert_eq!(decisions.admit(kind("a"), start), Some(0));
+            assert_eq!(decisions.admit(key("a"), start), Some(0));
         }
-        assert_eq!([(); 3].map(|()| decisions.admit(kind("a"), start)), [None; 3]);
-        assert_eq!(decisions.admit(kind("b"), start), Some(0), "other denials are logged");
-        assert_eq!(decisions.admit(kind("a"), start + RATE_LIMIT_WINDOW), Some(3));
+        assert_eq!([(); 3].map(|()| decisions.admit(key("a"), start)), [None; 3]);
+        assert_eq!(decisions.admit(key("b"), start), Some(0), "other denials are logged");
+        assert_eq!(decisions.admit(key("a"), start + RATE_LIMIT_WINDOW), Some(3));
         for user in 0..2 * MAX_DENIAL_KEYS {
-            decisions.admit(kind(&user.to_string()), start + RATE_LIMIT_WINDOW);
+            decisions.admit(key(&user.to_string()), start + RATE_LIMIT_WINDOW);
         }
         assert_eq!(lock(&decisions.0).len(), MAX_DENIAL_KEYS);
-        assert_eq!(decisions.admit(kind("new"), start + 2 * RATE_LIMIT_WINDOW), Some(0));
+        assert_eq!(decisions.admit(key("new"), start + 2 * RATE_LIMIT_WINDOW), Some(0));
     }
 }

@@ -146,8 +146,8 @@ impl AccessControl {
         let acls = self.acls.load();
         let Some(acls) = acls.as_ref().filter(|acls| acls.config.allow_everyone_if_no_acl_found) else { return false };
         let is_wildcard = |acl: &AclBinding| acl.name == WILDCARD && acl.pattern == PatternType::Literal;
-        let same = |other: &AclBinding| other.kind == acl.kind && is_wildcard(other);
-        is_wildcard(acl) && acl.permission == Permission::Allow && !acls.image.acls().any(same)
+        let is_same_type_wildcard = |other: &AclBinding| other.kind == acl.kind && is_wildcard(other);
+        is_wildcard(acl) && acl.permission == Permission::Allow && !acls.image.acls().any(is_same_type_wildcard)
     }
 }
 

@@ -50,11 +50,11 @@ impl ControllerSession {
     pub(crate) async fn controlled_shutdown(&self, cluster: &Cluster) {
         let (started, mut last_response) = (Instant::now(), self.last_response.clone());
         self.target_state.send_replace(TargetState::Shutdown);
-        let session = Duration::from_millis(cluster.config().session_timeout_ms);
+        let session_timeout = Duration::from_millis(cluster.config().session_timeout_ms);
         let shutdown = async {
             loop {
                 // No response for a whole session means that no node can take over: the entire cluster is stopping.
-                match timeout(session, last_response.changed()).await {
+                match timeout(session_timeout, last_response.changed()).await {
                     Ok(Ok(()))
                         if last_response.borrow().is_some_and(|(last_response, _)| last_response.should_shut_down) =>
                     {
@@ -65,12 +65,14 @@ impl ControllerSession {
                 }
             }
         };
-        let ms = |started: Instant| started.elapsed().as_millis() as u64;
+        let elapsed_ms = |started: Instant| started.elapsed().as_millis() as u64;
         match timeout_at(started + CONTROLLED_SHUTDOWN_TIMEOUT, shutdown).await {
-            Ok(true) => info!(ms = ms(started), "controlled shutdown completed: leadership moved to other brokers"),
+            Ok(true) => {
+                info!(ms = elapsed_ms(started), "controlled shutdown completed: leadership moved to other brokers")
+            }
             Ok(false) | Err(_) => {
                 warn!(
-                    ms = ms(started),
+                    ms = elapsed_ms(started),
                     "controlled shutdown did not complete; stopping before leadership has moved to other brokers"
                 );
             }
@@ -111,7 +113,7 @@ async fn run_heartbeats(
     loop {
         let is_stalled = cluster.partitions().disk_stall().is_some();
         if is_stalled {
-            // Before asking to be fenced, so that nothing is acknowledged here once another broker leads.
+            // Revoke before requesting fencing, so that nothing is acknowledged here once another broker leads.
             cluster.partitions().revoke_lease();
         }
         let target_state = match *target_state_rx.borrow_and_update() {
@@ -122,7 +124,7 @@ async fn run_heartbeats(
         let sent_ms = cluster.partitions().clock().monotonic_ms();
         let applied_index = images.borrow_and_update().applied_index();
         let heartbeat = Heartbeat { incarnation: cluster.incarnation(), applied_index, target_state };
-        let mut pause = interval;
+        let mut delay = interval;
         match cluster.quorum().heartbeat(heartbeat).await {
             Ok(response) => {
                 was_controller = cluster.quorum().leader_id() == Some(cluster.node_id());
@@ -134,7 +136,7 @@ async fn run_heartbeats(
                 }
                 if (target_state == TargetState::Active && response.is_fenced) || target_state == TargetState::Shutdown
                 {
-                    pause = FAST_HEARTBEAT_INTERVAL;
+                    delay = FAST_HEARTBEAT_INTERVAL;
                 }
                 response_tx.send_replace(Some((response, Instant::now())));
             }
@@ -147,14 +149,14 @@ async fn run_heartbeats(
             // A new controller fences the previous one before its lease expires.
             Err(_) if was_controller => {
                 cluster.partitions().set_image_stale(true);
-                pause = pause.min(interval / 2);
+                delay = delay.min(interval / 2);
             }
             // An election is under way or the controller is unreachable. The broker keeps serving until its lease
             // expires.
-            Err(_) => pause = pause.min(interval / 2),
+            Err(_) => delay = delay.min(interval / 2),
         }
         tokio::select! {
-            () = sleep(pause) => {}
+            () = sleep(delay) => {}
             // Heartbeat at once: the change's requester waits until the controller learns that this broker applied it.
             changed = images.changed() => if changed.is_err() { return },
             changed = target_state_rx.changed() => if changed.is_err() { return },

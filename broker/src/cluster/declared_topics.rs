@@ -12,10 +12,10 @@ use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, 
 use tracing::{error, info};
 
 use super::Cluster;
-use super::topics::shape;
+use super::topics::layout;
 
 /// The maximum total size of the files, equal to the size limit of a ConfigMap.
-const BYTES_MAX: u64 = 1 << 20;
+const FILES_MAX_BYTES: u64 = 1 << 20;
 /// Selects the broker's default (KIP-464).
 const USE_BROKER_DEFAULT: i16 = -1;
 
@@ -23,16 +23,16 @@ impl Cluster {
     /// Applies `ottla.topics.file`, if set. Logs each topic that fails and continues with the rest.
     pub(crate) async fn apply_declared_topics(self: &Arc<Self>) {
         let Some(path) = self.config_source().get("ottla.topics.file").map(|path| path.value.clone()) else { return };
-        let found = match read(path.clone()).await {
-            Ok(found) => found,
+        let parsed = match read_declarations(path.clone()).await {
+            Ok(parsed) => parsed,
             Err(problem) => {
                 error!("failed to read ottla.topics.file; no topics were created: {problem}");
                 return;
             }
         };
         let (mut unchanged, mut failed) = (0, 0);
-        for found in found {
-            match found {
+        for parsed in parsed {
+            match parsed {
                 ParsedTopic::Topic(topic) => match apply_topic_idempotently(self, &topic).await {
                     Ok(changed) => unchanged += usize::from(!changed),
                     Err(problem) => {
@@ -54,10 +54,11 @@ impl Cluster {
     }
 }
 
-async fn read(path: String) -> Result<Vec<ParsedTopic>, String> {
-    let read_files = move || declared::read_path(Path::new(&path), BYTES_MAX).map(|sources| declared::read(&sources));
+async fn read_declarations(path: String) -> Result<Vec<ParsedTopic>, String> {
+    let read_files =
+        move || declared::read_path(Path::new(&path), FILES_MAX_BYTES).map(|sources| declared::read(&sources));
     match tokio::task::spawn_blocking(read_files).await {
-        Ok(found) => found.map_err(|error| error.to_string()),
+        Ok(parsed) => parsed.map_err(|error| error.to_string()),
         Err(error) => Err(error.to_string()),
     }
 }
@@ -77,12 +78,12 @@ async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bo
         Plan::Create => {
             let (partitions, replicas) =
                 (topic.partitions.unwrap_or(USE_BROKER_DEFAULT.into()), topic.replicas.unwrap_or(USE_BROKER_DEFAULT));
-            let created = cluster.create_topic(&topic.name, &shape(partitions, replicas), topic.config.clone()).await;
+            let created = cluster.create_topic(&topic.name, &layout(partitions, replicas), topic.config.clone()).await;
             created.map(|()| true).map_err(format_error)
         }
         Plan::Change(changes) => {
             let descriptions: Vec<String> = changes.iter().map(ToString::to_string).collect();
-            change(cluster, &topic.name, &changes).await.map_err(format_error)?;
+            apply_changes(cluster, &topic.name, &changes).await.map_err(format_error)?;
             info!(topic = topic.name, "{}: changed: {}", topic.location, descriptions.join(", "));
             Ok(true)
         }
@@ -101,8 +102,9 @@ fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
     })
 }
 
-async fn change(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
-    let operation = |to: &Option<String>| to.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
+async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
+    let operation =
+        |new_value: &Option<String>| new_value.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
     let settings = changes.iter().filter(|change| change.name != declared::PARTITIONS);
     let operations: std::collections::BTreeMap<_, _> =
         settings.map(|change| (change.name.clone(), operation(&change.to))).collect();

@@ -1,8 +1,8 @@
 //! Raises internal topics to their configured replication factor and min ISR.
 //!
-//! They are created on first use with as many replicas as there are brokers, so a cluster that has grown would otherwise keep
-//! its group offsets, transactions and schemas on one disk. Each step follows from the current image alone, so another broker
-//! or a later run continues where this one stopped.
+//! They are created on first use with at most as many replicas as there are brokers, so a cluster that has grown would
+//! otherwise keep its group offsets, transactions and schemas on one disk. Each step depends only on the current image,
+//! so another broker, or this one after a restart, can resume the work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::Cluster;
-use super::topics::SCHEMAS_REPLICAS;
+use super::topics::SCHEMAS_REPLICATION_FACTOR;
 use crate::config::Roles;
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -32,7 +32,7 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
             let image = Arc::clone(&images.borrow_and_update());
             let lowest = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).min();
             let may_act = lowest == Some(cluster.node_id()) && image.metadata_version() >= MetadataVersion::V2;
-            if may_act && cluster.raise_internal_topics(&image).await {
+            if may_act && cluster.raise_internal_topic_replication(&image).await {
                 sleep(BACKOFF).await;
             } else if images.changed().await.is_err() {
                 return;
@@ -47,7 +47,7 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
 
 impl Cluster {
     /// Returns whether anything was proposed.
-    async fn raise_internal_topics(self: &Arc<Self>, image: &Image) -> bool {
+    async fn raise_internal_topic_replication(self: &Arc<Self>, image: &Image) -> bool {
         let (offsets_replicas, transactions) = {
             let config = self.config();
             (config.offsets_topic_replication_factor, config.transactions_topic)
@@ -57,7 +57,7 @@ impl Cluster {
         for (name, replicas, min_isr) in [
             (OFFSETS_TOPIC, offsets_replicas, None),
             (TRANSACTIONS_TOPIC, transactions.replication_factor, usize::try_from(transactions.min_isr).ok()),
-            (SCHEMAS_TOPIC, SCHEMAS_REPLICAS, None),
+            (SCHEMAS_TOPIC, SCHEMAS_REPLICATION_FACTOR, None),
         ] {
             let Some(topic) = image.topic(name) else { continue };
             let replicas = usize::try_from(replicas).unwrap_or(1);
@@ -85,16 +85,16 @@ impl Cluster {
     /// Kafka reads this setting on each broker, so deployments with separate roles set it only there. In Ottla,
     /// leaders and the controller must agree on the value and read it from the metadata log.
     pub(crate) async fn publish_min_isr(self: &Arc<Self>) {
-        let local_min_isr = self.source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
+        let local_min_isr = self.config_source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
         let Some(local_min_isr) = local_min_isr.filter(|_| self.config().roles() == Roles::Broker) else { return };
         let image = self.image();
-        let applied = image.min_insync_replicas("");
-        if local_min_isr == applied {
+        let effective = image.min_insync_replicas("");
+        if local_min_isr == effective {
             return;
         }
         if image.configs(&ConfigResource::DefaultBroker).is_some_and(|configs| configs.contains_key(MIN_ISR)) {
             warn!(
-                "{MIN_ISR}={local_min_isr} on this broker is overridden by the cluster-wide default {applied}; change that with \
+                "{MIN_ISR}={local_min_isr} on this broker is overridden by the cluster-wide default {effective}; change that with \
                  kafka-configs --entity-type brokers --entity-default"
             );
             return;
@@ -108,8 +108,8 @@ impl Cluster {
     }
 }
 
-/// The partitions that are short of replicas and can get more now. A reassignment in progress is left alone.
-fn replica_additions(image: &Image, topic: &Topic, wanted: usize) -> Vec<Reassignment> {
+/// Plans added replicas for the partitions that have too few. Skips those being reassigned or without an active leader.
+fn replica_additions(image: &Image, topic: &Topic, replication_factor: usize) -> Vec<Reassignment> {
     let rack = |id: i32| image.broker(id).and_then(|broker| broker.rack.as_deref());
     let active: Vec<i32> = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).collect();
     let mut load: BTreeMap<i32, usize> = BTreeMap::new();
@@ -122,7 +122,7 @@ fn replica_additions(image: &Image, topic: &Topic, wanted: usize) -> Vec<Reassig
             continue;
         }
         let mut replicas = state.replicas.clone();
-        while replicas.len() < wanted {
+        while replicas.len() < replication_factor {
             let in_rack = |id: i32| replicas.iter().filter(|other| rack(**other) == rack(id)).count();
             let candidates = active.iter().copied().filter(|id| !replicas.contains(id));
             let Some(next) = candidates.min_by_key(|id| (in_rack(*id), load.get(id).copied())) else { break };
@@ -180,8 +180,8 @@ mod tests {
         image
     }
 
-    fn planned(image: &Image, wanted: usize) -> Vec<Vec<i32>> {
-        replica_additions(image, image.topic("t").unwrap(), wanted)
+    fn planned(image: &Image, replication_factor: usize) -> Vec<Vec<i32>> {
+        replica_additions(image, image.topic("t").unwrap(), replication_factor)
             .into_iter()
             .filter_map(|reassignment| reassignment.replicas)
             .collect()
@@ -192,12 +192,12 @@ mod tests {
         assert_eq!(planned(&image(&["a"; 3], &[&[1], &[1]]), 2), [[1, 2], [1, 3]]);
         assert_eq!(planned(&image(&["a", "a", "b", "c"], &[&[1]]), 3), [[1, 3, 4]]);
         assert!(planned(&image(&["a"; 3], &[&[1, 2, 3]]), 1).is_empty());
-        let mut short = image(&["a"; 3], &[&[1], &[3]]);
-        short.apply(&Command::FenceBroker(BrokerIncarnation {
+        let mut one_fenced = image(&["a"; 3], &[&[1], &[3]]);
+        one_fenced.apply(&Command::FenceBroker(BrokerIncarnation {
             broker_id: 3,
-            broker_epoch: short.broker(3).unwrap().epoch,
+            broker_epoch: one_fenced.broker(3).unwrap().epoch,
         }));
-        assert_eq!(planned(&short, 3), [[1, 2]], "the other partition has no leader to replicate from");
+        assert_eq!(planned(&one_fenced, 3), [[1, 2]], "the other partition has no leader to replicate from");
     }
 
     #[test]

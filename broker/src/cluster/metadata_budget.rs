@@ -1,6 +1,6 @@
-//! Charges the cluster image to the state budget, and refuses commands that would exceed it.
+//! Charges the cluster image to the state budget, and rejects commands that would exceed it.
 //!
-//! The broker that receives a request decides, by its own limit, before it proposes the command. Applying a command never
+//! The broker that receives a request checks its own limit before it proposes the command. Applying a command never
 //! depends on memory, because all nodes must reach the same image.
 
 use std::sync::{Arc, Mutex};

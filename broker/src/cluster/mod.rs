@@ -33,7 +33,7 @@ use tracing::{error, warn};
 use crate::authz::{AccessControl, Caller};
 use crate::config::{BrokerConfig, ConfigSource, Limits};
 use crate::disk_pool::{self, WriterClass};
-use crate::error::propose_code;
+use crate::error::propose_error_code;
 use crate::instruments::Counter;
 use crate::memory::{BudgetSizes, Memory};
 use crate::mutex::lock;
@@ -64,13 +64,13 @@ pub(crate) static METADATA_ERRORS: Counter = Counter::new();
 pub(crate) struct Cluster {
     /// This broker's id and epoch.
     incarnation: BrokerIncarnation,
-    source: ConfigSource,
+    config_source: ConfigSource,
     quorum: Quorum,
     partitions: Arc<Partitions>,
     memory: Arc<Memory>,
     metadata_budget: MetadataBudget,
     quotas: Arc<Quotas>,
-    access: AccessControl,
+    access_control: AccessControl,
     telemetry: Telemetry,
     producer_ids: ProducerIds,
     peers: Peers,
@@ -83,17 +83,17 @@ impl Cluster {
     /// Starts from the current image and configuration of `partitions`. `broker_epoch` comes from this broker's
     /// registration.
     pub(crate) fn new(
-        source: ConfigSource,
+        config_source: ConfigSource,
         quorum: Quorum,
         broker_epoch: i64,
         partitions: Arc<Partitions>,
-        peer_keys: Arc<PeerCredentials>,
+        peer_credentials: Arc<PeerCredentials>,
     ) -> Arc<Cluster> {
         let (image, config) = (partitions.image(), Arc::clone(&partitions.config()));
         let memory = Memory::new(budget_sizes(&config.limits), partitions.log_dir().path());
         Arc::new(Cluster {
             incarnation: BrokerIncarnation { broker_id: config.node_id, broker_epoch },
-            source,
+            config_source,
             quorum,
             partitions,
             metadata_budget: MetadataBudget::new(config.node_id, &memory.state, &image),
@@ -101,10 +101,10 @@ impl Cluster {
             quotas: Arc::new(
                 Quotas::new(config.quota_windows, &image).limit_sensors(config.limits.shares.quota_sensors),
             ),
-            access: AccessControl::new(&image, config.authorizer.as_ref()),
+            access_control: AccessControl::new(&image, config.authorizer.as_ref()),
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
-            peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_keys),
+            peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
             last_applied: Mutex::default(),
             applied_images: watch::Sender::new(image),
         })
@@ -121,7 +121,7 @@ impl Cluster {
 
     /// The static configuration and the origin of each value.
     pub(crate) fn config_source(&self) -> &ConfigSource {
-        &self.source
+        &self.config_source
     }
 
     /// The current configuration.
@@ -150,8 +150,8 @@ impl Cluster {
         &self.quotas
     }
 
-    pub(crate) fn access(&self) -> &AccessControl {
-        &self.access
+    pub(crate) fn access_control(&self) -> &AccessControl {
+        &self.access_control
     }
 
     pub(crate) fn telemetry(&self) -> &Telemetry {
@@ -186,9 +186,9 @@ impl Cluster {
             Ok(reserved) => reserved,
             Err(rejected) => return Ok(rejected),
         };
-        let applied = self.quorum.propose(command).await.map_err(|error| propose_code(&error))?;
+        let result = self.quorum.propose(command).await.map_err(|error| propose_error_code(&error))?;
         self.apply_latest_image().await;
-        Ok(applied)
+        Ok(result)
     }
 
     /// Allocates an unused producer id.
@@ -220,15 +220,15 @@ impl Cluster {
     /// Waits briefly for brokers that are starting at the same time: a topic that is created before they have registered
     /// gets fewer replicas than it should.
     pub(crate) async fn wait_for_brokers(&self) {
-        let expected = self.source.expected_brokers();
-        let wanted = expected.unwrap_or(usize::try_from(self.config().default_replication_factor).unwrap_or(1));
+        let expected = self.config_source.expected_brokers();
+        let required = expected.unwrap_or(usize::try_from(self.config().default_replication_factor).unwrap_or(1));
         let mut images = self.applied_images();
-        let all_registered = images.wait_for(|image| image.brokers().count() >= wanted);
+        let all_registered = images.wait_for(|image| image.brokers().count() >= required);
         let limit = if expected.is_some() { BROKER_REGISTRATION_TIMEOUT } else { UNLISTED_BROKER_REGISTRATION_TIMEOUT };
         if timeout(limit, all_registered).await.is_err() && expected.is_some() {
             let registered = self.image().brokers().count();
             warn!(
-                "timed out waiting for brokers: {registered} of the {wanted} listed nodes have registered; new topics are \
+                "timed out waiting for brokers: {registered} of the {required} listed nodes have registered; new topics are \
                  placed on the registered brokers only"
             );
         }
@@ -247,7 +247,7 @@ impl Cluster {
         self.metadata_budget.apply_image(&image);
         self.quotas.apply_image(&image);
         self.telemetry.apply_image(&image);
-        let config = match self.source.resolve(&image, self.node_id()) {
+        let config = match self.config_source.resolve(&image, self.node_id()) {
             Ok(config) => Arc::new(config),
             Err(error) => {
                 METADATA_ERRORS.add(1);
@@ -257,7 +257,7 @@ impl Cluster {
         };
         // Rebuilding the authorizer takes memory in proportion to the ACLs.
         self.memory.will_allocate(image.acl_count() * size_of::<AclBinding>());
-        self.access.update(&image, config.authorizer.as_ref());
+        self.access_control.update(&image, config.authorizer.as_ref());
         let any_deleted = self.partitions.apply_image(Arc::clone(&image), config);
         self.applied_images.send_replace(image);
         any_deleted

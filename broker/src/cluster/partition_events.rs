@@ -7,7 +7,7 @@ use state::cluster::{Change, Image, NO_LEADER, PartitionState, changes};
 use tracing::info;
 
 /// How many partitions one line names.
-const NAMES_MAX: usize = 10;
+const MAX_PARTITIONS_PER_LINE: usize = 10;
 
 /// A change to a partition. Broker lists are sorted, so that the order of replicas does not split a line.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,7 +37,7 @@ pub(super) fn log_changes(before: &Image, after: &Image, node_id: i32) {
                 let affected = events.entry(event).or_default();
                 affected.count += 1;
                 affected.leader_epoch = new.leader_epoch;
-                if affected.names.len() < NAMES_MAX {
+                if affected.names.len() < MAX_PARTITIONS_PER_LINE {
                     affected.names.push(format!("{}-{index}", topic.name));
                 }
             }
@@ -66,7 +66,7 @@ fn partition_events(
         if !removed.is_empty() {
             events.push(PartitionEvent::IsrShrank { removed, isr: isr.clone() });
         }
-        // An offline partition has an empty ISR; that its new leader enters it is part of the election.
+        // An offline partition has an empty ISR. Its new leader joining the ISR is an election, not an expansion.
         if !added.is_empty() && added != [node_id] {
             events.push(PartitionEvent::IsrExpanded { added, isr });
         }
@@ -82,7 +82,7 @@ fn difference(brokers: &[i32], others: &[i32]) -> Vec<i32> {
 
 fn log_event(event: &PartitionEvent, affected: &AffectedPartitions) {
     let count = affected.count;
-    let partitions = affected.names.join(",") + if count > NAMES_MAX { ",..." } else { "" };
+    let partitions = affected.names.join(",") + if count > MAX_PARTITIONS_PER_LINE { ",..." } else { "" };
     let leader_epoch = (count == 1).then_some(affected.leader_epoch);
     match event {
         PartitionEvent::LeaderChanged { previous_leader, leader: NO_LEADER, .. } => {

@@ -52,10 +52,10 @@ impl PeerCredentials {
         if loaded.digest.is_some() && loaded.checked_at.elapsed() >= RELOAD_CHECK_INTERVAL {
             loaded.checked_at = Instant::now();
             match digest(&self.settings) {
-                Ok(found) if found == loaded.digest => {}
-                found => match found
-                    .and_then(|found| Ok((found, load_client_security(&self.settings, self.secret.as_deref())?)))
-                {
+                Ok(new_digest) if new_digest == loaded.digest => {}
+                new_digest => match new_digest.and_then(|new_digest| {
+                    Ok((new_digest, load_client_security(&self.settings, self.secret.as_deref())?))
+                }) {
                     Ok((digest, security)) => (loaded.digest, loaded.security) = (digest, security),
                     // A renewal may have replaced only some of the files so far.
                     Err(problem) => warn!(
@@ -81,7 +81,7 @@ fn digest(settings: &PeerSecurity) -> Result<Option<[u8; 32]>, String> {
 }
 
 fn load_client_security(settings: &PeerSecurity, secret: Option<&str>) -> Result<Arc<ClientSecurity>, String> {
-    if settings.client.is_empty() {
+    if settings.client_settings.is_empty() {
         return Ok(ClientSecurity::plaintext());
     }
     let uses_sasl = settings.get("security.protocol").is_some_and(|protocol| protocol.starts_with("SASL"));

@@ -24,7 +24,7 @@ pub(crate) struct Peers {
     /// The inter-broker listener's name; `None` selects each broker's first listener.
     listener: Option<String>,
     credentials: Arc<PeerCredentials>,
-    /// Shared connections by broker id and kind. A closed connection stays until its key is used again.
+    /// Shared connections by broker id and latency class. A closed connection stays until its key is used again.
     shared: Mutex<HashMap<(i32, LatencyClass), Arc<Connection>>>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) struct Peers {
 /// head-of-line blocking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum LatencyClass {
-    /// Requests that are answered immediately.
+    /// Requests that get an immediate response.
     Immediate,
     /// Requests that wait for a commit, which may stall on unavailable replicas.
     AwaitsCommit,
@@ -82,9 +82,9 @@ impl Peers {
         latency_class: LatencyClass,
     ) -> Result<Arc<Connection>, ClientError> {
         let (address, key) = (self.address(image, broker_id)?, (broker_id, latency_class));
-        let open = lock(&self.shared).get(&key).map(Arc::clone);
-        if let Some(open) = open.filter(|open| open.is_open() && open.address() == address) {
-            return Ok(open);
+        let cached = lock(&self.shared).get(&key).map(Arc::clone);
+        if let Some(cached) = cached.filter(|cached| cached.is_open() && cached.address() == address) {
+            return Ok(cached);
         }
         // Concurrent callers both connect; the later connection is kept.
         let connection = Arc::new(self.connect_to(&address).await?);

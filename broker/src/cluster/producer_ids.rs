@@ -31,8 +31,8 @@ impl ProducerIds {
         }
         let (broker_id, broker_epoch) = (self.broker_id, self.broker_epoch);
         let command = Command::AllocateProducerIds { broker_id, broker_epoch, count: BLOCK_SIZE };
-        let applied = quorum.propose(command).await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
-        let allocated = applied.into_producer_ids().map_err(|error| error.error)?;
+        let result = quorum.propose(command).await.map_err(|_| ErrorCode::COORDINATOR_NOT_AVAILABLE)?;
+        let allocated = result.into_producer_ids().map_err(|error| error.error)?;
         *block = allocated.first..allocated.first.saturating_add(i64::from(allocated.count));
         block.next().ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }

@@ -14,7 +14,9 @@ use crate::clock::wall_ms;
 /// Periodically removes expired tokens while this node is the controller, until `stop` changes. Returns at once if
 /// `delegation.token.secret.key` is unset.
 pub(crate) async fn remove_expired_tokens(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let Some(interval_ms) = cluster.config().tokens.as_ref().map(|tokens| tokens.check_interval_ms) else { return };
+    let Some(interval_ms) = cluster.config().delegation_tokens.as_ref().map(|tokens| tokens.check_interval_ms) else {
+        return;
+    };
     loop {
         tokio::select! {
             () = sleep(Duration::from_millis(interval_ms)) => {}

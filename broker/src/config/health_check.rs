@@ -33,6 +33,6 @@ impl ConfigSource {
         let listener = without_tls.or(listeners.clone().next()).ok_or("no matching listener is configured")?;
         let addresses = listener.addresses().map_err(|error| format!("{listener}: {error}"))?;
         let resolver = SecurityResolver { layers: &config.layers, certificates: config.certificates.as_ref() };
-        Ok((addresses, resolver.health_check(listener)))
+        Ok((addresses, resolver.health_check_security(listener)))
     }
 }

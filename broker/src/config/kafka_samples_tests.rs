@@ -26,7 +26,7 @@ const PROTOCOLS: &str =
     "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL";
 
 /// The result of loading a configuration.
-struct Outcome {
+struct LoadOutcome {
     /// Bound and advertised addresses: for clients, or on a controller-only node for the quorum.
     listeners: Vec<String>,
     /// The node's effective roles.
@@ -36,7 +36,7 @@ struct Outcome {
 }
 
 #[track_caller]
-fn load(file: &str, environment: &[(&str, &str)]) -> Outcome {
+fn load(file: &str, environment: &[(&str, &str)]) -> LoadOutcome {
     let on_disk = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(on_disk.path(), file).unwrap();
     let environment = environment.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
@@ -47,20 +47,20 @@ fn load(file: &str, environment: &[(&str, &str)]) -> Outcome {
         Some((host, port)) => format!("{listener} told {host}:{port}"),
         None => listener.to_string(),
     };
-    let with = |text: &str| warnings.iter().filter(|warning| warning.contains(text)).cloned().collect();
-    Outcome {
+    let warnings_containing = |text: &str| warnings.iter().filter(|warning| warning.contains(text)).cloned().collect();
+    LoadOutcome {
         listeners: match config.membership.as_ref().filter(|_| config.listeners.is_empty()) {
             Some(membership) => membership.listeners().iter().map(describe).collect(),
             None => config.listeners.iter().map(|listener| describe(listener)).collect(),
         },
         roles: config.roles(),
-        unknown: with("is unknown"),
+        unknown: warnings_containing("is unknown"),
     }
 }
 
 #[test]
 fn sample_files_of_kafka_releases_load() {
-    let both = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n";
+    let combined_listeners = "listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n";
     let broker = "process.roles=broker\nnode.id=2\nlisteners=PLAINTEXT://localhost:9092\n\
                   inter.broker.listener.name=PLAINTEXT\nadvertised.listeners=PLAINTEXT://localhost:9092\n";
     let names = format!("controller.listener.names=CONTROLLER\nlistener.security.protocol.map={PROTOCOLS}\n");
@@ -72,7 +72,7 @@ fn sample_files_of_kafka_releases_load() {
         (
             "4.3 server",
             format!(
-                "process.roles=broker,controller\nnode.id=1\n{servers}{both}{names}log.dirs=/tmp/kraft-combined-logs\n\
+                "process.roles=broker,controller\nnode.id=1\n{servers}{combined_listeners}{names}log.dirs=/tmp/kraft-combined-logs\n\
                  advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n"
             ),
             wildcard,
@@ -91,7 +91,7 @@ fn sample_files_of_kafka_releases_load() {
         (
             "3.9 kraft/server",
             format!(
-                "process.roles=broker,controller\nnode.id=1\n{voters}{both}{names}\
+                "process.roles=broker,controller\nnode.id=1\n{voters}{combined_listeners}{names}\
                  advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n"
             ),
             wildcard,
@@ -101,7 +101,7 @@ fn sample_files_of_kafka_releases_load() {
         (
             "2.8 kraft/server",
             format!(
-                "process.roles=broker,controller\nnode.id=1\n{voters}{both}{names}\
+                "process.roles=broker,controller\nnode.id=1\n{voters}{combined_listeners}{names}\
                  advertised.listeners=PLAINTEXT://localhost:9092\n"
             ),
             wildcard,
@@ -124,15 +124,16 @@ fn sample_files_of_kafka_releases_load() {
             Roles::Combined,
         ),
     ] {
-        let Outcome { listeners, roles, unknown } = load(&format!("{settings}{COMMON_SETTINGS}"), &[]);
+        let LoadOutcome { listeners, roles, unknown } = load(&format!("{settings}{COMMON_SETTINGS}"), &[]);
         assert_eq!((listeners, unknown), (vec![listener.to_owned()], vec![]), "{release}");
         assert_eq!(roles, expected_roles, "{release}");
     }
 }
 
-const MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
+const PROTOCOL_MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
 const VOTER: &str = "1@controller-1:9093";
-const ADVERTISED: &[&str] = &["PLAINTEXT_HOST://:9092 told localhost:9092", "PLAINTEXT://:19092 told broker:19092"];
+const EXPECTED_LISTENERS: &[&str] =
+    &["PLAINTEXT_HOST://:9092 told localhost:9092", "PLAINTEXT://:19092 told broker:19092"];
 
 /// An image's name and variables, with the expected listeners and roles.
 type ImageCase = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Roles);
@@ -142,7 +143,7 @@ const IMAGES: &[ImageCase] = &[
         "apache/kafka, one node",
         &[
             ("KAFKA_NODE_ID", "1"),
-            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT_HOST://localhost:9092,PLAINTEXT://broker:19092"),
             ("KAFKA_PROCESS_ROLES", "broker,controller"),
             ("KAFKA_CONTROLLER_QUORUM_VOTERS", "1@broker:29093"),
@@ -151,7 +152,7 @@ const IMAGES: &[ImageCase] = &[
             ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
             ("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"),
         ],
-        ADVERTISED,
+        EXPECTED_LISTENERS,
         Roles::Combined,
     ),
     (
@@ -159,13 +160,13 @@ const IMAGES: &[ImageCase] = &[
         &[
             ("KAFKA_NODE_ID", "4"),
             ("KAFKA_PROCESS_ROLES", "broker"),
-            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_CONTROLLER_QUORUM_VOTERS", VOTER),
             ("KAFKA_LISTENERS", "PLAINTEXT_HOST://:9092,PLAINTEXT://:19092"),
             ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT_HOST://localhost:9092,PLAINTEXT://broker:19092"),
             ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
         ],
-        ADVERTISED,
+        EXPECTED_LISTENERS,
         Roles::Broker,
     ),
     (
@@ -189,7 +190,7 @@ const IMAGES: &[ImageCase] = &[
         &[
             ("KAFKA_BROKER_ID", "1"),
             ("KAFKA_ZOOKEEPER_CONNECT", "zookeeper:2181"),
-            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT_HOST://localhost:9092,PLAINTEXT://broker:19092"),
             ("KAFKA_METRIC_REPORTERS", "io.confluent.metrics.reporter.ConfluentMetricsReporter"),
             ("KAFKA_JMX_PORT", "9101"),
@@ -209,7 +210,7 @@ const IMAGES: &[ImageCase] = &[
             ("KAFKA_CFG_CONTROLLER_QUORUM_VOTERS", "0@kafka:9093"),
             ("KAFKA_CFG_LISTENERS", "PLAINTEXT://:9092,CONTROLLER://:9093"),
             ("KAFKA_CFG_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:9092,CONTROLLER://kafka:9093"),
-            ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", MAP),
+            ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP", PROTOCOL_MAP),
             ("KAFKA_CFG_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
             ("KAFKA_CLIENT_PASSWORDS", ""),
             ("KAFKA_HEAP_OPTS", "-Xmx1g"),
@@ -246,7 +247,7 @@ const IMAGES: &[ImageCase] = &[
 #[test]
 fn environments_of_kafka_images_load() {
     for (image, environment, expected, expected_roles) in IMAGES {
-        let Outcome { listeners, roles, unknown } = load("", environment);
+        let LoadOutcome { listeners, roles, unknown } = load("", environment);
         assert_eq!((listeners, unknown), (expected.iter().map(ToString::to_string).collect(), vec![]), "{image}");
         assert_eq!(roles, *expected_roles, "{image}");
     }
@@ -323,9 +324,9 @@ fn three_node_compose_settings_form_a_cluster() {
         assert!(!warnings.iter().any(|warning| warning.contains("no effect")), "{warnings:?}");
         let config = BrokerConfig::build(Layers::static_config(&source)).unwrap();
         let membership = config.membership.as_ref().unwrap();
-        let shown = |listeners: &[super::Listener]| listeners.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let to_strings = |listeners: &[super::Listener]| listeners.iter().map(ToString::to_string).collect::<Vec<_>>();
         assert_eq!(config.listeners.iter().map(ToString::to_string).collect::<Vec<_>>(), clients);
-        assert_eq!(shown(&membership.listeners()), [controllers]);
+        assert_eq!(to_strings(&membership.listeners()), [controllers]);
         assert_eq!((config.inter_broker_listener.as_deref(), membership.nodes[1].node_id), (inter_broker, voter));
         assert_eq!((config.default_replication_factor, config.transactions_topic.min_isr), (3, 2));
     }

@@ -18,7 +18,7 @@ const MIN_CGROUP_BYTES: u64 = 32 << 20;
 const CONNECTION_BYTES: u64 = 32 << 10;
 /// The estimated memory of a group with a few members and offsets.
 const GROUP_BYTES: u64 = 16 << 10;
-/// The estimated memory of a transactional id with a few partitions in its transaction, and as many again in other
+/// The estimated memory of a transactional id with a few partitions in its transaction, plus the same amount for other
 /// transactions.
 const TRANSACTIONAL_ID_BYTES: u64 = 4 << 10;
 /// Kafka's defaults. A small memory limit lowers them.

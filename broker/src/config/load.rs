@@ -63,7 +63,7 @@ impl ConfigInput {
     /// If a source cannot be read.
     pub fn settings(&self) -> Result<BTreeMap<String, String>, ConfigError> {
         let mut loader = Loader::default();
-        let raw_settings = loader.collect(self);
+        let raw_settings = loader.merge_sources(self);
         if !loader.problems.is_empty() {
             return Err(ConfigError { problems: loader.problems });
         }
@@ -91,12 +91,12 @@ impl ConfigSource {
     /// All problems found, not only the first.
     pub fn load(input: &ConfigInput) -> Result<(ConfigSource, Vec<String>), ConfigError> {
         let mut loader = Loader::default();
-        let mut raw_settings = loader.collect(input);
+        let mut raw_settings = loader.merge_sources(input);
         loader.problems.extend(container_security::translate(&mut raw_settings, &mut loader.config));
         loader.take_initial_topics(&mut raw_settings);
         let listeners = known_listener_names(&raw_settings);
         for (name, setting) in raw_settings {
-            match per_listener::canonical(&name, &listeners) {
+            match per_listener::canonical_name(&name, &listeners) {
                 Some(name) => loader.add_listener_setting(&name, setting),
                 None => loader.add_setting(&name, setting),
             }
@@ -120,7 +120,7 @@ impl ConfigSource {
                 Err(problems) => loader.problems = problems,
             }
         }
-        let Loader { config, suspicious, warnings, unsupported_sasl, mut problems, .. } = loader;
+        let Loader { config, likely_mistakes: suspicious, warnings, unsupported_sasl, mut problems, .. } = loader;
         let suspicious = suspicious.into_iter().chain(unsupported_sasl);
         if problems.is_empty() {
             return Ok((config, suspicious.chain(warnings).collect()));
@@ -142,12 +142,12 @@ impl ConfigSource {
 struct Loader {
     config: ConfigSource,
     /// Warnings about values that are probably mistakes.
-    suspicious: Vec<String>,
+    likely_mistakes: Vec<String>,
     /// Unsupported `sasl.*` settings. They are only warnings if a listener has SASL, because ignoring them grants no
     /// access. Otherwise they are errors.
     unsupported_sasl: Vec<String>,
     /// Settings that config providers have filled in completely.
-    provided: Vec<Setting>,
+    provider_resolved: Vec<Setting>,
     warnings: Vec<String>,
     problems: Vec<String>,
 }
@@ -155,7 +155,7 @@ struct Loader {
 impl Loader {
     /// Builds the configuration in the mode that the settings suggest.
     fn build(&mut self) -> Result<BrokerConfig, Vec<String>> {
-        self.config.mode = self.config.apparent_mode();
+        self.config.mode = self.config.mode_from_settings();
         let built = BrokerConfig::build(Layers::static_config(&self.config));
         if built.is_ok() || self.config.is_standalone() || self.config.controller_count() > 1 {
             return built;
@@ -167,14 +167,14 @@ impl Loader {
     }
 
     /// Merges all sources, keeping the setting with the highest precedence for each name.
-    fn collect(&mut self, input: &ConfigInput) -> BTreeMap<String, Setting> {
-        let mut raw_settings = self.read(input.file.as_deref());
+    fn merge_sources(&mut self, input: &ConfigInput) -> BTreeMap<String, Setting> {
+        let mut raw_settings = self.read_properties(input.file.as_deref());
         let environment = environment::read_settings(&input.environment);
         self.warnings.extend(environment.warnings);
         self.problems.extend(environment.problems);
         for environment::EnvSetting { key, value, variable } in environment.settings {
             let setting = Setting::new(&value, Origin::Environment(variable));
-            self.suspicious.extend(setting.likely_mistake(&key));
+            self.likely_mistakes.extend(setting.likely_mistake(&key));
             raw_settings.insert(key, setting);
         }
         for assignment in &input.set {
@@ -186,7 +186,7 @@ impl Loader {
             }
         }
         let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| raw_settings.contains_key(*key));
-        for (key, mut setting) in self.read(input.defaults.as_deref()) {
+        for (key, mut setting) in self.read_properties(input.defaults.as_deref()) {
             // If `advertised.listeners` is set, `listeners` is derived from it instead.
             if key == "listeners" && raw_settings.contains_key("advertised.listeners") {
                 continue;
@@ -197,12 +197,12 @@ impl Loader {
             raw_settings.entry(key).or_insert(setting);
         }
         let resolution = indirect_values::resolve(&mut raw_settings, &input.environment);
-        self.provided = resolution.complete;
+        self.provider_resolved = resolution.fully_resolved;
         self.problems.extend(resolution.problems);
         raw_settings
     }
 
-    fn read(&mut self, path: Option<&Path>) -> BTreeMap<String, Setting> {
+    fn read_properties(&mut self, path: Option<&Path>) -> BTreeMap<String, Setting> {
         let Some(path) = path else { return BTreeMap::new() };
         let properties = read_file(path).unwrap_or_else(|problem| {
             self.problems.push(format!("{}: {problem}", path.display()));
@@ -213,7 +213,7 @@ impl Loader {
             let setting = Setting::new(&value, Origin::File(path.into(), line));
             // A crash may leave lines of zeros.
             if !strip_invisible(&key).is_empty() || !setting.value.is_empty() {
-                self.suspicious.extend(setting.likely_mistake(&key));
+                self.likely_mistakes.extend(setting.likely_mistake(&key));
                 if !is_utf8 {
                     let (key, origin) = (strip_invisible(&key), &setting.origin);
                     self.warnings.push(format!(
@@ -249,7 +249,7 @@ impl Loader {
         }
     }
 
-    /// Templates set variables to the empty string on purpose, but a shell does the same for one that was never
+    /// Only warns: templates set variables to the empty string on purpose, but so does a shell for one that was never
     /// exported.
     fn warn_on_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
@@ -269,7 +269,10 @@ impl Loader {
             self.warnings.push(format!("{name} ({}) has no effect: {reason}", setting.origin));
         }
         match key.parse(&setting.value) {
-            _ if key.kind == ConfigType::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
+            _ if key.kind == ConfigType::Password
+                && setting.has_placeholder()
+                && !self.provider_resolved.contains(&setting) =>
+            {
                 self.problems.push(unresolved_placeholder_error(name, &setting))
             }
             Ok(_) => {
@@ -310,7 +313,10 @@ impl Loader {
             return;
         }
         match key.parse(&setting.value) {
-            _ if key.kind == ConfigType::Password && setting.has_placeholder() && !self.provided.contains(&setting) => {
+            _ if key.kind == ConfigType::Password
+                && setting.has_placeholder()
+                && !self.provider_resolved.contains(&setting) =>
+            {
                 self.problems.push(unresolved_placeholder_error(name, &setting))
             }
             Err(problem) => self.problems.push(format!("{}: {problem}", setting.origin)),
@@ -361,12 +367,12 @@ impl Loader {
     /// source of lower precedence, which is surprising.
     fn warn_on_shadowed_synonyms(&mut self) {
         for key in key_table::topic_keys() {
-            let mut set = key
+            let mut configured = key
                 .synonyms
                 .iter()
                 .filter_map(|synonym| self.config.get(synonym.broker_key).map(|setting| (synonym.broker_key, setting)));
-            let Some((winner, _)) = set.next() else { continue };
-            for (name, setting) in set {
+            let Some((winner, _)) = configured.next() else { continue };
+            for (name, setting) in configured {
                 self.warnings.push(format!("{name} ({}) has no effect: {winner} takes precedence", setting.origin));
             }
         }
@@ -460,10 +466,10 @@ mod tests {
             "num.io.threads=8\nprocess.roles=broker, controller\nlog.retention.ms=1\nlog.retention.hours=2",
         )
         .unwrap();
-        let mut starts: Vec<_> = warnings.iter().map(|line| line.split(" (").next().unwrap()).collect();
-        starts.sort_unstable();
+        let mut warned_keys: Vec<_> = warnings.iter().map(|line| line.split(" (").next().unwrap()).collect();
+        warned_keys.sort_unstable();
         assert_eq!(
-            starts,
+            warned_keys,
             [
                 "host.name",
                 "log.retention.hours",

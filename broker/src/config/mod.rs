@@ -42,7 +42,7 @@ pub(crate) use security::http_listener::HttpListener;
 pub(crate) use security::peer_security::PeerSecurity;
 pub use sources::config_source::ConfigSource;
 pub(crate) use sources::environment::special_variables;
-pub(crate) use sources::initial_topics::{InitialTopic, KEYS as FIRST_TOPICS_KEYS};
+pub(crate) use sources::initial_topics::{InitialTopic, KEYS as INITIAL_TOPICS_KEYS};
 pub(crate) use sources::roles::Roles;
 pub(crate) use values::http::HttpService;
 #[cfg(test)]

@@ -30,13 +30,13 @@ pub(crate) enum ClusterLayout {
     /// A combined node whose list names only itself. Broker-only nodes may join it.
     OnlyVoter,
     /// A combined node with a list of several controllers.
-    Listed,
+    MultiVoter,
     /// A node with one role, or a combined node whose list names only another node.
     Dependent,
 }
 
 /// The name and addresses that identify this machine.
-struct Machine<'a> {
+struct LocalMachine<'a> {
     name: &'a str,
     /// Returns whether a host resolves to one of this machine's addresses.
     owns_host: &'a dyn Fn(&str) -> bool,
@@ -73,18 +73,18 @@ impl ConfigSource {
             host: listener.map_or("", |listener| &listener.host),
         };
         let name = hostname();
-        let machine = Machine { name: &name, owns_host: &is_local };
+        let machine = LocalMachine { name: &name, owns_host: &is_local };
         let is_listed = match self.running_roles() {
             Roles::Broker => false,
             _ => membership.nodes.len() > 1 || self.lists_itself(&config),
         };
-        let (node_id, own) = match (is_listed, &membership.nodes[..]) {
+        let (node_id, own_entry) = match (is_listed, &membership.nodes[..]) {
             (true, [only]) => (hints.node_id.or(hints.stored_id).or(only.node_id).unwrap_or(1), Some(only.clone())),
             (true, _) => identify(membership, hints, &machine)?,
             (false, _) => (unlisted_id(membership, hints, &machine)?, None),
         };
-        self.unlisted = (!is_listed).then(|| unlisted_endpoint(&config, membership, &machine));
-        self.own_node = own;
+        self.unlisted_endpoint = (!is_listed).then(|| unlisted_endpoint(&config, membership, &machine));
+        self.own_node = own_entry;
         self.hostname = machine.name.to_owned();
         if hints.node_id.is_none() {
             let setting = Setting { value: node_id.to_string(), origin: Origin::NodeList };
@@ -93,7 +93,7 @@ impl ConfigSource {
         Ok(self)
     }
 
-    /// Whether a list with one entry names this node. A malformed entry names no other node. May block on the resolver.
+    /// Whether a list with one entry names this node. A malformed entry counts as this node. May block on DNS.
     fn lists_itself(&self, config: &BrokerConfig) -> bool {
         let Some((key, entries)) = self.controller_list() else { return true };
         let Ok(entry) = parse_node(&entries[0], key == VOTERS_KEY) else { return true };
@@ -112,10 +112,11 @@ impl ConfigSource {
         let is_this_machine =
             || advertised.iter().any(is_entry) || is_same_host_name(&entry.host, &hostname()) || is_local(&entry.host);
         match bound.iter().find(is_controller) {
-            Some(own) if own.port != entry.port => false,
-            Some(own) if !is_wildcard(&own.host) => {
-                let own_addresses = resolve_host(&own.host);
-                is_entry(own) || resolve_host(&entry.host).iter().any(|address| own_addresses.contains(address))
+            Some(bound_listener) if bound_listener.port != entry.port => false,
+            Some(bound_listener) if !is_wildcard(&bound_listener.host) => {
+                let own_addresses = resolve_host(&bound_listener.host);
+                is_entry(bound_listener)
+                    || resolve_host(&entry.host).iter().any(|address| own_addresses.contains(address))
             }
             _ => is_this_machine(),
         }
@@ -126,7 +127,7 @@ impl ConfigSource {
         match (self.roles(), self.controller_count()) {
             (Roles::Combined, 0) => ClusterLayout::Single,
             (Roles::Combined, 1) if self.lists_itself(config) => ClusterLayout::OnlyVoter,
-            (Roles::Combined, 2..) => ClusterLayout::Listed,
+            (Roles::Combined, 2..) => ClusterLayout::MultiVoter,
             _ => ClusterLayout::Dependent,
         }
     }
@@ -140,7 +141,7 @@ impl BrokerConfig {
 }
 
 /// Returns the id of a node that is not in the controller list.
-fn unlisted_id(membership: &Membership, hints: IdentityHints<'_>, machine: &Machine<'_>) -> Result<i32, String> {
+fn unlisted_id(membership: &Membership, hints: IdentityHints<'_>, machine: &LocalMachine<'_>) -> Result<i32, String> {
     let is_free = |id: &i32| membership.nodes.iter().all(|node| node.node_id != Some(*id));
     let by_name = || pod_ordinal(machine.name).map(|n| n + 1).filter(is_free);
     hints.node_id.or(hints.stored_id).or_else(by_name).ok_or_else(|| {
@@ -150,9 +151,10 @@ fn unlisted_id(membership: &Membership, hints: IdentityHints<'_>, machine: &Mach
 
 /// Chooses the bind address and advertised host of the controller listener for a node that is not in the controller
 /// list.
-fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &Machine<'_>) -> UnlistedEndpoint {
+fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &LocalMachine<'_>) -> UnlistedEndpoint {
     let first = &membership.nodes[0];
-    let is_inter_broker = |name: &str| config.inter_broker_listener.as_deref().is_none_or(|wanted| wanted == name);
+    let is_inter_broker =
+        |name: &str| config.inter_broker_listener.as_deref().is_none_or(|configured| configured == name);
     let inter_broker =
         config.listeners.iter().map(|listener| &**listener).find(|listener| is_inter_broker(&listener.name));
     let all_loopback = membership.nodes.iter().all(|node| is_loopback(&node.host));
@@ -206,12 +208,13 @@ fn is_wildcard(host: &str) -> bool {
 fn identify(
     membership: &Membership,
     hints: IdentityHints<'_>,
-    machine: &Machine<'_>,
+    machine: &LocalMachine<'_>,
 ) -> Result<(i32, Option<MemberAddress>), String> {
     let nodes = &membership.nodes;
-    let own = own_index(nodes, hints, machine);
-    let entry = own.map(|index| nodes[index].clone());
-    let listed_id = own.map(|index| nodes[index].node_id.unwrap_or(i32::try_from(index + 1).unwrap_or(i32::MAX)));
+    let entry_index = own_index(nodes, hints, machine);
+    let entry = entry_index.map(|index| nodes[index].clone());
+    let listed_id =
+        entry_index.map(|index| nodes[index].node_id.unwrap_or(i32::try_from(index + 1).unwrap_or(i32::MAX)));
     // The stored id takes precedence over the position in the list, because the list may change.
     let node_id = hints.node_id.or(hints.stored_id).or(listed_id).or_else(|| pod_ordinal(machine.name).map(|n| n + 1));
     match node_id {
@@ -226,39 +229,39 @@ fn identify(
 
 /// Returns the index of this node's entry. It is matched by id if possible, or else by this machine's name or address.
 /// Several entries on one machine are told apart by the listener's port, or by the position that the node id implies.
-fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &Machine<'_>) -> Option<usize> {
+fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &LocalMachine<'_>) -> Option<usize> {
     if let Some(node_id) = hints.node_id.or(hints.stored_id)
         && nodes[0].node_id.is_some()
     {
         return nodes.iter().position(|node| node.node_id == Some(node_id));
     }
-    let all = |is_own: &dyn Fn(&MemberAddress) -> bool| -> Vec<usize> {
+    let indexes_matching = |is_own: &dyn Fn(&MemberAddress) -> bool| -> Vec<usize> {
         (0..nodes.len()).filter(|index| is_own(&nodes[*index])).collect()
     };
     let has_port = |node: &MemberAddress| hints.port == Some(node.port);
-    if let [only] = all(&|node| has_port(node) && node.host.eq_ignore_ascii_case(hints.host))[..] {
+    if let [only] = indexes_matching(&|node| has_port(node) && node.host.eq_ignore_ascii_case(hints.host))[..] {
         return Some(only);
     }
-    let mut own = all(&|node| is_same_host_name(&node.host, machine.name));
-    if own.is_empty() {
-        own = all(&|node| (machine.owns_host)(&node.host));
+    let mut candidates = indexes_matching(&|node| is_same_host_name(&node.host, machine.name));
+    if candidates.is_empty() {
+        candidates = indexes_matching(&|node| (machine.owns_host)(&node.host));
     }
-    if let [only] = own[..] {
+    if let [only] = candidates[..] {
         return Some(only);
     }
-    let by_port: Vec<usize> = own.iter().copied().filter(|index| has_port(&nodes[*index])).collect();
+    let by_port: Vec<usize> = candidates.iter().copied().filter(|index| has_port(&nodes[*index])).collect();
     let by_node_id = |among: &[usize]| {
         let index = usize::try_from(hints.node_id.or(hints.stored_id)?).ok()?.checked_sub(1)?;
         among.contains(&index).then_some(index)
     };
-    by_node_id(&by_port).or(by_port.first().copied()).or_else(|| by_node_id(&own))
+    by_node_id(&by_port).or(by_port.first().copied()).or_else(|| by_node_id(&candidates))
 }
 
 /// Whether `host` and `name` are the same host name, ignoring domains.
 fn is_same_host_name(host: &str, name: &str) -> bool {
-    let first = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
+    let first_label = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
     let is_address = host.parse::<IpAddr>().is_ok();
-    !is_address && !name.is_empty() && first(host) == first(name)
+    !is_address && !name.is_empty() && first_label(host) == first_label(name)
 }
 
 /// Returns the ordinal at the end of a pod name.
@@ -293,8 +296,9 @@ mod tests {
     }
 
     /// Runs `identify` on a machine with the address 10.0.0.2.
-    fn found(list: &str, hints: IdentityHints<'_>, name: &str) -> Result<(i32, Option<String>), String> {
-        let machine = Machine { name, owns_host: &|host| ["10.0.0.2", "localhost", "two.example"].contains(&host) };
+    fn identify_with(list: &str, hints: IdentityHints<'_>, name: &str) -> Result<(i32, Option<String>), String> {
+        let machine =
+            LocalMachine { name, owns_host: &|host| ["10.0.0.2", "localhost", "two.example"].contains(&host) };
         let (node_id, own) = identify(&membership(list), hints, &machine)?;
         Ok((node_id, own.as_ref().map(address)))
     }
@@ -306,21 +310,21 @@ mod tests {
     #[test]
     fn node_is_identified_by_host_name_or_address() {
         let no_hints = IdentityHints::default();
-        assert_eq!(found("a,b,c", no_hints, "b"), identity(2, "b:9093"));
-        assert_eq!(found("k-0.k.svc,k-1.k.svc,k-2.k.svc", no_hints, "k-0"), identity(1, "k-0.k.svc:9093"));
-        assert_eq!(found("a,B,c", no_hints, "b.example.org"), identity(2, "B:9093"));
-        assert_eq!(found("10.0.0.1:1,10.0.0.2:1,10.0.0.3:1", no_hints, "10"), identity(2, "10.0.0.2:1"));
-        assert_eq!(found("one.example,two.example", no_hints, "x"), identity(2, "two.example:9093"));
-        assert_eq!(found("7@a:1,9@b:1", no_hints, "b"), identity(9, "b:1"));
+        assert_eq!(identify_with("a,b,c", no_hints, "b"), identity(2, "b:9093"));
+        assert_eq!(identify_with("k-0.k.svc,k-1.k.svc,k-2.k.svc", no_hints, "k-0"), identity(1, "k-0.k.svc:9093"));
+        assert_eq!(identify_with("a,B,c", no_hints, "b.example.org"), identity(2, "B:9093"));
+        assert_eq!(identify_with("10.0.0.1:1,10.0.0.2:1,10.0.0.3:1", no_hints, "10"), identity(2, "10.0.0.2:1"));
+        assert_eq!(identify_with("one.example,two.example", no_hints, "x"), identity(2, "two.example:9093"));
+        assert_eq!(identify_with("7@a:1,9@b:1", no_hints, "b"), identity(9, "b:1"));
         // A pod that was added after the list was written.
-        assert_eq!(found("k-0.k,k-1.k,k-2.k", no_hints, "k-3"), identity(4, ""));
-        let error = found("a,b,c", no_hints, "x").unwrap_err();
+        assert_eq!(identify_with("k-0.k,k-1.k,k-2.k", no_hints, "k-3"), identity(4, ""));
+        let error = identify_with("a,b,c", no_hints, "x").unwrap_err();
         assert!(error.contains("a:9093, b:9093, c:9093 is this machine (x): set a unique node.id"), "{error}");
     }
 
     #[test]
-    fn a_broker_only_node_listens_where_the_controllers_reach_it() {
-        let machine = Machine { name: "box.invalid", owns_host: &|host| ["localhost", "kafka-4"].contains(&host) };
+    fn broker_only_node_binds_and_advertises_an_address_controllers_can_reach() {
+        let machine = LocalMachine { name: "box.invalid", owns_host: &|host| ["localhost", "kafka-4"].contains(&host) };
         let advertised =
             |host: &str| format!("listeners=PLAINTEXT://:9092 advertised.listeners=PLAINTEXT://{host}:9092");
         let (remote, bound) = ("1@c.invalid:9093", |address: &str| format!("listeners=PLAINTEXT://{address}"));
@@ -336,40 +340,44 @@ mod tests {
             let set = settings.split(' ').map(str::to_owned).collect();
             let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
             let config = source.resolve(&Image::default(), -1).unwrap();
-            let found = unlisted_endpoint(&config, config.membership.as_ref().unwrap(), &machine);
-            assert_eq!((&*found.bind_host, found.port, &*found.advertised_host), expected, "{settings}");
+            let endpoint = unlisted_endpoint(&config, config.membership.as_ref().unwrap(), &machine);
+            assert_eq!((&*endpoint.bind_host, endpoint.port, &*endpoint.advertised_host), expected, "{settings}");
         }
     }
 
     #[test]
     fn configured_or_stored_node_id_takes_precedence() {
         let hints = |node_id, stored_id| IdentityHints { node_id, stored_id, ..IdentityHints::default() };
-        assert_eq!(found("a,b,c", hints(Some(7), None), "b"), identity(7, "b:9093"));
-        assert_eq!(found("a,b,c", hints(None, Some(7)), "b"), identity(7, "b:9093"));
-        assert_eq!(found("1@a:1,2@b:1", hints(Some(1), None), "b"), identity(1, "a:1"), "the host name may differ");
-        assert_eq!(found("1@a:1,2@b:1", hints(Some(4), None), "x"), identity(4, ""), "the node is not a voter");
-        assert_eq!(found("a,b,c", hints(Some(4), None), "x"), identity(4, ""));
+        assert_eq!(identify_with("a,b,c", hints(Some(7), None), "b"), identity(7, "b:9093"));
+        assert_eq!(identify_with("a,b,c", hints(None, Some(7)), "b"), identity(7, "b:9093"));
+        assert_eq!(
+            identify_with("1@a:1,2@b:1", hints(Some(1), None), "b"),
+            identity(1, "a:1"),
+            "the host name may differ"
+        );
+        assert_eq!(identify_with("1@a:1,2@b:1", hints(Some(4), None), "x"), identity(4, ""), "the node is not a voter");
+        assert_eq!(identify_with("a,b,c", hints(Some(4), None), "x"), identity(4, ""));
     }
 
     #[test]
     fn nodes_on_one_machine_are_distinguished_by_port_or_id() {
         let list = "localhost:1,localhost:2,localhost:3";
         let hints = |node_id, port| IdentityHints { node_id, port, ..IdentityHints::default() };
-        assert_eq!(found(list, hints(None, Some(3)), "x"), identity(3, "localhost:3"));
-        assert_eq!(found(list, hints(Some(2), None), "x"), identity(2, "localhost:2"));
-        assert_eq!(found(list, hints(Some(9), Some(1)), "x"), identity(9, "localhost:1"));
-        assert!(found(list, hints(None, None), "x").is_err());
+        assert_eq!(identify_with(list, hints(None, Some(3)), "x"), identity(3, "localhost:3"));
+        assert_eq!(identify_with(list, hints(Some(2), None), "x"), identity(2, "localhost:2"));
+        assert_eq!(identify_with(list, hints(Some(9), Some(1)), "x"), identity(9, "localhost:1"));
+        assert!(identify_with(list, hints(None, None), "x").is_err());
     }
 
     #[test]
     fn nodes_with_one_port_are_distinguished_by_address_or_id() {
         let list = "10.0.0.2,localhost,two.example";
         let hints = |node_id, host| IdentityHints { node_id, stored_id: None, port: Some(9093), host };
-        assert_eq!(found(list, hints(None, "Two.Example"), "x"), identity(3, "two.example:9093"));
-        assert_eq!(found(list, hints(Some(1), "localhost"), "x"), identity(1, "localhost:9093"));
-        assert_eq!(found(list, hints(Some(2), "127.0.0.1"), "x"), identity(2, "localhost:9093"));
+        assert_eq!(identify_with(list, hints(None, "Two.Example"), "x"), identity(3, "two.example:9093"));
+        assert_eq!(identify_with(list, hints(Some(1), "localhost"), "x"), identity(1, "localhost:9093"));
+        assert_eq!(identify_with(list, hints(Some(2), "127.0.0.1"), "x"), identity(2, "localhost:9093"));
         assert_eq!(
-            found(list, hints(None, "localhost"), "two"),
+            identify_with(list, hints(None, "localhost"), "two"),
             identity(2, "localhost:9093"),
             "the host name does not matter"
         );

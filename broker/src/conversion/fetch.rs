@@ -13,7 +13,7 @@ use storage::ReadError;
 use tracing::warn;
 
 use super::Conversions;
-use crate::error::read_code;
+use crate::error::read_error_code;
 use crate::partition::{FetchTarget, LogSlice, Partition, PartitionRead, TrafficMetric};
 
 /// The first version with a response size limit, which a single first message may exceed (KIP-74).
@@ -37,27 +37,27 @@ impl Conversions {
         fetch: LegacyFetch,
     ) -> Vec<PartitionRead> {
         let converter = DownConverter { fetch, max_uncompressed_bytes: self.max_uncompressed_bytes };
-        let idle = targets.iter().zip(&resolved).all(|(targets, found)| {
+        let all_at_log_end = targets.iter().zip(&resolved).all(|(targets, found)| {
             found.partition.as_ref().is_none_or(|partition| targets.fetch_offset == partition.high_watermark())
         });
-        if idle {
+        if all_at_log_end {
             return targets.iter().zip(resolved).map(|(targets, found)| empty_read(targets, found)).collect();
         }
         let requested_bytes =
             targets.iter().map(|targets| usize::try_from(targets.max_bytes).unwrap_or(0)).sum::<usize>();
         let mut reservation = self.reserve(requested_bytes.min(fetch.total_bytes)).await;
-        let (owned, count) = (targets.to_vec(), targets.len());
+        let (owned_targets, count) = (targets.to_vec(), targets.len());
         let read = self.run(move || {
-            let mut left = reservation.bytes.min(fetch.total_bytes);
+            let mut remaining_budget = reservation.bytes.min(fetch.total_bytes);
             let mut is_first = true;
-            let mut found = Vec::with_capacity(owned.len());
-            for (targets, resolved) in owned.iter().zip(resolved) {
+            let mut found = Vec::with_capacity(owned_targets.len());
+            for (targets, resolved) in owned_targets.iter().zip(resolved) {
                 let result = match resolved.partition {
                     Some(partition) => {
-                        let at_least_one = left > 0 && (is_first || fetch.version < FIRST_LIMITED_VERSION);
-                        let set = converter.read_partition(targets, &partition, left, at_least_one);
+                        let at_least_one = remaining_budget > 0 && (is_first || fetch.version < FIRST_LIMITED_VERSION);
+                        let set = converter.read_partition(targets, &partition, remaining_budget, at_least_one);
                         if let Ok(set) = &set {
-                            left = left.saturating_sub(set.len());
+                            remaining_budget = remaining_budget.saturating_sub(set.len());
                             is_first &= set.is_empty();
                         }
                         partition_read(partition, set.map(|set| reservation.attach(set)))
@@ -119,13 +119,13 @@ impl DownConverter {
         &self,
         target: &FetchTarget,
         partition: &Partition,
-        left: usize,
+        remaining_budget: usize,
         at_least_one: bool,
     ) -> Result<Vec<u8>, ErrorCode> {
         let conversion = DownConversion {
             format: self.fetch.format,
             first_offset: target.fetch_offset,
-            max_bytes: usize::try_from(target.max_bytes).unwrap_or(0).min(left),
+            max_bytes: usize::try_from(target.max_bytes).unwrap_or(0).min(remaining_budget),
             at_least_one,
             max_uncompressed_bytes: self.max_uncompressed_bytes,
         };
@@ -134,13 +134,13 @@ impl DownConverter {
         'read: loop {
             let remaining_bytes = conversion.max_bytes.saturating_sub(set.len());
             // A batch may exceed the remaining space even though its first messages fit.
-            let one_batch = remaining_bytes > 0 || (at_least_one && set.is_empty());
-            let chunks = match partition.log().read(offset, remaining_bytes, high_watermark, one_batch) {
+            let at_least_one_batch = remaining_bytes > 0 || (at_least_one && set.is_empty());
+            let chunks = match partition.log().read(offset, remaining_bytes, high_watermark, at_least_one_batch) {
                 Ok(read) => read.records,
                 Err(_) if !set.is_empty() => break,
                 Err(error) => return Err(fetch_error_code(partition, &error)),
             };
-            let before = offset;
+            let previous_offset = offset;
             for chunk in chunks.chunks() {
                 let converted = match down_convert(chunk, &conversion, &mut set) {
                     Ok(converted) => converted,
@@ -152,7 +152,7 @@ impl DownConverter {
                     break 'read;
                 }
             }
-            if offset <= before {
+            if offset <= previous_offset {
                 break;
             }
         }
@@ -164,7 +164,7 @@ impl DownConverter {
 fn fetch_error_code(partition: &Partition, error: &ReadError) -> ErrorCode {
     match error {
         ReadError::OutOfRange { .. } => ErrorCode::OFFSET_OUT_OF_RANGE,
-        error => read_code(partition, error),
+        error => read_error_code(partition, error),
     }
 }
 

@@ -20,12 +20,12 @@ pub(crate) use fetch::LegacyFetch;
 /// The budget counts in units of this many bytes.
 const UNIT_BYTES: usize = 1024;
 /// The number of maximum-size responses that fit in the budget.
-const MAX_SIZE_RESPONSES: usize = 4;
+const RESPONSES_PER_BUDGET: usize = 4;
 /// The cap on the uncompressed size of one batch or message set, regardless of available memory. Matches the storage
 /// limit.
 const MAX_UNCOMPRESSED_BYTES: usize = 128 << 20;
 /// Below this memory limit one conversion runs at a time; otherwise two.
-const TWO_THREADS_FROM_BYTES: u64 = 256 << 20;
+const TWO_THREADS_MIN_MEMORY_BYTES: u64 = 256 << 20;
 
 /// The first versions that carry only record batches.
 const FIRST_BATCH_PRODUCE_VERSION: i16 = 3;
@@ -49,7 +49,7 @@ pub(crate) fn legacy_fetch_format(version: i16) -> Option<MessageFormat> {
 
 /// The thread and memory limits shared by all conversions.
 pub(crate) struct Conversions {
-    threads: Arc<Semaphore>,
+    thread_permits: Arc<Semaphore>,
     budget: Arc<Semaphore>,
     budget_units: usize,
     max_uncompressed_bytes: usize,
@@ -57,10 +57,10 @@ pub(crate) struct Conversions {
 
 impl Conversions {
     pub(crate) fn new(limits: &Limits) -> Conversions {
-        let threads = if limits.memory_bytes < TWO_THREADS_FROM_BYTES { 1 } else { 2 };
-        let budget_units = (limits.conversion_bytes / UNIT_BYTES).clamp(MAX_SIZE_RESPONSES, Semaphore::MAX_PERMITS);
+        let thread_permits = if limits.memory_bytes < TWO_THREADS_MIN_MEMORY_BYTES { 1 } else { 2 };
+        let budget_units = (limits.conversion_bytes / UNIT_BYTES).clamp(RESPONSES_PER_BUDGET, Semaphore::MAX_PERMITS);
         Conversions {
-            threads: Arc::new(Semaphore::new(threads)),
+            thread_permits: Arc::new(Semaphore::new(thread_permits)),
             budget: Arc::new(Semaphore::new(budget_units)),
             budget_units,
             max_uncompressed_bytes: limits.conversion_bytes.min(MAX_UNCOMPRESSED_BYTES),
@@ -72,7 +72,7 @@ impl Conversions {
     /// # Errors
     /// Fails if `work` panics or the runtime shuts down.
     async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
-        let permit = Arc::clone(&self.threads).acquire_owned().await.expect("the semaphore is never closed");
+        let permit = Arc::clone(&self.thread_permits).acquire_owned().await.expect("the semaphore is never closed");
         spawn_blocking(move || {
             let _permit = permit;
             work()
@@ -80,10 +80,10 @@ impl Conversions {
         .await
     }
 
-    /// Reserves up to `wanted_bytes`, capped at the per-response maximum. Waits until earlier responses are sent; a
+    /// Reserves up to `requested_bytes`, capped at the per-response maximum. Waits until earlier responses are sent; a
     /// client that does not read its responses is eventually disconnected.
-    async fn reserve(&self, wanted_bytes: usize) -> ConversionReservation {
-        let units = wanted_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / MAX_SIZE_RESPONSES);
+    async fn reserve(&self, requested_bytes: usize) -> ConversionReservation {
+        let units = requested_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / RESPONSES_PER_BUDGET);
         let permits = u32::try_from(units).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.budget).acquire_many_owned(permits).await.expect("the semaphore is never closed");
         ConversionReservation { bytes: units * UNIT_BYTES, permit }

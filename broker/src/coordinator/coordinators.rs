@@ -157,13 +157,13 @@ impl<M: Machine> Coordinators<M> {
     /// coordinators.
     pub(super) fn start_existing(&self) -> Vec<CoordinatorHandle<M>> {
         let Some(topic) = self.existing_topic() else { return Vec::new() };
-        let exists = |index: &i32| {
+        let is_running_or_nonempty = |index: &i32| {
             self.running.contains_key(&(topic.id, *index))
                 || self.led_partition(&topic, *index).is_ok_and(|partition| partition.log_end_offset() > 0)
         };
         // An error means a corrupt log, which is already logged. Requests for that partition get the error code.
         let start = |index| self.for_partition(&topic, index).ok();
-        (0..topic.partition_count()).filter(exists).filter_map(start).collect()
+        (0..topic.partition_count()).filter(is_running_or_nonempty).filter_map(start).collect()
     }
 
     fn led_partition(&self, topic: &Topic, index: i32) -> Result<Arc<Partition>, ErrorCode> {

@@ -53,7 +53,7 @@ impl GroupCoordinators {
                 leadership.charged_to(cluster.memory().state.account(StateKind::Groups)),
                 clock,
                 GroupRecordCodec,
-                move || GroupCoordinator::new(config.clone()).with_patterns(compile_topic_matcher),
+                move || GroupCoordinator::new(config.clone()).with_pattern_compiler(compile_topic_matcher),
                 |machine, now, load_time| {
                     GROUP_LOAD_TIMES.record(load_time);
                     machine.on_loaded(now);

@@ -21,7 +21,7 @@ pub(super) enum Submission<M: Machine> {
 /// them.
 pub(crate) struct TransactionalRequest<M: Machine> {
     pub(crate) request: M::Request,
-    pub(crate) applicant: VerificationRequest,
+    pub(crate) verification_request: VerificationRequest,
     /// The result of verification with the transaction coordinator.
     pub(crate) check: TransactionCheck,
     /// Builds the response when the log rejects writes for this transaction.
@@ -29,15 +29,15 @@ pub(crate) struct TransactionalRequest<M: Machine> {
 }
 
 /// A coordinator's lifetime: one leader epoch of its partition on this broker.
-pub(super) struct Term {
+pub(super) struct CoordinatorTerm {
     pub(super) leader_epoch: i32,
     has_ended: AtomicBool,
     ended: Notify,
 }
 
-impl Term {
-    pub(super) fn new(leader_epoch: i32) -> Arc<Term> {
-        Arc::new(Term { leader_epoch, has_ended: AtomicBool::new(false), ended: Notify::new() })
+impl CoordinatorTerm {
+    pub(super) fn new(leader_epoch: i32) -> Arc<CoordinatorTerm> {
+        Arc::new(CoordinatorTerm { leader_epoch, has_ended: AtomicBool::new(false), ended: Notify::new() })
     }
 
     /// Ends the term because the partition has a new leader or leader epoch.
@@ -59,7 +59,7 @@ impl Term {
 /// coordinator.
 pub(crate) struct CoordinatorResponseFuture<R> {
     pub(super) receiver: oneshot::Receiver<R>,
-    term: Arc<Term>,
+    term: Arc<CoordinatorTerm>,
 }
 
 impl<R> Future for CoordinatorResponseFuture<R> {
@@ -77,7 +77,7 @@ impl<R> Future for CoordinatorResponseFuture<R> {
 /// A handle to a running coordinator.
 pub(crate) struct CoordinatorHandle<M: Machine> {
     pub(super) requests: mpsc::Sender<Submission<M>>,
-    pub(super) term: Arc<Term>,
+    pub(super) term: Arc<CoordinatorTerm>,
 }
 
 impl<M: Machine> Clone for CoordinatorHandle<M> {
@@ -130,7 +130,7 @@ impl<M: Machine> CoordinatorHandle<M> {
 /// A handle that does not keep the coordinator running, for tasks that perform its effects.
 pub(crate) struct WeakCoordinatorHandle<M: Machine> {
     requests: mpsc::WeakSender<Submission<M>>,
-    term: Arc<Term>,
+    term: Arc<CoordinatorTerm>,
 }
 
 impl<M: Machine> Clone for WeakCoordinatorHandle<M> {

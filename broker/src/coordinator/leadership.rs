@@ -23,10 +23,10 @@ pub(crate) async fn track_leadership(
     let mut image = Arc::clone(&images.borrow_and_update());
     loop {
         // `&` does not short-circuit, so both calls run.
-        let is_done = groups.apply_image(&image) & transactions.apply_image(&image);
+        let all_started = groups.apply_image(&image) & transactions.apply_image(&image);
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
-            () = sleep(RETRY_BACKOFF), if !is_done => {}
+            () = sleep(RETRY_BACKOFF), if !all_started => {}
             _ = stop.changed() => return,
         }
         let next = Arc::clone(&images.borrow_and_update());

@@ -10,7 +10,7 @@ use state::machine::Machine;
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::error::PartitionError;
+use crate::error::CoordinatorLoadError;
 use crate::partition::Partition;
 
 /// The size of each log read.
@@ -81,16 +81,17 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
     partition: &Arc<Partition>,
     codec: &C,
     machine: &mut M,
-) -> Result<(), PartitionError> {
+) -> Result<(), CoordinatorLoadError> {
     let started = Instant::now();
     let mut offset = partition.log_start_offset();
     let mut counts = LoadCounts::default();
     while offset < partition.log_end_offset() {
         let read = partition.read_uncommitted(offset, READ_BYTES).await?;
-        let before = offset;
+        let previous_offset = offset;
         for chunk in read.chunks() {
             for batch in records::batches(chunk) {
-                let corrupt = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
+                let corrupt =
+                    |reason: String| CoordinatorLoadError::from(partition.log().corrupt_error(offset, reason));
                 let batch = batch.map_err(|error| corrupt(error.to_string()))?;
                 // Verify the checksum here: unlike fetched data, no client checks it later.
                 if !batch.is_crc_valid() {
@@ -100,14 +101,14 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
                 apply_batch(&batch, codec, machine, &mut counts);
             }
         }
-        if offset == before {
+        if offset == previous_offset {
             break;
         }
         tokio::task::yield_now().await;
     }
     let LoadCounts { applied, skipped } = counts;
     let ms = started.elapsed().as_millis() as u64;
-    // A broker loads up to a hundred of these at startup, so only the unusual ones are worth a line.
+    // A broker loads up to a hundred of these at startup, so only unusual loads are logged at INFO.
     if skipped > 0 || ms >= SLOW_LOAD_MS {
         info!(partition = %partition, applied, skipped, ms, "coordinator loaded");
     } else if applied > 0 {

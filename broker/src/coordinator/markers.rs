@@ -79,7 +79,7 @@ impl TransactionCoordinators {
 
     async fn write_and_wait(&self, marker: TxnMarker, partitions: &Partitions) -> Vec<(String, i32, ErrorCode)> {
         let mut outcomes = BTreeMap::new();
-        let (mut logs, mut topic_partitions, mut group_markers) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut local_partitions, mut topic_partitions, mut group_markers) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, index) in each_partition(partitions).map(|(topic, index)| (topic.to_owned(), index)) {
             if topic == OFFSETS_TOPIC {
                 // The group coordinator is the log's only writer, and offsets take effect when it applies the marker.
@@ -91,14 +91,15 @@ impl TransactionCoordinators {
             }
             match self.cluster.partitions().leader_by_name(&topic, index) {
                 Ok(partition) => {
-                    logs.push(partition);
+                    local_partitions.push(partition);
                     topic_partitions.push((topic, index));
                 }
                 Err(code) => drop(outcomes.insert((topic, index), code)),
             }
         }
-        let written = append_markers(logs.clone(), marker).await;
-        for ((topic_partition, partition), appended) in topic_partitions.into_iter().zip(&logs).zip(written) {
+        let written = append_markers(local_partitions.clone(), marker).await;
+        for ((topic_partition, partition), appended) in topic_partitions.into_iter().zip(&local_partitions).zip(written)
+        {
             let code = match appended {
                 Ok(durable) => await_commit(durable).await,
                 Err(error) => append_failure(partition, &AppendRejection::Log(error)).code,

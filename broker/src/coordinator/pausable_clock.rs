@@ -49,37 +49,37 @@ impl PausableClock {
 mod tests {
     use super::*;
 
-    fn clock(monotonic_ms: u64) -> Now {
+    fn now_at(monotonic_ms: u64) -> Now {
         Now { monotonic_ms, wall_ms: 7 }
     }
 
     #[test]
     fn clock_pauses_during_a_slow_flush() {
-        let mut time = PausableClock::default();
-        let machine_ms = |time: &PausableClock, now_ms| time.machine_time(clock(now_ms)).monotonic_ms;
-        time.on_append(clock(10_000));
-        time.on_append(clock(10_500));
-        assert_eq!([10_400, 11_000, 11_001, 60_000].map(|ms| machine_ms(&time, ms)), [10_400, 11_000, 11_000, 11_000]);
-        assert_eq!(time.broker_time_ms(11_500, clock(60_000)), None, "the time is unknown while the clock is paused");
-        time.on_flush(clock(60_000), true);
+        let mut clock = PausableClock::default();
+        let machine_ms = |clock: &PausableClock, now_ms| clock.machine_time(now_at(now_ms)).monotonic_ms;
+        clock.on_append(now_at(10_000));
+        clock.on_append(now_at(10_500));
+        assert_eq!([10_400, 11_000, 11_001, 60_000].map(|ms| machine_ms(&clock, ms)), [10_400, 11_000, 11_000, 11_000]);
+        assert_eq!(clock.broker_time_ms(11_500, now_at(60_000)), None, "the time is unknown while the clock is paused");
+        clock.on_flush(now_at(60_000), true);
         assert_eq!(
-            [60_000, 61_000, 62_000].map(|ms| machine_ms(&time, ms)),
+            [60_000, 61_000, 62_000].map(|ms| machine_ms(&clock, ms)),
             [11_000, 12_000, 12_000],
             "the next flush pauses the clock"
         );
-        time.on_flush(clock(62_000), false);
-        assert_eq!([62_000, 70_000].map(|ms| machine_ms(&time, ms)), [12_000, 20_000]);
-        assert_eq!(time.broker_time_ms(20_000, clock(62_000)), Some(70_000));
-        assert_eq!(time.machine_time(clock(70_000)).wall_ms, 7, "the wall clock keeps running");
+        clock.on_flush(now_at(62_000), false);
+        assert_eq!([62_000, 70_000].map(|ms| machine_ms(&clock, ms)), [12_000, 20_000]);
+        assert_eq!(clock.broker_time_ms(20_000, now_at(62_000)), Some(70_000));
+        assert_eq!(clock.machine_time(now_at(70_000)).wall_ms, 7, "the wall clock keeps running");
     }
 
     #[test]
     fn normal_flushes_do_not_pause_the_clock() {
-        let mut time = PausableClock::default();
+        let mut clock = PausableClock::default();
         for ms in (0..100_000).step_by(100) {
-            time.on_append(clock(ms));
-            time.on_flush(clock(ms + 90), true);
+            clock.on_append(now_at(ms));
+            clock.on_flush(now_at(ms + 90), true);
         }
-        assert_eq!(time.machine_time(clock(100_000)).monotonic_ms, 100_000);
+        assert_eq!(clock.machine_time(now_at(100_000)).monotonic_ms, 100_000);
     }
 }

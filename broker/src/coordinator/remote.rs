@@ -55,7 +55,7 @@ pub(super) async fn send_markers(
     topics.flat_map(topic_codes).collect()
 }
 
-/// The equivalent of [`super::Transactions::add_or_verify`] for a coordinator on another broker.
+/// The equivalent of [`super::TransactionCoordinators::add_or_verify`] for a coordinator on another broker.
 pub(super) async fn add_or_verify(
     cluster: &Cluster,
     broker_id: i32,
@@ -91,7 +91,7 @@ pub(super) async fn add_or_verify(
     topics.flat_map(topic_codes).collect()
 }
 
-/// Sends a request and abandons it once `is_still_target` turns false, so that a partitioned broker cannot block the caller.
+/// Sends a request and abandons it once `is_still_target` is false, so that an unreachable broker cannot block it.
 async fn send<R: Request>(
     cluster: &Cluster,
     broker_id: i32,

@@ -16,20 +16,22 @@ use storage::{AppendError, TransactionCheck, TxnMarker, Verification, Verificati
 use tokio::sync::{mpsc, oneshot};
 use tracing::{error, warn};
 
-use super::handle::{CoordinatorHandle, EffectGuard, Submission, Term, TransactionalRequest, WeakCoordinatorHandle};
+use super::handle::{
+    CoordinatorHandle, CoordinatorTerm, EffectGuard, Submission, TransactionalRequest, WeakCoordinatorHandle,
+};
 use super::loading::{RECORDS_MAX_BYTES, RecordCodec, load};
 use super::pausable_clock::PausableClock;
 use crate::clock::{Clock, ExpiryClock};
-use crate::error::{AppendRejection, PartitionError, append_failure};
+use crate::error::{AppendRejection, CoordinatorLoadError, append_failure};
 use crate::memory::StateAccount;
 use crate::partition::{DurabilityResult, Partition};
 
 /// The capacity of a coordinator's queue. Further requests wait in their connections.
-const QUEUE_MAX: usize = 256;
+const QUEUE_CAPACITY: usize = 256;
 /// The maximum number of requests whose records are appended together.
-const BATCH_MAX: usize = 64;
+const MAX_REQUESTS_PER_APPEND: usize = 64;
 /// The size of buffered records that triggers an append.
-const BATCH_BYTES: usize = 256 * 1024;
+const APPEND_THRESHOLD_BYTES: usize = 256 * 1024;
 /// An upper bound on a record's overhead beyond its key and value.
 const RECORD_OVERHEAD_BYTES: usize = 32;
 /// An upper bound on the size of a batch header.
@@ -59,7 +61,7 @@ impl PartitionLeadership {
 /// Starts a coordinator backed by the partition's log. It stops when every [`CoordinatorHandle`] is dropped, the leader
 /// epoch ends, or the log is closed.
 ///
-/// `new_machine` creates an empty state machine. `on_loaded` is called with the load time after the log is replayed. `perform`
+/// `new_machine` creates an empty state machine. `on_loaded` gets the load time after the replay. `start_effect`
 /// starts an effect without waiting for it.
 pub(crate) fn spawn<M, C>(
     leadership: PartitionLeadership,
@@ -67,7 +69,7 @@ pub(crate) fn spawn<M, C>(
     codec: C,
     new_machine: impl Fn() -> M + Send + 'static,
     on_loaded: impl Fn(&mut M, state::machine::Now, Duration) + Send + 'static,
-    perform: impl Fn(M::Effect, &WeakCoordinatorHandle<M>, EffectGuard) + Send + Sync + 'static,
+    start_effect: impl Fn(M::Effect, &WeakCoordinatorHandle<M>, EffectGuard) + Send + Sync + 'static,
 ) -> CoordinatorHandle<M>
 where
     M: Machine + Send + 'static,
@@ -77,8 +79,8 @@ where
     M::Effect: Send,
     C: RecordCodec<M::Record>,
 {
-    let (requests, mut queue) = mpsc::channel(QUEUE_MAX);
-    let coordinator = CoordinatorHandle { requests, term: Term::new(leadership.leader_epoch) };
+    let (requests, mut queue) = mpsc::channel(QUEUE_CAPACITY);
+    let coordinator = CoordinatorHandle { requests, term: CoordinatorTerm::new(leadership.leader_epoch) };
     let (weak_handle, term) = (coordinator.downgrade(), Arc::clone(&coordinator.term));
     let work_term = Arc::clone(&term);
     tokio::spawn(async move {
@@ -88,7 +90,7 @@ where
                 let mut machine = new_machine();
                 let started = tokio::time::Instant::now();
                 if let Err(error) = load(&leadership.partition, &codec, &mut machine).await {
-                    if matches!(error, PartitionError::Closed) {
+                    if matches!(error, CoordinatorLoadError::Closed) {
                         // The topic was deleted or the broker is stopping, so the log will not reopen.
                         return;
                     }
@@ -104,8 +106,8 @@ where
                 on_loaded(&mut machine, clock.now(), started.elapsed());
                 let (guard_tx, mut guards_dropped) = mpsc::channel(1);
                 let effect_guard = EffectGuard { _sender: guard_tx };
-                let perform = |effect| perform(effect, &weak_handle, effect_guard.clone());
-                match Driver::new(&leadership, &work_term, &clock, &codec, machine, &perform).run(requests).await {
+                let start_effect = |effect| start_effect(effect, &weak_handle, effect_guard.clone());
+                match Driver::new(&leadership, &work_term, &clock, &codec, machine, &start_effect).run(requests).await {
                     StopReason::AppendFailed(error) => {
                         warn!(partition = %leadership.partition, %error, "coordinator append failed; reloading");
                         drop(effect_guard);
@@ -169,21 +171,21 @@ struct PendingCommit<M: Machine> {
     replies: Vec<(oneshot::Sender<M::Response>, M::Response)>,
     effects: Vec<M::Effect>,
     /// The requester to notify if this append wrote a marker.
-    marker: Option<oneshot::Sender<Result<(), ErrorCode>>>,
+    marker_ack: Option<oneshot::Sender<Result<(), ErrorCode>>>,
 }
 
 struct Driver<'a, M: Machine, C> {
     partition: &'a Arc<Partition>,
     leader_epoch: i32,
     account: Option<&'a StateAccount>,
-    term: &'a Arc<Term>,
+    term: &'a Arc<CoordinatorTerm>,
     clock: &'a Clock,
     machine_clock: PausableClock,
-    age: ExpiryClock,
+    expiry_clock: ExpiryClock,
     codec: &'a C,
     machine: M,
-    perform: &'a (dyn Fn(M::Effect) + Send + Sync),
-    /// The response channel of each request that the state machine has not answered yet.
+    start_effect: &'a (dyn Fn(M::Effect) + Send + Sync),
+    /// The response channel of each request that the state machine has not responded to yet.
     reply_senders: HashMap<ReplyTo, oneshot::Sender<M::Response>>,
     next_reply_to: u64,
     pending_commits: VecDeque<PendingCommit<M>>,
@@ -202,11 +204,11 @@ struct Driver<'a, M: Machine, C> {
 impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
     fn new(
         leadership: &'a PartitionLeadership,
-        term: &'a Arc<Term>,
+        term: &'a Arc<CoordinatorTerm>,
         clock: &'a Clock,
         codec: &'a C,
         machine: M,
-        perform: &'a (dyn Fn(M::Effect) + Send + Sync),
+        start_effect: &'a (dyn Fn(M::Effect) + Send + Sync),
     ) -> Self {
         let mut driver = Driver {
             partition: &leadership.partition,
@@ -215,10 +217,10 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             term,
             clock,
             machine_clock: PausableClock::default(),
-            age: ExpiryClock::new(clock),
+            expiry_clock: ExpiryClock::new(clock),
             codec,
             machine,
-            perform,
+            start_effect,
             reply_senders: HashMap::new(),
             next_reply_to: 0,
             pending_commits: VecDeque::new(),
@@ -237,14 +239,14 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                 durable,
                 replies: Vec::new(),
                 effects: Vec::new(),
-                marker: None,
+                marker_ack: None,
             });
         }
         driver
     }
 
     async fn run(mut self, queue: &mut mpsc::Receiver<Submission<M>>) -> StopReason {
-        let mut received = Vec::with_capacity(BATCH_MAX);
+        let mut received = Vec::with_capacity(MAX_REQUESTS_PER_APPEND);
         loop {
             if let Err(reason) = self.step(queue, &mut received).await {
                 return reason;
@@ -263,7 +265,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             self.machine.next_deadline_ms().and_then(|at_ms| self.machine_clock.broker_time_ms(at_ms, now));
         tokio::select! {
             durable = next_durable(&mut self.pending_commits) => self.on_commit(durable)?,
-            count = queue.recv_many(received, BATCH_MAX) => {
+            count = queue.recv_many(received, MAX_REQUESTS_PER_APPEND) => {
                 if count == 0 {
                     return Err(StopReason::Stopped);
                 }
@@ -272,7 +274,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                 }
             }
             () = sleep_until(self.clock, deadline_ms) => {
-                let now = self.age.at(self.clock.now());
+                let now = self.expiry_clock.trusted_time(self.clock.now());
                 let output = self.machine.expire(self.machine_clock.machine_time(now));
                 self.apply_output(output);
             }
@@ -284,7 +286,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         match submission {
             Submission::Request(request, sender) => {
                 self.handle(request, sender);
-                if self.record_bytes > BATCH_BYTES { self.append().await } else { Ok(()) }
+                if self.record_bytes > APPEND_THRESHOLD_BYTES { self.append().await } else { Ok(()) }
             }
             // Append the buffered records first to preserve log order.
             Submission::Transactional(request, sender) => {
@@ -304,8 +306,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         request: TransactionalRequest<M>,
         sender: oneshot::Sender<M::Response>,
     ) -> StepResult {
-        let TransactionalRequest { request, applicant, check, on_rejected } = request;
-        let verified = match (self.partition.begin_verification(applicant).await, check) {
+        let TransactionalRequest { request, verification_request, check, on_rejected } = request;
+        let verified = match (self.partition.begin_verification(verification_request).await, check) {
             (Ok(Verification::Ongoing), _) => Ok(TransactionCheck::Ongoing),
             (Ok(Verification::Needed(_)), TransactionCheck::Off) => Ok(TransactionCheck::Off),
             (Ok(Verification::Needed(current_guard)), TransactionCheck::Verified(verified_guard))
@@ -315,7 +317,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             }
             // A marker was written since verification. With an epoch per transaction, it ended the previous
             // transaction while this one was being verified. A stale request gets an epoch error when it retries.
-            (Ok(Verification::Needed(_)), TransactionCheck::Verified(_)) if applicant.supports_epoch_bump => {
+            (Ok(Verification::Needed(_)), TransactionCheck::Verified(_))
+                if verification_request.supports_epoch_bump =>
+            {
                 Err(ErrorCode::CONCURRENT_TRANSACTIONS)
             }
             (Ok(Verification::Needed(_)), _) => Err(ErrorCode::INVALID_TXN_STATE),
@@ -323,7 +327,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         };
         match verified {
             Ok(check) => {
-                self.transaction = Some((applicant, check));
+                self.transaction = Some((verification_request, check));
                 self.handle(request, sender);
                 let appended = self.append().await;
                 self.transaction = None;
@@ -356,7 +360,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                     durable,
                     replies: Vec::new(),
                     effects: Vec::new(),
-                    marker,
+                    marker_ack: marker,
                 });
                 Ok(())
             }
@@ -418,12 +422,12 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
     /// Appends the buffered records, and sends or defers each reply.
     async fn append(&mut self) -> StepResult {
         let effects = std::mem::take(&mut self.effects);
-        let mut parked = Vec::new();
+        let mut deferred_replies = Vec::new();
         for reply in std::mem::take(&mut self.replies) {
             let Some(sender) = self.reply_senders.remove(&reply.to) else { continue };
             match reply.when {
                 SendWhen::Now => drop(sender.send(reply.response)),
-                SendWhen::Committed => parked.push((sender, reply.response)),
+                SendWhen::Committed => deferred_replies.push((sender, reply.response)),
             }
         }
         if !self.records.is_empty() {
@@ -435,23 +439,23 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                 let durable = appended
                     .map_err(|error| self.end_term_if_leadership_lost(StopReason::from_append_error(&error)))?;
                 self.machine_clock.on_append(started);
-                let nothing = (Vec::new(), Vec::new());
+                let empty = (Vec::new(), Vec::new());
                 self.pending_commits.push_back(PendingCommit {
                     durable,
-                    replies: nothing.0,
-                    effects: nothing.1,
-                    marker: None,
+                    replies: empty.0,
+                    effects: empty.1,
+                    marker_ack: None,
                 });
             }
             // Replies and effects wait for the last batch.
             if let Some(last) = self.pending_commits.back_mut() {
-                (last.replies, last.effects) = (parked, effects);
+                (last.replies, last.effects) = (deferred_replies, effects);
             }
         } else if let Some(last) = self.pending_commits.back_mut() {
-            last.replies.extend(parked);
+            last.replies.extend(deferred_replies);
             last.effects.extend(effects);
         } else {
-            self.release(parked, effects);
+            self.release(deferred_replies, effects);
         }
         Ok(())
     }
@@ -503,20 +507,20 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             // The requester may be gone.
             let _ = sender.send(response);
         }
-        effects.into_iter().for_each(self.perform);
+        effects.into_iter().for_each(self.start_effect);
     }
 
     /// Handles the completion of the oldest pending append.
     fn on_commit(&mut self, durable: Result<DurabilityResult, oneshot::error::RecvError>) -> StepResult {
-        let Some(done) = self.pending_commits.pop_front() else { return Ok(()) };
+        let Some(committed) = self.pending_commits.pop_front() else { return Ok(()) };
         self.machine_clock.on_flush(self.clock.now(), !self.pending_commits.is_empty());
         if !matches!(durable, Ok(Ok(()))) {
             return Err(self.end_term_if_leadership_lost(StopReason::from_commit_failure(&durable)));
         }
-        if let Some(sender) = done.marker {
+        if let Some(sender) = committed.marker_ack {
             let _ = sender.send(Ok(()));
         }
-        self.release(done.replies, done.effects);
+        self.release(committed.replies, committed.effects);
         Ok(())
     }
 }

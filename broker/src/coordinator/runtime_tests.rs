@@ -9,7 +9,7 @@ use tokio::time::timeout;
 /// A request for this value produces this many records.
 const MANY: u64 = 1_000;
 
-/// Adds each request to a sum and returns the sum. Zero changes nothing and is answered immediately.
+/// Adds each request to a sum and returns the sum. Zero changes nothing and gets an immediate response.
 #[derive(Default)]
 struct Sum(u64);
 
@@ -172,7 +172,7 @@ async fn pending_requests_get_not_coordinator_when_the_term_ends() {
 }
 
 #[tokio::test]
-async fn a_request_that_is_sent_while_the_coordinator_stops_is_failed() {
+async fn request_sent_while_the_coordinator_stops_fails() {
     let fixture = Fixture::new(0);
     let coordinator = start(&fixture);
     let permit = coordinator.requests.reserve().await.unwrap();
@@ -210,7 +210,7 @@ const PAST_SESSION_TIMEOUT: Duration = Duration::from_millis(SESSION_MS + 200);
 /// Models a member that joins on its first request and expires after the session timeout.
 #[derive(Default)]
 struct Session {
-    until_ms: Option<u64>,
+    expires_at_ms: Option<u64>,
 }
 
 impl Machine for Session {
@@ -222,20 +222,24 @@ impl Machine for Session {
     fn handle(&mut self, now: Now, to: ReplyTo, request: &'static str) -> Output<Self> {
         let joins = request == "join";
         if joins {
-            self.until_ms = Some(now.monotonic_ms + SESSION_MS);
+            self.expires_at_ms = Some(now.monotonic_ms + SESSION_MS);
         }
         let when = if joins { SendWhen::Committed } else { SendWhen::Now };
         let records = joins.then_some(1).into_iter().collect();
-        Output { records, replies: vec![Reply { to, response: self.until_ms.is_some(), when }], effects: Vec::new() }
+        Output {
+            records,
+            replies: vec![Reply { to, response: self.expires_at_ms.is_some(), when }],
+            effects: Vec::new(),
+        }
     }
 
     fn expire(&mut self, now: Now) -> Output<Self> {
-        self.until_ms = self.until_ms.filter(|until_ms| *until_ms > now.monotonic_ms);
+        self.expires_at_ms = self.expires_at_ms.filter(|expires_at_ms| *expires_at_ms > now.monotonic_ms);
         Output::default()
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        self.until_ms
+        self.expires_at_ms
     }
 
     fn apply(&mut self, _record: &u64) {}

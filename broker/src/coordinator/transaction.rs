@@ -110,8 +110,8 @@ impl TransactionCoordinators {
     ) -> Result<TransactionResponse, ErrorCode> {
         match self.send_request(transactional_id, request(None)).await? {
             TransactionResponse::ProducerIdNeeded => {
-                let fresh = self.cluster.next_producer_id().await?;
-                self.send_request(transactional_id, request(Some(fresh))).await
+                let producer_id = self.cluster.next_producer_id().await?;
+                self.send_request(transactional_id, request(Some(producer_id))).await
             }
             response => Ok(response),
         }
@@ -153,12 +153,12 @@ impl TransactionCoordinators {
             tokio::pin!(completed);
             let _ = completed.as_mut().enable();
             let result = attempt().await;
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left == Duration::ZERO || !is_blocked(&result) {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            if remaining == Duration::ZERO || !is_blocked(&result) {
                 return result;
             }
             // The notification may be for another transaction; the retry will show.
-            let _ = timeout(backoff.min(left), completed).await;
+            let _ = timeout(backoff.min(remaining), completed).await;
         }
     }
 }

@@ -67,8 +67,8 @@ impl Machine for Account {
         None
     }
 
-    fn apply(&mut self, entry: &AccountRecord) {
-        match *entry {
+    fn apply(&mut self, record: &AccountRecord) {
+        match *record {
             AccountRecord::Add(number) => self.sum += number,
             AccountRecord::AddPending(producer, number) => *self.pending.entry(producer).or_default() += number,
             AccountRecord::End(producer, committed) => {
@@ -82,8 +82,8 @@ impl Machine for Account {
 struct AccountCodec;
 
 impl RecordCodec<AccountRecord> for AccountCodec {
-    fn encode(&self, entry: &AccountRecord) -> Option<(Bytes, Option<Bytes>)> {
-        match entry {
+    fn encode(&self, record: &AccountRecord) -> Option<(Bytes, Option<Bytes>)> {
+        match record {
             AccountRecord::Add(number) | AccountRecord::AddPending(_, number) => {
                 Some((Bytes::copy_from_slice(&number.to_be_bytes()), None))
             }
@@ -118,9 +118,12 @@ async fn await_response<T>(response: CoordinatorResponseFuture<T>) -> T {
 }
 
 /// Queries the running coordinator and one freshly loaded from the log.
-async fn live_and_reloaded_sums(fixture: &Fixture, running: &CoordinatorHandle<Account>) -> [Sums; 2] {
+async fn live_and_reloaded_sums(fixture: &Fixture, coordinator: &CoordinatorHandle<Account>) -> [Sums; 2] {
     let request = AddRequest { number: 0, producer: None };
-    [await_response(running.submit(request).await).await, await_response(start(fixture).submit(request).await).await]
+    [
+        await_response(coordinator.submit(request).await).await,
+        await_response(start(fixture).submit(request).await).await,
+    ]
 }
 
 fn verification_request() -> VerificationRequest {
@@ -136,7 +139,7 @@ async fn verified(fixture: &Fixture) -> TransactionCheck {
 
 fn transactional_add(number: u64, check: TransactionCheck) -> TransactionalRequest<Account> {
     let request = AddRequest { number, producer: Some(PRODUCER) };
-    TransactionalRequest { request, applicant: verification_request(), check, on_rejected: Box::new(Err) }
+    TransactionalRequest { request, verification_request: verification_request(), check, on_rejected: Box::new(Err) }
 }
 
 fn marker(committed: bool) -> TxnMarker {
@@ -146,75 +149,78 @@ fn marker(committed: bool) -> TxnMarker {
 #[tokio::test]
 async fn transactional_records_apply_only_on_commit_also_after_reload() {
     let fixture = Fixture::new(0);
-    let running = start(&fixture);
-    await_response(running.submit(AddRequest { number: 5, producer: None }).await).await.unwrap();
+    let coordinator = start(&fixture);
+    await_response(coordinator.submit(AddRequest { number: 5, producer: None }).await).await.unwrap();
     for (committed, sum) in [(true, 12), (false, 12), (true, 19)] {
-        let before = live_and_reloaded_sums(&fixture, &running).await[0].unwrap().0;
+        let before = live_and_reloaded_sums(&fixture, &coordinator).await[0].unwrap().0;
         for number in [3, 4] {
             let check = verified(&fixture).await;
-            await_response(running.submit_in_transaction(transactional_add(number, check)).await).await.unwrap();
+            await_response(coordinator.submit_in_transaction(transactional_add(number, check)).await).await.unwrap();
         }
         assert_eq!(
-            live_and_reloaded_sums(&fixture, &running).await,
+            live_and_reloaded_sums(&fixture, &coordinator).await,
             [Ok((before, 7)); 2],
             "before the transaction ends"
         );
-        await_response(running.submit_marker(marker(committed)).await).await.unwrap();
-        assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((sum, 0)); 2]);
+        await_response(coordinator.submit_marker(marker(committed)).await).await.unwrap();
+        assert_eq!(live_and_reloaded_sums(&fixture, &coordinator).await, [Ok((sum, 0)); 2]);
     }
 }
 
 #[tokio::test]
 async fn marker_invalidates_earlier_verification() {
     let fixture = Fixture::new(0);
-    let running = start(&fixture);
+    let coordinator = start(&fixture);
     // The transaction coordinator verified the write and then ended the transaction.
     let late = verified(&fixture).await;
-    await_response(running.submit_marker(marker(false)).await).await.unwrap();
-    let rejected = await_response(running.submit_in_transaction(transactional_add(3, late)).await).await;
+    await_response(coordinator.submit_marker(marker(false)).await).await.unwrap();
+    let rejected = await_response(coordinator.submit_in_transaction(transactional_add(3, late)).await).await;
     assert_eq!(rejected, Err(ErrorCode::INVALID_TXN_STATE));
-    assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((0, 0)); 2]);
+    assert_eq!(live_and_reloaded_sums(&fixture, &coordinator).await, [Ok((0, 0)); 2]);
     // A write without any verification.
     let unverified =
-        await_response(running.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
+        await_response(coordinator.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(unverified, Err(ErrorCode::INVALID_TXN_STATE));
     let check = verified(&fixture).await;
-    assert_eq!(await_response(running.submit_in_transaction(transactional_add(3, check)).await).await, Ok((0, 0)));
+    assert_eq!(await_response(coordinator.submit_in_transaction(transactional_add(3, check)).await).await, Ok((0, 0)));
 }
 
 /// With an epoch per transaction, the marker belongs to the previous transaction, so the error is retriable.
 #[tokio::test]
 async fn write_racing_the_previous_marker_gets_concurrent_transactions() {
     let fixture = Fixture::new(0);
-    let running = start(&fixture);
+    let coordinator = start(&fixture);
     let bumping = VerificationRequest { epoch: EPOCH + 1, supports_epoch_bump: true, ..verification_request() };
     let verified_add = async |number| {
         let Ok(Verification::Needed(guard)) = fixture.partition.begin_verification(bumping).await else {
             panic!("a transaction is open")
         };
-        TransactionalRequest { applicant: bumping, ..transactional_add(number, TransactionCheck::Verified(guard)) }
+        TransactionalRequest {
+            verification_request: bumping,
+            ..transactional_add(number, TransactionCheck::Verified(guard))
+        }
     };
     let early = verified_add(3).await;
     let end = TxnMarker { producer_epoch: EPOCH + 1, transaction_version: 2, ..marker(true) };
-    await_response(running.submit_marker(end).await).await.unwrap();
-    let rejected = await_response(running.submit_in_transaction(early).await).await;
+    await_response(coordinator.submit_marker(end).await).await.unwrap();
+    let rejected = await_response(coordinator.submit_in_transaction(early).await).await;
     assert_eq!(rejected, Err(ErrorCode::CONCURRENT_TRANSACTIONS));
     let again = verified_add(3).await;
-    assert_eq!(await_response(running.submit_in_transaction(again).await).await, Ok((0, 0)));
-    assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((0, 3)); 2]);
+    assert_eq!(await_response(coordinator.submit_in_transaction(again).await).await, Ok((0, 0)));
+    assert_eq!(live_and_reloaded_sums(&fixture, &coordinator).await, [Ok((0, 3)); 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn marker_is_acknowledged_only_after_flush() {
     let fixture = Fixture::new(0);
-    let running = start(&fixture);
+    let coordinator = start(&fixture);
     let check = verified(&fixture).await;
-    await_response(running.submit_in_transaction(transactional_add(3, check)).await).await.unwrap();
+    await_response(coordinator.submit_in_transaction(transactional_add(3, check)).await).await.unwrap();
     fixture.disk.set_flush_mode(FlushMode::Block);
-    let mut marker_response = running.submit_marker(marker(true)).await;
-    // This request is answered after the marker was handled, and needs no disk.
+    let mut marker_response = coordinator.submit_marker(marker(true)).await;
+    // This request needs no disk I/O, and its response shows that the marker has been handled.
     let rejected =
-        await_response(running.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
+        await_response(coordinator.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(rejected, Err(ErrorCode::INVALID_TXN_STATE));
     tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
     assert_eq!(marker_response.receiver.try_recv(), Err(TryRecvError::Empty), "acknowledged before the flush");
@@ -225,10 +231,10 @@ async fn marker_is_acknowledged_only_after_flush() {
 #[tokio::test]
 async fn marker_with_stale_epoch_is_rejected_without_reload() {
     let fixture = Fixture::new(0);
-    let running = start(&fixture);
+    let coordinator = start(&fixture);
     let check = verified(&fixture).await;
-    await_response(running.submit_in_transaction(transactional_add(3, check)).await).await.unwrap();
+    await_response(coordinator.submit_in_transaction(transactional_add(3, check)).await).await.unwrap();
     let old = TxnMarker { producer_epoch: EPOCH - 1, ..marker(true) };
-    assert_eq!(await_response(running.submit_marker(old).await).await, Err(ErrorCode::INVALID_PRODUCER_EPOCH));
-    assert_eq!(live_and_reloaded_sums(&fixture, &running).await, [Ok((0, 3)); 2]);
+    assert_eq!(await_response(coordinator.submit_marker(old).await).await, Err(ErrorCode::INVALID_PRODUCER_EPOCH));
+    assert_eq!(live_and_reloaded_sums(&fixture, &coordinator).await, [Ok((0, 3)); 2]);
 }

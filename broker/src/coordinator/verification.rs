@@ -51,8 +51,8 @@ impl TransactionCoordinators {
         producer: &TxnProducer,
         targets: &[(Arc<Partition>, i32)],
     ) -> Vec<VerificationResult> {
-        let adds = producer.txn_support == TxnSupport::ImplicitAdd;
-        if !adds && !self.cluster.config().transaction_partition_verification {
+        let is_implicit_add = producer.txn_support == TxnSupport::ImplicitAdd;
+        if !is_implicit_add && !self.cluster.config().transaction_partition_verification {
             return targets.iter().map(|_| Ok(TransactionCheck::Off)).collect();
         }
         let attempt = || self.try_verify(producer, targets);
@@ -100,18 +100,18 @@ impl TransactionCoordinators {
     }
 
     async fn query_coordinator(&self, producer: &TxnProducer, partitions: Partitions) -> PartitionCodes {
-        let adds = producer.txn_support == TxnSupport::ImplicitAdd;
+        let is_implicit_add = producer.txn_support == TxnSupport::ImplicitAdd;
         let request = AddPartitionsRequest {
             transactional_id: producer.transactional_id.clone(),
             producer_id: producer.producer_id,
             producer_epoch: producer.producer_epoch,
             partitions,
-            client_transaction_version: if adds { TransactionVersion::V2 } else { TransactionVersion::V0 },
+            client_transaction_version: if is_implicit_add { TransactionVersion::V2 } else { TransactionVersion::V0 },
             supports_producer_fenced: true,
         };
         match self.remote_coordinator(&request.transactional_id) {
-            Some(broker_id) => remote::add_or_verify(&self.cluster, broker_id, request, !adds).await,
-            None => self.add_or_verify(request, !adds).await,
+            Some(broker_id) => remote::add_or_verify(&self.cluster, broker_id, request, !is_implicit_add).await,
+            None => self.add_or_verify(request, !is_implicit_add).await,
         }
     }
 

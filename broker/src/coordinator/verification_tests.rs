@@ -166,7 +166,7 @@ impl Fixture {
     }
 }
 
-/// Labels each admission for comparison.
+/// Labels each verification result for comparison.
 fn labels(results: &[VerificationResult]) -> Vec<Result<&'static str, ErrorCode>> {
     let kind = |check: TransactionCheck| match check {
         TransactionCheck::Ongoing => "open already",
@@ -204,7 +204,7 @@ async fn older_client_writes_only_to_added_partitions() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newer_client_adds_partitions_by_writing_to_them() {
+async fn newer_client_adds_partitions_by_writing_to_them() {
     let fixture = Fixture::start(&[]).await;
     let producer = fixture.init().await;
     let results = fixture.verify(producer, TxnSupport::ImplicitAdd, &[1, 0]).await;

@@ -14,15 +14,15 @@ use super::{EncodedOutcome, Route, log_dropped_response, log_malformed};
 use crate::context::Context;
 use crate::memory::{blocking, run_blocking_if};
 
-/// A request of this size cannot list enough to matter, so it is not measured.
-const UNMEASURED_BYTES: usize = 256;
-/// A request that costs no more is not charged.
-const FREE_BYTES: usize = 8 << 10;
-/// A request that costs no more never waits for the work budget.
-const NO_WAIT_BYTES: usize = 64 << 10;
-/// A request that costs more takes milliseconds, and leaves the async workers.
-const HEAVY_BYTES: usize = 256 << 10;
-/// A waiting request keeps about a quarter of what it needed to start.
+/// A request up to this size has too few items to need much memory, so it is not measured.
+const UNMEASURED_MAX_BYTES: usize = 256;
+/// A request that costs at most this much is not charged to a budget.
+const FREE_MAX_BYTES: usize = 8 << 10;
+/// A request that costs at most this much never waits for the work budget.
+const NO_WAIT_MAX_BYTES: usize = 64 << 10;
+/// A request that costs more than this takes milliseconds, so it runs off the async workers.
+const HEAVY_THRESHOLD_BYTES: usize = 256 << 10;
+/// A waiting request retains about a quarter of the memory that it needed to start.
 const RETAINED_DIVISOR: usize = 4;
 
 /// How a request runs.
@@ -36,21 +36,21 @@ pub(super) enum Admission {
 
 impl Admission {
     pub(super) fn classify(route: &Route, context: &Context, body: &[u8]) -> Admission {
-        if body.len() <= UNMEASURED_BYTES && route.profile.reads_no_state() {
+        if body.len() <= UNMEASURED_MAX_BYTES && route.profile.reads_no_state() {
             return Admission::Free;
         }
         let limit_bytes = context.broker.memory().work.capacity_bytes() / 2;
-        match route.request_layout(context.version).measure(body, route.profile.prices(context), limit_bytes) {
+        match route.request_layout(context.version).measure(body, route.profile.response_costs(context), limit_bytes) {
             Ok(mut cost) => {
                 // The batches of a spilled request are copied to memory to be appended.
                 if route.key == ProduceRequest::KEY && context.buffer_bytes == 0 {
                     cost.state_bytes += body.len();
                 }
-                if cost.total_bytes() <= FREE_BYTES { Admission::Free } else { Admission::Charged(cost) }
+                if cost.total_bytes() <= FREE_MAX_BYTES { Admission::Free } else { Admission::Charged(cost) }
             }
             Err(MeasureError::TooExpensive) => Admission::Large,
             // The decoder logs what exactly is wrong.
-            Err(MeasureError::Malformed) if body.len() <= FREE_BYTES => Admission::Free,
+            Err(MeasureError::Malformed) if body.len() <= FREE_MAX_BYTES => Admission::Free,
             Err(MeasureError::Malformed) => Admission::Malformed,
         }
     }
@@ -74,20 +74,20 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
     let mut pending = memory.try_acquire(&memory.pending, total_bytes);
     let mut work = None;
     if pending.is_none() {
-        if total_bytes > NO_WAIT_BYTES {
+        if total_bytes > NO_WAIT_MAX_BYTES {
             work = Some(memory.acquire_work(total_bytes).await);
         }
         pending = memory.try_acquire(&memory.pending, retained_bytes);
     }
     context.may_wait = pending.is_some();
-    let is_heavy = total_bytes > HEAVY_BYTES;
+    let is_heavy = total_bytes > HEAVY_THRESHOLD_BYTES;
     match (run_blocking_if(is_heavy, route.start(context, body)).await, pending) {
         (EncodedOutcome::Deferred(response), Some(mut pending)) => {
             drop(work);
             pending.shrink_to(retained_bytes);
             EncodedOutcome::defer(async move {
                 let _pending = pending;
-                run_blocking_if(retained_bytes > HEAVY_BYTES, response).await
+                run_blocking_if(retained_bytes > HEAVY_THRESHOLD_BYTES, response).await
             })
         }
         // Await it here: in the connection's queue it would hold the work permit for as long as the client does not
@@ -100,7 +100,7 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
 }
 
 async fn run_large(route: &Route, context: Context, body: Bytes) -> EncodedOutcome {
-    let (layout, prices) = (route.request_layout(context.version), route.profile.prices(&context));
+    let (layout, prices) = (route.request_layout(context.version), route.profile.response_costs(&context));
     let limit_bytes = context.broker.config().limits.shares.request_cost_bytes;
     let page_bytes = context.broker.memory().work.capacity_bytes() / 4;
     let cost = match blocking(|| layout.measure(&body, prices, usize::MAX)) {

@@ -1,23 +1,23 @@
-//! What each API costs beyond the size of its request, and which of its lists can be cut into pages.
+//! What each API costs beyond the size of its request, and which of its lists can be split into pages.
 //!
 //! An API that is not listed here costs what `paging/layout.rs` estimates from the request alone, and is never paged.
 
 use protocol::api::Request;
 use protocol::messages::*;
 
-use super::paging::ResponsePrices;
+use super::paging::ResponseCosts;
 use crate::context::Context;
 use crate::memory::StateKind;
 
 /// How much broker state a response includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum StateRead {
+enum StateUsage {
     /// No more than the request's own size.
     Negligible,
     /// Up to this many bytes for each listed item.
     PerItem(usize),
     /// One group or transaction for each listed item.
-    Entities(StateKind),
+    PerEntity(StateKind),
     /// An offset for each listed partition, or all offsets of a group.
     Offsets,
     /// The producers of each listed partition.
@@ -35,9 +35,9 @@ pub(super) struct MemoryProfile {
     pub(super) request_lists: &'static [&'static str],
     /// The lists of the response that have the results of those items.
     pub(super) response_lists: &'static [&'static str],
-    /// Whether a waiting request keeps nothing that is not charged elsewhere, as a parked JoinGroup does.
+    /// Whether all memory that a waiting request retains is already charged elsewhere, as for a pending JoinGroup.
     pub(super) is_free_while_waiting: bool,
-    state_read: StateRead,
+    state_usage: StateUsage,
 }
 
 /// A broker has about 300 settings, each with its synonyms and documentation.
@@ -52,36 +52,38 @@ const FILTER_COPIES: usize = 16;
 impl MemoryProfile {
     pub(super) fn for_api(key: i16) -> MemoryProfile {
         const TOPICS: &[&str] = &["topics", "partitions"];
-        const ALL_METADATA: StateRead = StateRead::All(StateKind::Metadata);
-        let unpaged = |state_read| MemoryProfile {
+        const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
+        let unpaged = |state_usage| MemoryProfile {
             request_lists: &[],
             response_lists: &[],
             is_free_while_waiting: false,
-            state_read,
+            state_usage,
         };
-        let paged = |request_lists, response_lists, state_read| MemoryProfile {
+        let paged = |request_lists, response_lists, state_usage| MemoryProfile {
             request_lists,
             response_lists,
-            ..unpaged(state_read)
+            ..unpaged(state_usage)
         };
         match key {
-            MetadataRequest::KEY => paged(&["topics"], &["topics"], StateRead::Topics),
-            DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateRead::PerItem(CONFIGS_BYTES)),
-            CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], StateRead::PerItem(NEW_TOPIC_BYTES)),
+            MetadataRequest::KEY => paged(&["topics"], &["topics"], StateUsage::Topics),
+            DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateUsage::PerItem(CONFIGS_BYTES)),
+            CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], StateUsage::PerItem(NEW_TOPIC_BYTES)),
             OffsetFetchRequest::KEY => paged(
                 &["groups", "topics", "partition_indexes"],
                 &["groups", "topics", "partitions"],
-                StateRead::Offsets,
+                StateUsage::Offsets,
             ),
             DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY => {
-                paged(&["groups", "group_ids"], &["groups"], StateRead::Entities(StateKind::Groups))
+                paged(&["groups", "group_ids"], &["groups"], StateUsage::PerEntity(StateKind::Groups))
             }
             // Deleting a group writes a tombstone for each of its offsets.
-            DeleteGroupsRequest::KEY => paged(&["groups_names"], &["results"], StateRead::Entities(StateKind::Groups)),
-            DescribeTransactionsRequest::KEY => {
-                paged(&["transactional_ids"], &["transaction_states"], StateRead::Entities(StateKind::Transactions))
+            DeleteGroupsRequest::KEY => {
+                paged(&["groups_names"], &["results"], StateUsage::PerEntity(StateKind::Groups))
             }
-            DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, StateRead::Producers),
+            DescribeTransactionsRequest::KEY => {
+                paged(&["transactional_ids"], &["transaction_states"], StateUsage::PerEntity(StateKind::Transactions))
+            }
+            DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, StateUsage::Producers),
             DescribeUserScramCredentialsRequest::KEY => paged(&["users"], &["results"], ALL_METADATA),
             ListPartitionReassignmentsRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, ALL_METADATA),
             ElectLeadersRequest::KEY => paged(
@@ -89,23 +91,23 @@ impl MemoryProfile {
                 &["replica_election_results", "partition_result"],
                 ALL_METADATA,
             ),
-            LeaveGroupRequest::KEY => paged(&["members"], &["members"], StateRead::Negligible),
-            ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
-            OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
-            OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, StateRead::Negligible),
+            LeaveGroupRequest::KEY => paged(&["members"], &["members"], StateUsage::Negligible),
+            ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
+            OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
+            OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
             AlterPartitionReassignmentsRequest::KEY => {
-                paged(TOPICS, &["responses", "partitions"], StateRead::Negligible)
+                paged(TOPICS, &["responses", "partitions"], StateUsage::Negligible)
             }
-            FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], StateRead::Negligible),
-            DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], StateRead::Negligible),
-            CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], StateRead::Negligible),
-            CreateAclsRequest::KEY => paged(&["creations"], &["results"], StateRead::PerItem(1024)),
+            FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], StateUsage::Negligible),
+            DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], StateUsage::Negligible),
+            CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], StateUsage::Negligible),
+            CreateAclsRequest::KEY => paged(&["creations"], &["results"], StateUsage::PerItem(1024)),
             AlterUserScramCredentialsRequest::KEY => {
-                paged(&["deletions", "upsertions"], &["results"], StateRead::PerItem(3072))
+                paged(&["deletions", "upsertions"], &["results"], StateUsage::PerItem(3072))
             }
-            AlterClientQuotasRequest::KEY => paged(&["entries"], &["entries"], StateRead::PerItem(2048)),
+            AlterClientQuotasRequest::KEY => paged(&["entries"], &["entries"], StateUsage::PerItem(2048)),
             AlterConfigsRequest::KEY | IncrementalAlterConfigsRequest::KEY => {
-                paged(&["resources"], &["responses"], StateRead::Negligible)
+                paged(&["resources"], &["responses"], StateUsage::Negligible)
             }
             DescribeAclsRequest::KEY
             | DeleteAclsRequest::KEY
@@ -114,49 +116,49 @@ impl MemoryProfile {
             | DescribeLogDirsRequest::KEY
             | DescribeTopicPartitionsRequest::KEY
             | ListConfigResourcesRequest::KEY => unpaged(ALL_METADATA),
-            ListGroupsRequest::KEY => unpaged(StateRead::All(StateKind::Groups)),
-            ListTransactionsRequest::KEY => unpaged(StateRead::All(StateKind::Transactions)),
+            ListGroupsRequest::KEY => unpaged(StateUsage::All(StateKind::Groups)),
+            ListTransactionsRequest::KEY => unpaged(StateUsage::All(StateKind::Transactions)),
             // The request in an Envelope is admitted on its own.
             JoinGroupRequest::KEY | SyncGroupRequest::KEY | EnvelopeRequest::KEY => {
-                MemoryProfile { is_free_while_waiting: true, ..unpaged(StateRead::Negligible) }
+                MemoryProfile { is_free_while_waiting: true, ..unpaged(StateUsage::Negligible) }
             }
-            _ => unpaged(StateRead::Negligible),
+            _ => unpaged(StateUsage::Negligible),
         }
     }
 
     /// Whether the cost depends on the request alone.
     pub(super) fn reads_no_state(&self) -> bool {
-        self.state_read == StateRead::Negligible
+        self.state_usage == StateUsage::Negligible
     }
 
-    /// The prices for the broker's current state.
-    pub(super) fn prices(&self, context: &Context) -> ResponsePrices {
-        let (state, free) = (&context.broker.memory().state, ResponsePrices::default());
-        match self.state_read {
-            StateRead::Negligible => free,
-            StateRead::PerItem(item_bytes) => ResponsePrices { item_bytes, ..free },
-            StateRead::Entities(kind) => ResponsePrices { item_bytes: 2 * state.largest_bytes(kind), ..free },
-            StateRead::Offsets => ResponsePrices {
+    /// The response cost estimates for the broker's current state.
+    pub(super) fn response_costs(&self, context: &Context) -> ResponseCosts {
+        let (state, zero) = (&context.broker.memory().state, ResponseCosts::default());
+        match self.state_usage {
+            StateUsage::Negligible => zero,
+            StateUsage::PerItem(item_bytes) => ResponseCosts { item_bytes, ..zero },
+            StateUsage::PerEntity(kind) => ResponseCosts { item_bytes: 2 * state.largest_bytes(kind), ..zero },
+            StateUsage::Offsets => ResponseCosts {
                 item_bytes: 2 * context.broker.config().group.offset_metadata_max_bytes,
                 null_bytes: 2 * state.largest_bytes(StateKind::Groups),
-                ..free
+                ..zero
             },
             // A partition has at most 10,000 producers, each of about 100 bytes here.
-            StateRead::Producers => {
-                ResponsePrices { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..free }
+            StateUsage::Producers => {
+                ResponseCosts { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..zero }
             }
-            StateRead::Topics => {
+            StateUsage::Topics => {
                 let image = context.broker.image();
-                ResponsePrices {
+                ResponseCosts {
                     null_bytes: (image.partition_count() + 2 * image.topic_count()) * METADATA_ITEM_BYTES,
-                    ..free
+                    ..zero
                 }
             }
-            StateRead::All(kind @ StateKind::Metadata) => {
-                ResponsePrices { request_bytes: state.used_bytes(kind), ..free }
+            StateUsage::All(kind @ StateKind::Metadata) => {
+                ResponseCosts { fixed_bytes: state.used_bytes(kind), ..zero }
             }
-            StateRead::All(kind) => {
-                ResponsePrices { request_bytes: state.used_bytes(kind), extra_copies: FILTER_COPIES, ..free }
+            StateUsage::All(kind) => {
+                ResponseCosts { fixed_bytes: state.used_bytes(kind), extra_copies: FILTER_COPIES, ..zero }
             }
         }
     }

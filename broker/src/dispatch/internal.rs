@@ -32,14 +32,14 @@ pub(crate) fn internal_connection(broker: &Broker, principal: Principal, peer: S
     Arc::new(connection)
 }
 
-/// Encodes a request for [`response`], in the newest supported version.
+/// Encodes a request for [`handle_internal_request`], in the newest supported version.
 pub(crate) fn encode_internal_request<R: Request>(request: &R) -> Bytes {
     let mut bytes = Bytes::from(encode_request(request, max_version::<R>(), 0, Some(CLIENT_ID)).concat());
     bytes.advance(LENGTH_BYTES);
     bytes
 }
 
-/// Decodes a response from [`response`].
+/// Decodes a response from [`handle_internal_request`].
 pub(crate) fn decode_internal_response<R: Request>(response: Bytes) -> Option<R::Response> {
     let (version, mut decoder) = (max_version::<R>(), Decoder::new(response));
     skip_response_header(R::KEY, version, &mut decoder).ok()?;

@@ -69,17 +69,19 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
 /// Creates each valid ACL. Creating an existing ACL succeeds.
 pub(crate) async fn create(context: Context, request: CreateAclsRequest) -> CreateAclsResponse {
     let permitted = check_acl_access(&context, Operation::Alter);
-    let wanted = request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| parse_binding(creation)));
-    let wanted: Vec<Result<AclBinding, ApiError>> = wanted.collect();
-    let acls: Vec<AclBinding> = wanted.iter().flatten().cloned().collect();
+    let requested =
+        request.creations.into_iter().map(|creation| permitted.clone().and_then(|()| parse_binding(creation)));
+    let requested: Vec<Result<AclBinding, ApiError>> = requested.collect();
+    let acls: Vec<AclBinding> = requested.iter().flatten().cloned().collect();
     let mut created = propose_all(&context, acls).await.into_iter();
     let no_result = || Err(no_controller_result());
-    let result =
-        |wanted: Result<AclBinding, ApiError>| match wanted.and_then(|_| created.next().unwrap_or_else(no_result)) {
-            Ok(()) => AclCreationResult { error_message: empty_message(), ..Default::default() },
-            Err(ApiError { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
-        };
-    CreateAclsResponse { results: wanted.into_iter().map(result).collect(), ..Default::default() }
+    let result = |requested: Result<AclBinding, ApiError>| match requested
+        .and_then(|_| created.next().unwrap_or_else(no_result))
+    {
+        Ok(()) => AclCreationResult { error_message: empty_message(), ..Default::default() },
+        Err(ApiError { error, message }) => AclCreationResult { error_code: error, error_message: Some(message) },
+    };
+    CreateAclsResponse { results: requested.into_iter().map(result).collect(), ..Default::default() }
 }
 
 async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(), ApiError>> {
@@ -89,7 +91,7 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
     let access = context.broker.authorizer();
     let denies_others: Vec<bool> = acls.iter().map(|acl| access.would_end_open_access(acl)).collect();
     let created = match context.broker.cluster().propose(Command::CreateAcls(acls.clone())).await {
-        Ok(applied) => applied.into_items(),
+        Ok(result) => result.into_items(),
         Err(code) => vec![Err(not_committed(code)); acls.len()],
     };
     let requester = context.connection.principal();
@@ -113,23 +115,23 @@ async fn propose_all(context: &Context, acls: Vec<AclBinding>) -> Vec<Result<(),
 /// Deletes and returns the ACLs that match each filter.
 pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> DeleteAclsResponse {
     let permitted = check_acl_access(&context, Operation::Alter);
-    let wanted = request.filters.into_iter().map(|wanted| permitted.clone().and_then(|()| filter(wanted)));
-    let wanted: Vec<Result<AclFilter, ApiError>> = wanted.collect();
-    let filters: Vec<AclFilter> = wanted.iter().flatten().cloned().collect();
+    let requested = request.filters.into_iter().map(|requested| permitted.clone().and_then(|()| filter(requested)));
+    let requested: Vec<Result<AclFilter, ApiError>> = requested.collect();
+    let filters: Vec<AclFilter> = requested.iter().flatten().cloned().collect();
     let deleted = match filters.is_empty() {
         true => Ok(Vec::new()),
         false => match context.broker.cluster().propose(Command::DeleteAcls(filters)).await {
-            Ok(applied) => applied.into_deleted_acls(),
+            Ok(result) => result.into_deleted_acls(),
             Err(code) => Err(not_committed(code)),
         },
     };
     let requester = context.connection.principal();
     deleted.iter().flatten().flatten().for_each(|acl| info!(%acl, by = %requester, "ACL deleted"));
     let mut deleted = deleted.map(Vec::into_iter);
-    let result = |wanted: Result<AclFilter, ApiError>| {
+    let result = |requested: Result<AclFilter, ApiError>| {
         let matched = match &mut deleted {
-            Ok(deleted) => wanted.map(|_| deleted.next().unwrap_or_default()),
-            Err(error) => wanted.and(Err(error.clone())),
+            Ok(deleted) => requested.map(|_| deleted.next().unwrap_or_default()),
+            Err(error) => requested.and(Err(error.clone())),
         };
         match matched {
             Ok(acls) => {
@@ -141,7 +143,7 @@ pub(crate) async fn delete(context: Context, request: DeleteAclsRequest) -> Dele
             }
         }
     };
-    DeleteAclsResponse { filter_results: wanted.into_iter().map(result).collect(), ..Default::default() }
+    DeleteAclsResponse { filter_results: requested.into_iter().map(result).collect(), ..Default::default() }
 }
 
 /// The error message on success. Kafka sends an empty string for create and describe, but null for delete.
@@ -177,20 +179,20 @@ fn parse_binding(creation: AclCreation) -> Result<AclBinding, ApiError> {
     })
 }
 
-fn filter(wanted: DeleteAclsFilter) -> Result<AclFilter, ApiError> {
-    let (pattern, entry) = (|| invalid("Unknown patternFilter."), || invalid("Unknown entryFilter."));
+fn filter(wire_filter: DeleteAclsFilter) -> Result<AclFilter, ApiError> {
+    let (pattern_error, entry_error) = (|| invalid("Unknown patternFilter."), || invalid("Unknown entryFilter."));
     Ok(AclFilter {
-        kind: parse_filter_field(wanted.resource_type_filter, ResourceType::from_id).ok_or_else(pattern)?,
-        name: wanted.resource_name_filter,
-        pattern: match wanted.pattern_type_filter {
+        kind: parse_filter_field(wire_filter.resource_type_filter, ResourceType::from_id).ok_or_else(pattern_error)?,
+        name: wire_filter.resource_name_filter,
+        pattern: match wire_filter.pattern_type_filter {
             ANY => PatternFilter::Any,
             MATCH => PatternFilter::Match,
-            id => PatternFilter::Only(PatternType::from_id(id).ok_or_else(pattern)?),
+            id => PatternFilter::Only(PatternType::from_id(id).ok_or_else(pattern_error)?),
         },
-        principal: wanted.principal_filter,
-        host: wanted.host_filter,
-        operation: parse_filter_field(wanted.operation, Operation::from_id).ok_or_else(entry)?,
-        permission: parse_filter_field(wanted.permission_type, Permission::from_id).ok_or_else(entry)?,
+        principal: wire_filter.principal_filter,
+        host: wire_filter.host_filter,
+        operation: parse_filter_field(wire_filter.operation, Operation::from_id).ok_or_else(entry_error)?,
+        permission: parse_filter_field(wire_filter.permission_type, Permission::from_id).ok_or_else(entry_error)?,
     })
 }
 

@@ -65,7 +65,7 @@ fn invalid<T>(message: String) -> Result<T, ApiError> {
 
 async fn alter(context: &Context, alterations: Vec<QuotaAlteration>, outcomes: &mut Outcomes) {
     let results = match context.broker.cluster().propose(Command::AlterClientQuotas(alterations.clone())).await {
-        Ok(applied) => applied.into_items(),
+        Ok(result) => result.into_items(),
         Err(code) => {
             vec![Err(not_committed(code)); alterations.len()]
         }

@@ -36,7 +36,8 @@ pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest
     let result = |(topic_name, partitions): (String, BTreeMap<i32, bool>)| {
         let topic = image.topic(&topic_name);
         let code = |index: i32, is_local_dir: bool| {
-            let partition = topic.zip(usize::try_from(index).ok()).and_then(|(topic, at)| topic.partitions.get(at));
+            let partition =
+                topic.zip(usize::try_from(index).ok()).and_then(|(topic, position)| topic.partitions.get(position));
             if let Err(code) = permitted {
                 code
             } else if topic_name.len() + index.to_string().len() + FUTURE_SUFFIX_BYTES > DIR_NAME_BYTES_MAX {

@@ -8,13 +8,13 @@ use protocol::messages::alter_user_scram_credentials::*;
 use protocol::messages::{AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse};
 use security::{Mechanism, ScramCredential};
 use state::acl::Operation;
-use state::cluster::{ApiError, Command, ScramAlteration, StoredScram};
+use state::cluster::{ApiError, Command, ScramAlteration, StoredScramCredential};
 use tracing::info;
 
 use crate::context::Context;
 use crate::error::not_committed;
 
-type Changes = BTreeMap<i8, Option<StoredScram>>;
+type Changes = BTreeMap<i8, Option<StoredScramCredential>>;
 type ChangesByUser = BTreeMap<String, Result<Changes, ApiError>>;
 
 /// Applies each user's changes atomically. Unlike Kafka, this accepts changes to several mechanisms of one user in a
@@ -56,7 +56,12 @@ fn reject_statically_configured_users(context: &Context, users: &mut ChangesByUs
     }
 }
 
-fn add_change(users: &mut ChangesByUser, user: String, mechanism: i8, change: Result<Option<StoredScram>, ApiError>) {
+fn add_change(
+    users: &mut ChangesByUser,
+    user: String,
+    mechanism: i8,
+    change: Result<Option<StoredScramCredential>, ApiError>,
+) {
     let outcome = users.entry(user).or_insert_with(|| Ok(Changes::new()));
     let Ok(changes) = outcome else { return };
     match change {
@@ -70,13 +75,13 @@ fn add_change(users: &mut ChangesByUser, user: String, mechanism: i8, change: Re
 }
 
 /// Derives the stored credential. The salted password is equivalent to the password, so it is not stored.
-fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, ApiError> {
+fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScramCredential, ApiError> {
     let iterations = u32::try_from(upsertion.iterations).unwrap_or(0);
     let (mechanism, length) = match upsertion.mechanism {
         1 => (Mechanism::ScramSha256, 32),
         2 => (Mechanism::ScramSha512, 64),
         // An unknown mechanism is rejected later, after the user name has been validated.
-        _ => return Ok(StoredScram { salt: vec![], stored_key: vec![], server_key: vec![], iterations }),
+        _ => return Ok(StoredScramCredential { salt: vec![], stored_key: vec![], server_key: vec![], iterations }),
     };
     let salted = &upsertion.salted_password;
     if salted.len() != length {
@@ -85,7 +90,7 @@ fn credential(upsertion: &ScramCredentialUpsertion) -> Result<StoredScram, ApiEr
     }
     let derived = ScramCredential::from_salted_password(mechanism, salted, upsertion.salt.to_vec(), iterations);
     let ScramCredential { salt, stored_key, server_key, iterations } = derived;
-    Ok(StoredScram { salt, stored_key, server_key, iterations })
+    Ok(StoredScramCredential { salt, stored_key, server_key, iterations })
 }
 
 async fn alter(context: &Context, users: ChangesByUser) -> BTreeMap<String, Result<(), ApiError>> {
@@ -109,7 +114,7 @@ async fn alter(context: &Context, users: ChangesByUser) -> BTreeMap<String, Resu
     for (ScramAlteration { user, changes }, result) in alterations.into_iter().zip(results) {
         if result.is_ok() {
             let (set, removed): (Vec<_>, Vec<_>) = changes.iter().partition(|(_, change)| change.is_some());
-            let names = |changes: &[(&i8, &Option<StoredScram>)]| {
+            let names = |changes: &[(&i8, &Option<StoredScramCredential>)]| {
                 changes
                     .iter()
                     .map(|(id, _)| if **id == 1 { "SCRAM-SHA-256" } else { "SCRAM-SHA-512" })

@@ -41,16 +41,15 @@ pub(crate) async fn alter_each<R>(
     alteration: fn(&Context, R, bool) -> Result<Option<ConfigAlteration>, ApiError>,
 ) -> Vec<AlterResult> {
     let mut seen = BTreeSet::new();
-    let duplicates: BTreeSet<_> =
-        resources.iter().map(resource_key).filter(|name| !seen.insert(name.clone())).collect();
+    let duplicates: BTreeSet<_> = resources.iter().map(resource_key).filter(|key| !seen.insert(key.clone())).collect();
     let mut results = Vec::with_capacity(resources.len());
     for requested in resources {
-        let name = resource_key(&requested);
-        let validated = if duplicates.contains(&name) {
+        let key = resource_key(&requested);
+        let validated = if duplicates.contains(&key) {
             Err(ApiError::new(ErrorCode::INVALID_REQUEST, "Each resource must appear at most once."))
         } else {
             // Authorize first, so that validation errors reveal nothing to an unauthorized client.
-            authorize_configs(context, Operation::AlterConfigs, name.0, &name.1)
+            authorize_configs(context, Operation::AlterConfigs, key.0, &key.1)
                 .and_then(|()| alteration(context, requested, validate_only))
         };
         let outcome = match validated {
@@ -62,7 +61,7 @@ pub(crate) async fn alter_each<R>(
             Ok(()) => (ErrorCode::NONE, None),
             Err(error) => (error.error, Some(error.message)),
         };
-        results.push(AlterResult { error_code, error_message, resource_type: name.0, resource_name: name.1 });
+        results.push(AlterResult { error_code, error_message, resource_type: key.0, resource_name: key.1 });
     }
     results
 }

@@ -57,8 +57,8 @@ fn validate(
 ) -> Result<(), (ErrorCode, String)> {
     let invalid = |message: &str| Err((ErrorCode::INVALID_REQUEST, message.to_owned()));
     let is_empty = |text: &Option<String>| text.as_ref().is_some_and(String::is_empty);
-    let joins = request.member_epoch == JOIN_EPOCH;
-    if (version >= FIRST_CLIENT_MEMBER_ID_VERSION || !joins) && request.member_id.is_empty() {
+    let is_joining = request.member_epoch == JOIN_EPOCH;
+    if (version >= FIRST_CLIENT_MEMBER_ID_VERSION || !is_joining) && request.member_id.is_empty() {
         return invalid("MemberId can't be empty.");
     }
     if request.group_id.is_empty() {
@@ -70,7 +70,7 @@ fn validate(
     if is_empty(&request.rack_id) {
         return invalid("RackId can't be empty.");
     }
-    if joins {
+    if is_joining {
         if request.rebalance_timeout_ms == -1 {
             return invalid("RebalanceTimeoutMs must be provided in first request.");
         }
@@ -100,8 +100,8 @@ fn to_coordinator_request(
     context: &Context,
     request: ConsumerGroupHeartbeatRequest,
 ) -> Result<ConsumerHeartbeatRequest, ErrorCode> {
-    let leaves = matches!(request.member_epoch, LEAVE_EPOCH | LEAVE_STATIC_EPOCH);
-    let needs_id = request.member_id.is_empty() && !leaves;
+    let is_leaving = matches!(request.member_epoch, LEAVE_EPOCH | LEAVE_STATIC_EPOCH);
+    let needs_id = request.member_id.is_empty() && !is_leaving;
     let owned = |owned: Vec<RequestedTopicPartitions>| {
         owned.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect()
     };

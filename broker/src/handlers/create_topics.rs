@@ -89,14 +89,14 @@ fn validate(context: &Context, topic: CreatableTopic, preceding_partitions: usiz
     }
     let schemas_check = default_schemas_cleanup_policy(&topic.name, &mut configs);
     let assignments: Vec<_> = topic.assignments.into_iter().map(|a| (a.partition_index, a.broker_ids)).collect();
-    let shape = TopicLayout {
+    let layout = TopicLayout {
         partitions: topic.num_partitions,
         replication_factor: topic.replication_factor,
         assignments: &assignments,
     };
-    let assignments = context.broker.cluster().assign_replicas(&image, &shape, preceding_partitions);
+    let assignments = context.broker.cluster().assign_replicas(&image, &layout, preceding_partitions);
     let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
-    // TOPIC_ALREADY_EXISTS takes precedence over an invalid shape or configuration.
+    // TOPIC_ALREADY_EXISTS takes precedence over an invalid layout or configuration.
     if image.topic(&topic.name).is_some() {
         return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
     }

@@ -187,7 +187,7 @@ fn check_token_request_allowed(context: &Context) -> Result<(), ErrorCode> {
 }
 
 fn token_config(context: &Context) -> Result<DelegationTokenConfig, ErrorCode> {
-    context.broker.config().tokens.clone().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
+    context.broker.config().delegation_tokens.clone().ok_or(ErrorCode::DELEGATION_TOKEN_AUTH_DISABLED)
 }
 
 /// The requested period capped at `max_ms`, or `max_ms` if none was requested.
@@ -254,7 +254,7 @@ mod tests {
     const SECRET: &str = "known to all brokers";
 
     /// Builds a context for `principal` on a listener with `protocol`.
-    fn client(broker: &Arc<Broker>, protocol: SecurityProtocol, principal: Principal) -> Context {
+    fn client_context(broker: &Arc<Broker>, protocol: SecurityProtocol, principal: Principal) -> Context {
         let security = Arc::new(ListenerSecurity { protocol, ..Default::default() });
         let mut listener = Listener::new("CLIENTS", "127.0.0.1", 0);
         listener.security = security;
@@ -292,12 +292,12 @@ mod tests {
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
         let running = crate::start::start(source).await.unwrap();
         let broker = running.broker();
-        let user = |name: &str| client(broker, SecurityProtocol::SaslPlaintext, Principal::user(name));
+        let user = |name: &str| client_context(broker, SecurityProtocol::SaslPlaintext, Principal::user(name));
 
         let not_allowed = [
-            client(broker, SecurityProtocol::Plaintext, Principal::user("alice")),
-            client(broker, SecurityProtocol::Ssl, Principal::anonymous()),
-            client(broker, SecurityProtocol::SaslSsl, Principal::token_owner("alice")),
+            client_context(broker, SecurityProtocol::Plaintext, Principal::user("alice")),
+            client_context(broker, SecurityProtocol::Ssl, Principal::anonymous()),
+            client_context(broker, SecurityProtocol::SaslSsl, Principal::token_owner("alice")),
         ];
         for context in not_allowed {
             let response = create(context, create_request(None, ("User", "bob"))).await;

@@ -14,7 +14,7 @@ use crate::coordinator::expect_response;
 /// Responds once the deletions are durable.
 pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> HandlerOutcome<DeleteGroupsResponse> {
     let mut pending = Vec::with_capacity(request.groups_names.len());
-    // A group that is named twice is deleted and answered once.
+    // A group that is listed twice is deleted once and gets one result.
     let mut seen = BTreeSet::new();
     for group_id in request.groups_names.into_iter().filter(|group_id| seen.insert(group_id.clone())) {
         let delete = GroupRequest::DeleteGroups(vec![group_id.clone()]);

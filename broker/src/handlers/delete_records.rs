@@ -12,7 +12,7 @@ use tracing::error;
 
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
-use crate::error::storage_code;
+use crate::error::storage_error_code;
 use crate::partition::Partition;
 
 /// The request offset that means the high watermark.
@@ -109,7 +109,7 @@ async fn delete(
     let result = disk_pool::run(WriterClass::Administrators, move || target.delete_records(offset)).await;
     match result {
         Ok(Ok(start)) => Ok((partition, start)),
-        Ok(Err(error)) => Err(storage_code(&partition, "delete records", &error)),
+        Ok(Err(error)) => Err(storage_error_code(&partition, "delete records", &error)),
         Err(_) => Err(ErrorCode::KAFKA_STORAGE_ERROR),
     }
 }

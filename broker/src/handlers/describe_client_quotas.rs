@@ -10,9 +10,9 @@ use state::cluster::{ApiError, CLIENT_ID, IP, QuotaEntity, Quotas, USER};
 
 use crate::context::Context;
 
-const EXACT: i8 = 0;
-const DEFAULT: i8 = 1;
-const SPECIFIED: i8 = 2;
+const MATCH_TYPE_EXACT: i8 = 0;
+const MATCH_TYPE_DEFAULT: i8 = 1;
+const MATCH_TYPE_SPECIFIED: i8 = 2;
 
 /// The filter for one entity type.
 enum NameFilter {
@@ -60,11 +60,11 @@ fn filter(components: Vec<ComponentData>) -> Result<BTreeMap<String, NameFilter>
             return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
         }
         let wanted = match (match_type, r#match) {
-            (EXACT, Some(name)) => NameFilter::Name(Some(name)),
-            (EXACT, None) => return invalid("An exact match requires an entity name.".into()),
-            (DEFAULT, None) => NameFilter::Name(None),
-            (SPECIFIED, None) => NameFilter::Any,
-            (DEFAULT | SPECIFIED, Some(name)) => {
+            (MATCH_TYPE_EXACT, Some(name)) => NameFilter::Name(Some(name)),
+            (MATCH_TYPE_EXACT, None) => return invalid("An exact match requires an entity name.".into()),
+            (MATCH_TYPE_DEFAULT, None) => NameFilter::Name(None),
+            (MATCH_TYPE_SPECIFIED, None) => NameFilter::Any,
+            (MATCH_TYPE_DEFAULT | MATCH_TYPE_SPECIFIED, Some(name)) => {
                 return invalid(format!("The match type does not take an entity name, but {name} was given."));
             }
             (other, _) => return invalid(format!("Unknown match type {other}")),

@@ -10,13 +10,13 @@ use state::acl::Resource;
 use super::reachable_brokers::ReachableBrokers;
 use crate::context::Context;
 
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+const ENDPOINT_TYPE_BROKER: i8 = 1;
+const ENDPOINT_TYPE_CONTROLLER: i8 = 2;
 
 pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) -> DescribeClusterResponse {
     let rejection = match request.endpoint_type {
-        BROKERS => None,
-        CONTROLLERS => Some((
+        ENDPOINT_TYPE_BROKER => None,
+        ENDPOINT_TYPE_CONTROLLER => Some((
             ErrorCode::MISMATCHED_ENDPOINT_TYPE,
             "The request was sent to an endpoint of type BROKER, but we wanted an endpoint of type CONTROLLER",
         )),
@@ -41,7 +41,7 @@ pub(crate) async fn handle(context: Context, request: DescribeClusterRequest) ->
         })
         .collect();
     DescribeClusterResponse {
-        endpoint_type: BROKERS,
+        endpoint_type: ENDPOINT_TYPE_BROKER,
         cluster_id: image.cluster_id().unwrap_or_default().to_string(),
         controller_id: ReachableBrokers::for_client(&context, &image).controller(&context, &image),
         brokers,

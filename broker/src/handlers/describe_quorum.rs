@@ -95,7 +95,7 @@ fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     let replica = |member: &MemberDescription| {
         // Followers do not fetch; the leader pushes entries to them. Both timestamps are therefore the time of last
         // contact, since a reachable member catches up almost immediately.
-        let idle_ms = member.idle_time.and_then(|silence| i64::try_from(silence.as_millis()).ok());
+        let idle_ms = member.idle_time.and_then(|idle| i64::try_from(idle.as_millis()).ok());
         let timestamp = idle_ms.map_or(UNKNOWN, |idle_ms| now_ms - idle_ms);
         ReplicaState {
             replica_id: member.node_id,

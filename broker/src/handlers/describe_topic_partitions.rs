@@ -12,7 +12,7 @@ use super::reachable_brokers::ReachableBrokers;
 use crate::context::Context;
 
 /// The maximum number of partitions per response (`max.request.partition.size.limit`).
-const PARTITIONS_MAX: usize = 2000;
+const MAX_PARTITIONS_PER_RESPONSE: usize = 2000;
 
 /// Describes the requested topics, or all topics, in name order starting at the cursor.
 pub(crate) async fn handle(
@@ -40,13 +40,14 @@ pub(crate) async fn handle(
 
     let (start_topic, mut start_partition) =
         request.cursor.map_or((String::new(), 0), |cursor| (cursor.topic_name, cursor.partition_index));
-    let mut left = usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, PARTITIONS_MAX);
+    let mut remaining =
+        usize::try_from(request.response_partition_limit).unwrap_or(0).clamp(1, MAX_PARTITIONS_PER_RESPONSE);
     let mut response = DescribeTopicPartitionsResponse::default();
     for name in names.into_iter().filter(|name| **name >= *start_topic) {
         if *name != *start_topic {
             start_partition = 0;
         }
-        if left == 0 {
+        if remaining == 0 {
             response.next_cursor = Some(Cursor { topic_name: name, partition_index: start_partition });
             break;
         }
@@ -59,9 +60,9 @@ pub(crate) async fn handle(
             response.topics.push(missing_topic_result(name, operations));
             continue;
         };
-        let mut described = describe(topic, start_partition, left, &reachable);
+        let mut described = describe(topic, start_partition, remaining, &reachable);
         described.topic_authorized_operations = operations;
-        left -= described.partitions.len();
+        remaining -= described.partitions.len();
         let next = start_partition + described.partitions.len() as i32;
         response.topics.push(described);
         if (next as usize) < topic.partitions.len() {

@@ -46,7 +46,7 @@ fn describe(image: &Image, user: String, is_duplicate: bool) -> DescribeUserScra
         let message = "Attempt to describe a user credential that does not exist";
         return error_result(ErrorCode::RESOURCE_NOT_FOUND, message);
     };
-    let info = |(mechanism, credential): (&i8, &state::cluster::StoredScram)| CredentialInfo {
+    let info = |(mechanism, credential): (&i8, &state::cluster::StoredScramCredential)| CredentialInfo {
         mechanism: *mechanism,
         // Iteration counts are in the thousands, so this does not saturate.
         iterations: i32::try_from(credential.iterations).unwrap_or(i32::MAX),

@@ -19,7 +19,7 @@ const UNCLEAN: i8 = 1;
 const PARTITIONS_PER_COMMAND: usize = 1000;
 
 /// The result of one partition's election.
-type Outcome = Result<(), (ErrorCode, String)>;
+type ElectionResult = Result<(), (ErrorCode, String)>;
 
 /// Elects leaders where needed. If all partitions are requested, the response omits those that needed no election.
 pub(crate) async fn handle(context: Context, request: ElectLeadersRequest) -> ElectLeadersResponse {
@@ -111,7 +111,7 @@ async fn elect(
     context: &Context,
     kind: ElectionKind,
     partitions: BTreeSet<PartitionId>,
-) -> BTreeMap<PartitionId, Outcome> {
+) -> BTreeMap<PartitionId, ElectionResult> {
     let partitions: Vec<PartitionId> = partitions.into_iter().collect();
     let mut elected = BTreeMap::new();
     for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
@@ -135,7 +135,7 @@ async fn elect(
     elected
 }
 
-fn result(partition_id: i32, outcome: Outcome) -> PartitionResult {
+fn result(partition_id: i32, outcome: ElectionResult) -> PartitionResult {
     let (error_code, error_message) = match outcome {
         Ok(()) => (ErrorCode::NONE, None),
         Err((code, message)) => (code, Some(message)),

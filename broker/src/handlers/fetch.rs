@@ -140,13 +140,19 @@ fn plan(context: &Context, request: FetchRequest) -> Result<FetchPlan, ErrorCode
     }
     let (session_id, epoch) =
         if context.version < FIRST_SESSION_VERSION { (0, -1) } else { (request.session_id, request.session_epoch) };
-    context.broker.fetch_sessions().plan(SessionRequest { session_id, epoch, by_id, targets, forgotten })
+    context.broker.fetch_sessions().plan(SessionRequest {
+        session_id,
+        epoch,
+        uses_topic_ids: by_id,
+        targets,
+        forgotten,
+    })
 }
 
 struct ConsumerFetch {
     context: Context,
     plan: FetchPlan,
-    limit: usize,
+    max_total_bytes: usize,
     min_bytes: usize,
     read_committed: bool,
     /// Whether the consumer sent a rack, and so may have been redirected here. Other consumers reach a follower only
@@ -162,15 +168,15 @@ impl ConsumerFetch {
         let (min_bytes, max_bytes, rack) = (request.min_bytes, request.max_bytes, request.rack_id.clone());
         let read_committed = request.isolation_level == READ_COMMITTED;
         let plan = plan(&context, request)?;
-        let mut limit = usize::try_from(max_bytes).unwrap_or(0).min(context.broker.config().fetch_max_bytes);
+        let mut max_total_bytes = usize::try_from(max_bytes).unwrap_or(0).min(context.broker.config().fetch_max_bytes);
         if let Some(account) = context.quota_account() {
-            limit = limit.min(account.fetch_max_bytes());
+            max_total_bytes = max_total_bytes.min(account.fetch_max_bytes());
         }
         // Do not wait for more bytes than the response may contain.
-        let min_bytes = usize::try_from(min_bytes).unwrap_or(0).min(limit);
+        let min_bytes = usize::try_from(min_bytes).unwrap_or(0).min(max_total_bytes);
         let preferred_replicas = read_replica::preferred_replicas(&context, &plan.targets, &rack);
         let has_rack = !rack.is_empty();
-        Ok(ConsumerFetch { context, plan, limit, min_bytes, read_committed, has_rack, preferred_replicas })
+        Ok(ConsumerFetch { context, plan, max_total_bytes, min_bytes, read_committed, has_rack, preferred_replicas })
     }
 
     /// Returns the response if it needs neither waiting nor disk I/O. Most consumers read either the in-memory tail or
@@ -205,7 +211,7 @@ impl ConsumerFetch {
                 return self.response(reads);
             }
             initially_absent.get_or_insert_with(|| reads.iter().map(PartitionRead::is_absent).collect());
-            // Bytes that are there already count towards the minimum: wait for the rest only.
+            // Available bytes count towards `min_bytes`, so wait only for the remainder.
             waiter.add_bytes(bytes);
             drop(reads);
             if timeout_at(deadline, waiter.wait()).await.is_err() {
@@ -233,8 +239,8 @@ impl ConsumerFetch {
         let partitions = self.context.broker.partitions();
         let partition = match &target.topic {
             topic if self.has_rack => partitions.in_sync_replica(topic, target.partition),
-            TopicKey::Name(name) => partitions.read_leader_by_name(name, target.partition),
-            TopicKey::Id(id) => partitions.read_leader_by_id(*id, target.partition),
+            TopicKey::Name(name) => partitions.leader_for_read_by_name(name, target.partition),
+            TopicKey::Id(id) => partitions.leader_for_read_by_id(*id, target.partition),
         }?;
         if !partitions.has_lease() {
             let high_watermark = partition.high_watermark();
@@ -251,7 +257,7 @@ impl ConsumerFetch {
 
     fn limits(&self) -> ReadLimits {
         ReadLimits {
-            total_bytes: self.limit,
+            total_bytes: self.max_total_bytes,
             allow_zstd: self.context.version >= FIRST_ZSTD_VERSION,
             read_committed: self.read_committed,
             is_follower: false,
@@ -262,7 +268,7 @@ impl ConsumerFetch {
     async fn read(&self, resolved: Vec<PartitionRead>) -> (Vec<PartitionRead>, usize) {
         let (targets, version) = (&self.plan.targets, self.context.version);
         if let Some(format) = legacy_fetch_format(version) {
-            let fetch = LegacyFetch { version, format, total_bytes: self.limit };
+            let fetch = LegacyFetch { version, format, total_bytes: self.max_total_bytes };
             let reads = self.context.broker.conversions().read_message_sets(targets, resolved, fetch).await;
             let bytes = reads.iter().map(|reads| reads.slice.len()).sum();
             return (reads, bytes);
@@ -274,7 +280,7 @@ impl ConsumerFetch {
         read_replica::clear_redirected_records(&self.preferred_replicas, &mut reads);
         let throttle_time_ms = match self.charge_quota(&reads) {
             FetchQuotaDecision { throttle_ms, is_withheld: true } => return self.throttled_response(throttle_ms),
-            fetched => fetched.throttle_ms,
+            decision => decision.throttle_ms,
         };
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
         let mut node_endpoints = Vec::new();
@@ -286,7 +292,7 @@ impl ConsumerFetch {
                 log_start_offset: reads.slice.log_start_offset,
                 has_records: reads.slice.len() > 0,
                 must_include: reads.error_code.is_error()
-                    || reads.slice.diverging.is_some()
+                    || reads.slice.diverging_epoch.is_some()
                     || preferred_read_replica != read_replica::NO_PREFERRED_REPLICA,
             };
             if !self.plan.record_result(&target.topic, target.partition, summary) {
@@ -333,14 +339,14 @@ impl ConsumerFetch {
         }
     }
 
-    fn partition_data(&self, target: &FetchTarget, reads: PartitionRead) -> PartitionData {
-        let error_code = match reads.error_code {
+    fn partition_data(&self, target: &FetchTarget, read: PartitionRead) -> PartitionData {
+        let error_code = match read.error_code {
             ErrorCode::KAFKA_STORAGE_ERROR if self.context.version < FIRST_STORAGE_ERROR_VERSION => {
                 ErrorCode::NOT_LEADER_OR_FOLLOWER
             }
             code => code,
         };
-        let slice = reads.slice;
+        let slice = read.slice;
         PartitionData {
             partition_index: target.partition,
             error_code,
@@ -348,11 +354,11 @@ impl ConsumerFetch {
             last_stable_offset: slice.last_stable_offset,
             log_start_offset: slice.log_start_offset,
             diverging_epoch: slice
-                .diverging
+                .diverging_epoch
                 .map(|(epoch, end_offset)| EpochEndOffset { epoch, end_offset })
                 .unwrap_or_default(),
             aborted_transactions: self
-                .has_aborted_list(error_code, slice.diverging.is_some())
+                .has_aborted_list(error_code, slice.diverging_epoch.is_some())
                 .then(|| slice.aborted.iter().map(aborted_transaction).collect()),
             records: Some(slice.records),
             ..Default::default()
@@ -377,7 +383,7 @@ async fn read_within_budget(
     {
         return (reads, readable_bytes);
     }
-    // Slow consumers hold the fetch budget. The others continue with one batch at a time, charged like any other response.
+    // Slow consumers have used up the fetch budget, so read only one batch and charge it like any other response.
     drop(reads);
     let mut reads = read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }).await;
     for slice in reads.iter_mut().map(|reads| &mut reads.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
@@ -429,16 +435,16 @@ fn aborted_transaction(aborted: &storage::AbortedTransaction) -> AbortedTransact
 }
 
 /// Records metrics for a partition in the response.
-fn record_metrics(reads: &PartitionRead) {
-    let Some(partition) = &reads.partition else {
+fn record_metrics(read: &PartitionRead) {
+    let Some(partition) = &read.partition else {
         Traffic::count_unknown_partition(TrafficMetric::FetchRequests);
         return Traffic::count_unknown_partition(TrafficMetric::FailedFetchRequests);
     };
     partition.traffic().count(TrafficMetric::FetchRequests, 1);
-    if reads.error_code.is_error() {
+    if read.error_code.is_error() {
         partition.traffic().count(TrafficMetric::FailedFetchRequests, 1);
     }
-    let bytes = reads.slice.len() as u64;
+    let bytes = read.slice.len() as u64;
     if bytes > 0 {
         partition.traffic().count(TrafficMetric::BytesOut, bytes);
     }
@@ -451,7 +457,7 @@ fn record_metrics(reads: &PartitionRead) {
 fn must_respond_now(reads: &[PartitionRead], initially_absent: Option<&[bool]>) -> bool {
     let was_absent = |index: usize| initially_absent.map_or(reads[index].is_absent(), |absent| absent[index]);
     let must_report = |(index, reads): (usize, &PartitionRead)| {
-        (reads.error_code.is_error() && !was_absent(index)) || reads.slice.diverging.is_some()
+        (reads.error_code.is_error() && !was_absent(index)) || reads.slice.diverging_epoch.is_some()
     };
     reads.iter().enumerate().any(must_report) || (0..reads.len()).all(was_absent)
 }

@@ -11,8 +11,8 @@ use state::acl::{Operation, Resource};
 use crate::context::Context;
 
 const FIRST_BATCHED_VERSION: i16 = 4;
-const GROUP: i8 = 0;
-const TRANSACTION: i8 = 1;
+const KEY_TYPE_GROUP: i8 = 0;
+const KEY_TYPE_TRANSACTION: i8 = 1;
 
 struct CoordinatorLookup {
     error_code: ErrorCode,
@@ -63,8 +63,8 @@ pub(crate) async fn handle(context: Context, request: FindCoordinatorRequest) ->
 
 async fn find(context: &Context, key_type: i8, key: &str) -> CoordinatorLookup {
     let permitted = match key_type {
-        GROUP => context.check(Operation::Describe, Resource::group(key)),
-        TRANSACTION => context.check(Operation::Describe, Resource::transactional_id(key)),
+        KEY_TYPE_GROUP => context.check(Operation::Describe, Resource::group(key)),
+        KEY_TYPE_TRANSACTION => context.check(Operation::Describe, Resource::transactional_id(key)),
         _ => Ok(()),
     };
     if let Err(code) = permitted {
@@ -72,8 +72,8 @@ async fn find(context: &Context, key_type: i8, key: &str) -> CoordinatorLookup {
     }
     let broker = &context.broker;
     let found = match key_type {
-        GROUP => broker.groups().coordinator_broker(key).await,
-        TRANSACTION => broker.transactions().coordinator_broker(key).await,
+        KEY_TYPE_GROUP => broker.groups().coordinator_broker(key).await,
+        KEY_TYPE_TRANSACTION => broker.transactions().coordinator_broker(key).await,
         _ => return CoordinatorLookup::error(ErrorCode::INVALID_REQUEST, "unknown coordinator type"),
     };
     match found {

@@ -14,12 +14,12 @@ use protocol::messages::list_offsets::*;
 use state::acl::{Operation, Resource};
 
 use crate::context::Context;
-use crate::error::read_code;
+use crate::error::read_error_code;
 use crate::partition::Partition;
 
 const READ_COMMITTED: i8 = 1;
 /// A consumer's replica id. Other values identify followers and debugging tools.
-const CONSUMER: i32 = -1;
+const CONSUMER_REPLICA_ID: i32 = -1;
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
@@ -54,12 +54,12 @@ const NOT_FOUND: TimestampAndOffset = TimestampAndOffset { offset: -1, timestamp
 pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> ListOffsetsResponse {
     let mut topics = Vec::with_capacity(request.topics.len());
     let isolation = match (request.replica_id, request.isolation_level) {
-        (CONSUMER, READ_COMMITTED) => Isolation::LastStable,
-        (CONSUMER, _) => Isolation::HighWatermark,
+        (CONSUMER_REPLICA_ID, READ_COMMITTED) => Isolation::LastStable,
+        (CONSUMER_REPLICA_ID, _) => Isolation::HighWatermark,
         _ => Isolation::LogEnd,
     };
     // Followers query the start and end of the leader's logs.
-    let is_follower = request.replica_id > CONSUMER && context.has_cluster_action();
+    let is_follower = request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action();
     for topic in request.topics {
         let permitted = match is_follower {
             true => Ok(()),
@@ -101,7 +101,7 @@ async fn partition_response(
     let found = match isolation {
         // A follower truncates based on the response, so the leader must hold its lease.
         Isolation::LogEnd => partitions.leader_by_name(topic, index),
-        Isolation::HighWatermark | Isolation::LastStable => partitions.read_leader_by_name(topic, index),
+        Isolation::HighWatermark | Isolation::LastStable => partitions.leader_for_read_by_name(topic, index),
     };
     let partition = match found {
         Ok(partition) => partition,
@@ -172,7 +172,7 @@ fn is_supported_timestamp(version: i16, timestamp: i64) -> bool {
     }
 }
 
-/// The first record at or after `target_timestamp`, or, without one, the record with the largest timestamp, if it is before `end`.
+/// Finds the first record at or after `target_timestamp` (`None`: the largest timestamp), if it is before `end`.
 async fn find_by_timestamp(
     partition: &Arc<Partition>,
     target_timestamp: Option<i64>,
@@ -181,7 +181,7 @@ async fn find_by_timestamp(
     let found = Arc::clone(partition)
         .find_by_timestamp(target_timestamp)
         .await
-        .map_err(|error| read_code(partition, &error))?;
+        .map_err(|error| read_error_code(partition, &error))?;
     Ok(found.filter(|(offset, _)| *offset < end).map_or(NOT_FOUND, |(offset, timestamp)| TimestampAndOffset {
         offset,
         timestamp,

@@ -110,7 +110,7 @@ fn topic_ids_unsupported_response(topics: &[MetadataRequestTopic]) -> MetadataRe
     MetadataResponse { topics: topics.iter().map(error_result).collect(), ..Default::default() }
 }
 
-/// A topic asked for twice is described once.
+/// A topic that is requested twice is described once.
 fn without_duplicates(mut topics: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
     let mut seen = BTreeSet::new();
     topics.retain(|topic| seen.insert((topic.topic_id.0, topic.name.clone())));

@@ -29,12 +29,13 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Ha
         };
         return HandlerOutcome::Respond(response(request.topics.into_iter().map(error_result).collect(), Vec::new()));
     }
-    let (topics, unknown) = resolve(&context, request.topics);
+    let (topics, rejected) = resolve(&context, request.topics);
     if topics.is_empty() {
-        return HandlerOutcome::Respond(response(Vec::new(), unknown));
+        return HandlerOutcome::Respond(response(Vec::new(), rejected));
     }
     let group_id = request.group_id.clone();
-    let names: Vec<CommitTopicResult> = topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
+    let result_templates: Vec<CommitTopicResult> =
+        topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
     let commit = state::group::OffsetCommitRequest {
         group_id: request.group_id,
         committer: Committer {
@@ -47,10 +48,10 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Ha
         topics,
     };
     match context.broker.groups().submit(&group_id, GroupRequest::OffsetCommit(commit)).await {
-        Err(code) => HandlerOutcome::Respond(response(with_code(names, code), unknown)),
+        Err(code) => HandlerOutcome::Respond(response(with_code(result_templates, code), rejected)),
         Ok(receiver) => HandlerOutcome::defer(async move {
             let committed = expect_response!(receiver.await, GroupResponse::OffsetCommit);
-            response(committed.unwrap_or_else(|code| with_code(names, code)), unknown)
+            response(committed.unwrap_or_else(|code| with_code(result_templates, code)), rejected)
         }),
     }
 }
@@ -58,7 +59,7 @@ pub(crate) async fn handle(context: Context, request: OffsetCommitRequest) -> Ha
 /// Separates committable partitions from unknown and unauthorized ones.
 fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<CommitTopic>, Vec<CommitTopicResult>) {
     let image = context.broker.image();
-    let (mut known, mut unknown) = (Vec::new(), Vec::new());
+    let (mut committable, mut rejected) = (Vec::new(), Vec::new());
     for topic in topics {
         let by_id = context.version >= FIRST_ID_VERSION;
         let found = match by_id {
@@ -69,7 +70,7 @@ fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<Com
             Ok(found) => found,
             Err(code) => {
                 let commit = commit_topic(context.version, topic.name.clone(), topic.topic_id, topic.partitions);
-                unknown.push(topic_result(&commit, code));
+                rejected.push(topic_result(&commit, code));
                 continue;
             }
         };
@@ -79,13 +80,13 @@ fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<Com
         let name = found.name.to_string();
         if !missing.is_empty() {
             let commit = commit_topic(context.version, name.clone(), found.id, missing);
-            unknown.push(topic_result(&commit, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            rejected.push(topic_result(&commit, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         if !existing.is_empty() {
-            known.push(commit_topic(context.version, name, found.id, existing));
+            committable.push(commit_topic(context.version, name, found.id, existing));
         }
     }
-    (known, unknown)
+    (committable, rejected)
 }
 
 fn commit_topic(version: i16, name: String, id: Uuid, partitions: Vec<OffsetCommitRequestPartition>) -> CommitTopic {
@@ -114,15 +115,15 @@ pub(super) fn with_code(mut topics: Vec<CommitTopicResult>, code: ErrorCode) -> 
 }
 
 /// Merges committed and rejected partitions into one entry per topic.
-fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) -> OffsetCommitResponse {
+fn response(committed: Vec<CommitTopicResult>, rejected: Vec<CommitTopicResult>) -> OffsetCommitResponse {
     let mut topics: Vec<OffsetCommitResponseTopic> = Vec::new();
-    for topic in committed.into_iter().chain(unknown) {
+    for topic in committed.into_iter().chain(rejected) {
         let partitions = topic
             .partitions
             .into_iter()
             .map(|(partition_index, error_code)| OffsetCommitResponsePartition { partition_index, error_code });
-        match topics.iter_mut().find(|known| known.name == topic.name && known.topic_id == topic.topic_id) {
-            Some(known) => known.partitions.extend(partitions),
+        match topics.iter_mut().find(|existing| existing.name == topic.name && existing.topic_id == topic.topic_id) {
+            Some(existing) => existing.partitions.extend(partitions),
             None => topics.push(OffsetCommitResponseTopic {
                 name: topic.name,
                 topic_id: topic.topic_id,

@@ -18,7 +18,7 @@ pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> Ha
         return HandlerOutcome::Respond(OffsetDeleteResponse { error_code, ..Default::default() });
     }
     let image = context.broker.image();
-    let (mut known, mut rejected) = (Vec::new(), Vec::new());
+    let (mut deletable, mut rejected) = (Vec::new(), Vec::new());
     for topic in request.topics {
         let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
         if let Err(code) = context.check(Operation::Read, Resource::topic(&topic.name)) {
@@ -34,11 +34,11 @@ pub(crate) async fn handle(context: Context, request: OffsetDeleteRequest) -> Ha
             rejected.push((topic.name.clone(), missing.collect()));
         }
         if let Some(found) = found {
-            known.push(TopicPartitionIndexes { name: topic.name, topic_id: found.id, partition_indexes: existing });
+            deletable.push(TopicPartitionIndexes { name: topic.name, topic_id: found.id, partition_indexes: existing });
         }
     }
     let group_id = request.group_id.clone();
-    let delete = state::group::OffsetDeleteRequest { group_id: request.group_id, topics: known };
+    let delete = state::group::OffsetDeleteRequest { group_id: request.group_id, topics: deletable };
     match context.broker.groups().submit(&group_id, GroupRequest::OffsetDelete(delete)).await {
         Err(error_code) => HandlerOutcome::Respond(OffsetDeleteResponse { error_code, ..Default::default() }),
         Ok(receiver) => HandlerOutcome::defer(async move {

@@ -35,7 +35,7 @@ pub(crate) async fn handle(context: Context, request: OffsetForLeaderEpochReques
 
 fn partition_response(context: &Context, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
     let mut result = EpochEndOffset { partition: requested.partition, ..Default::default() };
-    let found = context.broker.partitions().read_leader_by_name(topic, requested.partition).and_then(|partition| {
+    let found = context.broker.partitions().leader_for_read_by_name(topic, requested.partition).and_then(|partition| {
         partition.check_leader_epoch(requested.current_leader_epoch)?;
         Ok(partition.end_offset_for_epoch(requested.leader_epoch))
     });

@@ -97,7 +97,7 @@ fn respond(
 ) -> HandlerOutcome<ProduceResponse> {
     let mut pending_commits = Vec::new();
     for mut job in jobs {
-        // A write can block on the disk for longer than this broker leads.
+        // Leadership may have been lost while the write was blocked on the disk.
         if matches!(job.result, Some(Ok(_))) && !context.broker.partitions().may_acknowledge(&job.partition) {
             job.result = Some(Err(AppendRejection::Log(AppendError::NotLeader)));
         }
@@ -441,7 +441,7 @@ fn commit_error(outcome: Option<CommitOutcome>) -> Option<ErrorCode> {
         Some(Ok(durable)) => durable.err(),
         // The partition was dropped: it was deleted, or the broker is stopping.
         Some(Err(_)) => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        // The records may still be replicated, now or later.
+        // Timed out, but the records may still be committed.
         None => Some(ErrorCode::REQUEST_TIMED_OUT),
     }
 }

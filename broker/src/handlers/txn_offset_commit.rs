@@ -19,7 +19,7 @@ use crate::disk_pool::WriterClass;
 
 const FIRST_ABORTABLE_VERSION: i16 = 4;
 const FIRST_IMPLICIT_ADD_VERSION: i16 = 5;
-/// Below this version COORDINATOR_LOAD_IN_PROGRESS is not known.
+/// Below this version a client does not know COORDINATOR_LOAD_IN_PROGRESS.
 const FIRST_LOAD_IN_PROGRESS_VERSION: i16 = 2;
 /// Coordinator records have no sequence number.
 const NO_SEQUENCE: i32 = -1;
@@ -37,16 +37,17 @@ pub(crate) async fn handle(
         return HandlerOutcome::Respond(response(rejected, Vec::new()));
     }
     HandlerOutcome::defer(async move {
-        let (topics, unknown) = resolve(&context, &request.topics);
+        let (topics, rejected) = resolve(&context, &request.topics);
         if topics.is_empty() {
-            return response(Vec::new(), unknown);
+            return response(Vec::new(), rejected);
         }
-        let names: Vec<CommitTopicResult> = topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
-        let committed = match commit(&context, request, topics, names.clone()).await {
+        let result_templates: Vec<CommitTopicResult> =
+            topics.iter().map(|topic| topic_result(topic, ErrorCode::NONE)).collect();
+        let committed = match commit(&context, request, topics, result_templates.clone()).await {
             Ok(committed) => committed,
-            Err(code) => with_code(names, group_error_code(code, context.version)),
+            Err(code) => with_code(result_templates, group_error_code(code, context.version)),
         };
-        response(committed, unknown)
+        response(committed, rejected)
     })
 }
 
@@ -54,7 +55,7 @@ async fn commit(
     context: &Context,
     request: TxnOffsetCommitRequest,
     topics: Vec<CommitTopic>,
-    names: Vec<CommitTopicResult>,
+    result_templates: Vec<CommitTopicResult>,
 ) -> Result<Vec<CommitTopicResult>, ErrorCode> {
     if request.group_id.is_empty() {
         return Err(ErrorCode::INVALID_GROUP_ID);
@@ -86,7 +87,7 @@ async fn commit(
     };
     let transactional_request = TransactionalRequest {
         request: GroupRequest::TxnOffsetCommit(commit),
-        applicant: VerificationRequest {
+        verification_request: VerificationRequest {
             producer_id,
             epoch: producer_epoch,
             sequence: NO_SEQUENCE,
@@ -94,7 +95,7 @@ async fn commit(
         },
         check,
         on_rejected: Box::new(move |code| {
-            GroupResponse::TxnOffsetCommit(with_code(names, group_error_code(code, version)))
+            GroupResponse::TxnOffsetCommit(with_code(result_templates, group_error_code(code, version)))
         }),
     };
     let receiver = groups.submit_in_transaction(&request.group_id, transactional_request).await?;
@@ -119,10 +120,10 @@ fn group_error_code(code: ErrorCode, version: i16) -> ErrorCode {
 /// Separates committable partitions from unknown and unauthorized ones.
 fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<CommitTopic>, Vec<CommitTopicResult>) {
     let image = context.broker.image();
-    let (mut known, mut unknown) = (Vec::new(), Vec::new());
+    let (mut committable, mut rejected) = (Vec::new(), Vec::new());
     for topic in topics {
         if let Err(code) = context.check(Operation::Read, Resource::topic(&topic.name)) {
-            unknown.push(error_result(topic, code));
+            rejected.push(error_result(topic, code));
             continue;
         }
         let found = image.topic(&topic.name);
@@ -130,13 +131,13 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
         let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.iter().partition(|partition| (0..count).contains(&partition.partition_index));
         if !missing.is_empty() {
-            unknown.push(topic_result(&commit_topic(topic, id, &missing), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
+            rejected.push(topic_result(&commit_topic(topic, id, &missing), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
         }
         if !existing.is_empty() {
-            known.push(commit_topic(topic, id, &existing));
+            committable.push(commit_topic(topic, id, &existing));
         }
     }
-    (known, unknown)
+    (committable, rejected)
 }
 
 /// Returns `code` for every requested partition of a topic.
@@ -161,9 +162,9 @@ fn commit_topic(
 }
 
 /// Merges committed and rejected partitions into one entry per topic.
-fn response(committed: Vec<CommitTopicResult>, unknown: Vec<CommitTopicResult>) -> TxnOffsetCommitResponse {
+fn response(committed: Vec<CommitTopicResult>, rejected: Vec<CommitTopicResult>) -> TxnOffsetCommitResponse {
     let mut topics: Vec<TxnOffsetCommitResponseTopic> = Vec::new();
-    for topic in committed.into_iter().chain(unknown) {
+    for topic in committed.into_iter().chain(rejected) {
         let partitions = topic
             .partitions
             .into_iter()

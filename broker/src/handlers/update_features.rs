@@ -28,8 +28,9 @@ pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> 
         .iter()
         .find_map(|update| Some((update, rejection_reason(update, context.broker.node_id())?)));
     let Some((update, reason)) = rejected else {
-        let done = |update: FeatureUpdateKey| UpdatableFeatureResult { feature: update.feature, ..Default::default() };
-        let results = request.feature_updates.into_iter().map(done).collect();
+        let success_result =
+            |update: FeatureUpdateKey| UpdatableFeatureResult { feature: update.feature, ..Default::default() };
+        let results = request.feature_updates.into_iter().map(success_result).collect();
         return UpdateFeaturesResponse { results, ..Default::default() };
     };
     let (feature, level, client_id) = (&update.feature, update.max_version_level, &*context.client_id);

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use state::acl::{Operation, Resource};
 use tokio::time::sleep;
 
+use super::csrf::{GuardContext, matches_pattern};
 use super::exchange::Exchange;
 use super::framing::HttpRejection;
-use super::guard::{GuardContext, matches_pattern};
 use super::head::RequestHead;
 use super::pools::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, HttpClient, RoutePolicy};
 use super::{ListenerState, cors};
-use crate::authn::{HttpAuthenticator, Reachability};
+use crate::authn::{HttpAuthenticator, RequestSource};
 use crate::principal::Principal;
 
 /// The Basic authentication challenge, which browsers, curl and Prometheus all support.
@@ -43,7 +43,7 @@ impl ListenerState {
 }
 
 impl Exchange {
-    /// Authenticates and authorizes the request as `policy` require, or returns the refusal.
+    /// Authenticates and authorizes the request as `policy` requires, or returns the rejection.
     pub(super) async fn admit(&self, head: &RequestHead, policy: &RoutePolicy) -> Result<HttpClient, HttpResponse> {
         let shared = &self.shared;
         let is_local = self.client.peer.ip().to_canonical().is_loopback() && !head.is_forwarded();
@@ -51,7 +51,7 @@ impl Exchange {
         if policy.requirement == AuthRequirement::Public {
             return Ok(self.client.clone());
         }
-        let reachability = if is_local { Reachability::Loopback } else { Reachability::Network };
+        let reachability = if is_local { RequestSource::Loopback } else { RequestSource::Network };
         let client = HttpClient { principal: self.authenticate(head, reachability).await?, peer: self.client.peer };
         let AuthRequirement::Cluster(operation) = policy.requirement else { return Ok(client) };
         match shared.health.broker() {
@@ -72,16 +72,16 @@ impl Exchange {
         policy.guard.check(head, context)
     }
 
-    async fn authenticate(&self, head: &RequestHead, reachability: Reachability) -> Result<Principal, HttpResponse> {
+    async fn authenticate(&self, head: &RequestHead, reachability: RequestSource) -> Result<Principal, HttpResponse> {
         let config = &self.shared.config;
-        let is_certificate_valid = reachability == Reachability::Loopback || !config.has_loopback_only_certificates;
+        let is_certificate_valid = reachability == RequestSource::Loopback || !config.has_loopback_only_certificates;
         let by_certificate = if is_certificate_valid { self.client.principal.clone() } else { Principal::anonymous() };
         if config.listener.security.sasl.is_none() {
             return Ok(by_certificate);
         }
         let Some(authorization) = head.header("authorization") else {
-            let is_known = !by_certificate.is_anonymous();
-            return if is_known {
+            let has_certificate = !by_certificate.is_anonymous();
+            return if has_certificate {
                 Ok(by_certificate)
             } else {
                 Err(self.challenge("authentication required: send a username and password"))
@@ -101,7 +101,7 @@ impl Exchange {
         // The authenticator keeps the broker's partitions open, so it is not held across either wait.
         let checked = authenticator()
             .map_err(|rejection| self.reject(rejection))?
-            .check(self.client.peer, authorization, reachability)
+            .authenticate(self.client.peer, authorization, reachability)
             .await;
         match checked {
             Ok(principal) => Ok(principal),

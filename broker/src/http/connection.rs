@@ -44,7 +44,7 @@ pub(super) async fn serve(shared: Arc<ListenerState>, slot: Arc<Slot>, socket: T
     // Responses are written whole, so Nagle's algorithm would only add latency.
     let _ = socket.set_nodelay(true);
     let Some(certificates) = &shared.certificates else {
-        // hyper allocates its buffers at once, which a connection that sends nothing does not need.
+        // hyper allocates its buffers up front, so wait until the client has sent something.
         if socket.readable().await.is_ok() {
             serve_requests(shared, slot, Box::new(socket), HttpClient { principal: Principal::anonymous(), peer })
                 .await;
@@ -87,7 +87,7 @@ async fn handshake(
     }
     let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let config = certificates.tls().config_for(&started.client_hello());
-    // `into_stream_with` computes the signature, so it runs on the limited threads. Waiting for one is not the client's delay.
+    // `into_stream_with` computes the signature, so it runs in the crypto pool, with the client's timeout paused.
     slot.enter(Phase::Working);
     let slot = Arc::clone(slot);
     let finish = run_limited(async move {
@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_hint_to_use_tls_announces_its_own_length() {
+    fn use_tls_response_has_correct_content_length() {
         let (head, body) = std::str::from_utf8(USE_TLS_RESPONSE).unwrap().split_once("\r\n\r\n").unwrap();
         assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{}", body.len());
     }

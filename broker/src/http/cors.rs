@@ -1,6 +1,6 @@
 //! Cross-origin resource sharing (CORS): lets web pages from configured origins call the Schema Registry.
 
-use super::guard::{is_json, matches_pattern};
+use super::csrf::{is_json, matches_pattern};
 use super::head::RequestHead;
 use super::response::HttpResponse;
 use crate::config::CorsConfig;

@@ -23,7 +23,7 @@ use crate::panics::{self, Panicked};
 /// The timeout for reading a whole request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bodies up to this size are part of a connection's fixed cost, so that small requests never wait for a byte budget.
-const UNCOUNTED_BYTES: usize = 16 << 10;
+const UNCHARGED_BYTES: usize = 16 << 10;
 
 const BUSY: HttpRejection = HttpRejection { status: 503, reason: "too many requests are in progress; retry later" };
 const TOO_MANY_STREAMS: HttpRejection = HttpRejection {
@@ -114,7 +114,7 @@ impl Exchange {
             }
             if length > body.capacity() {
                 let capacity = length.next_power_of_two().min(limit_bytes);
-                if capacity > UNCOUNTED_BYTES {
+                if capacity > UNCHARGED_BYTES {
                     self.shared
                         .slots
                         .queue(&self.slot, Resource::RequestBytes, permit.grow_to(capacity))
@@ -128,7 +128,7 @@ impl Exchange {
         Ok(permit.attach_to(body.into()))
     }
 
-    /// Takes one permit of `pool`. Streams can last for hours, so they are refused rather than queued.
+    /// Takes one permit of `pool`. Streams can last for hours, so they are rejected rather than queued.
     pub(super) async fn acquire(&self, pool: Pool) -> Result<OwnedSemaphorePermit, HttpResponse> {
         let semaphore = Arc::clone(self.shared.permits.semaphore(pool));
         if matches!(pool, Pool::Tails | Pool::Searches) {
@@ -141,11 +141,11 @@ impl Exchange {
     }
 
     /// The size of a response is known only once it is built. If the budget cannot cover it, a read-only request discards it
-    /// and runs again when there is room, so that it holds no memory while it waits.
+    /// and runs again when the budget has capacity, so that it holds no memory while it waits.
     async fn call_within_budget(&self, request: Request) -> Result<HttpResponse, HttpResponse> {
         let response = self.call_route(request.clone()).await;
         let bytes = response.buffered_bytes();
-        if bytes <= UNCOUNTED_BYTES {
+        if bytes <= UNCHARGED_BYTES {
             return Ok(response);
         }
         let mut permit = BytePermit::empty(Arc::clone(&self.shared.response_budget));

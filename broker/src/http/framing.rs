@@ -1,4 +1,4 @@
-//! Refuses requests whose length a proxy in front of the broker could read differently (request smuggling).
+//! Rejects requests whose length a proxy in front of the broker could read differently (request smuggling).
 //!
 //! hyper resolves a repeated `Content-Length`, or one next to `Transfer-Encoding`, and removes the evidence from the header
 //! map. So [`FramingCheck`] counts those lines in the bytes on their way to hyper. The fuzz target includes this file.
@@ -23,9 +23,9 @@ pub(super) struct FramingCheck {
     body_left_bytes: u64,
     line: Line,
     /// `Content-Length` lines since the last empty line; `None` before the first line with text.
-    lengths: Option<usize>,
+    content_length_count: Option<usize>,
     /// The same, for the block of lines that ended last.
-    head_lengths: usize,
+    head_content_length_count: usize,
 }
 
 #[derive(Default)]
@@ -51,9 +51,10 @@ impl FramingCheck {
                 b'\n' => {
                     let line = std::mem::take(&mut self.line);
                     if line.length > 0 {
-                        *self.lengths.get_or_insert(0) += usize::from(line.matched == CONTENT_LENGTH.len());
-                    } else if let Some(lengths) = self.lengths.take() {
-                        self.head_lengths = lengths;
+                        *self.content_length_count.get_or_insert(0) +=
+                            usize::from(line.matched == CONTENT_LENGTH.len());
+                    } else if let Some(content_length_count) = self.content_length_count.take() {
+                        self.head_content_length_count = content_length_count;
                         return index + 1;
                     }
                 }
@@ -67,21 +68,21 @@ impl FramingCheck {
         bytes.len()
     }
 
-    /// Checks the request that hyper has just parsed. After a refusal the connection must be closed.
+    /// Checks the request that hyper has just parsed. After a rejection the connection must be closed.
     pub(super) fn accept(&mut self, request: &Request<impl Body>) -> Result<(), HttpRejection> {
         self.body_left_bytes = request.body().size_hint().exact().unwrap_or(0);
         let headers = request.headers();
         let [hosts, codings] = [HOST, TRANSFER_ENCODING].map(|name| headers.get_all(name).iter().count());
-        let is_other = |name, expected: &[u8]| {
+        let has_other_value = |name, expected: &[u8]| {
             headers.get_all(name).iter().any(|value| !value.as_bytes().eq_ignore_ascii_case(expected))
         };
-        if hosts > 1 || self.head_lengths + codings > 1 {
+        if hosts > 1 || self.head_content_length_count + codings > 1 {
             let reason = "a request may have only one Host header, and either one Content-Length or one Transfer-Encoding \
                  header";
             Err(HttpRejection { status: 400, reason })
-        } else if is_other(TRANSFER_ENCODING, b"chunked") {
+        } else if has_other_value(TRANSFER_ENCODING, b"chunked") {
             Err(HttpRejection { status: 501, reason: "the only supported Transfer-Encoding is chunked" })
-        } else if is_other(EXPECT, b"100-continue") {
+        } else if has_other_value(EXPECT, b"100-continue") {
             Err(HttpRejection { status: 417, reason: "the only supported expectation is 100-continue" })
         } else {
             Ok(())

@@ -53,7 +53,7 @@ impl MainRoutes {
             "/metrics" => self.metrics(request, metrics::MetricSet::Kafka).await,
             "/public_metrics" => self.metrics(request, metrics::MetricSet::Redpanda).await,
             "/version" => self.version(),
-            // Only browsers ask for HTML.
+            // Only browsers request HTML.
             "/" if request.header("Accept").is_some_and(|accept| accept.contains("text/html")) => {
                 serve_asset(&::console::PAGE, request)
             }

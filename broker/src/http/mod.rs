@@ -1,7 +1,7 @@
 //! The HTTP/1.1 server for health checks, metrics, the console and the Schema Registry.
 //!
 //! [`serve`] opens a listener from its settings and its [`Routes`]. hyper parses and frames the messages
-//! (`connection.rs`), `exchange.rs` takes a request to its route, and `slots.rs` enforces the connection limit and the
+//! (`connection.rs`), `exchange.rs` dispatches each request, and `slots.rs` enforces the connection limit and the
 //! timeouts. An idle listener holds no buffers. Listeners run from before recovery until the end of shutdown, because
 //! probes need responses during both.
 
@@ -9,12 +9,12 @@ mod auth;
 mod connection;
 mod console;
 mod cors;
+mod csrf;
 mod exchange;
 mod framing;
 #[cfg(test)]
 #[path = "../../../tests/fuzz/src/http.rs"]
 mod fuzzed;
-mod guard;
 mod head;
 mod main_routes;
 mod pools;
@@ -96,8 +96,8 @@ pub(crate) fn serve(
     let (address, sockets) = match server::bind_tcp(listener) {
         Ok(bound) => bound,
         Err(error) if !config.is_explicit => {
-            let HttpService { key, disabled_text: lacks, .. } = config.service;
-            warn!(address = %config, %error, "{lacks}: cannot bind the port; set {key} to a free port, or to none");
+            let HttpService { key, disabled_text, .. } = config.service;
+            warn!(address = %config, %error, "{disabled_text}: cannot bind the port; set {key} to a free port, or to none");
             return Ok(None);
         }
         Err(error) => return Err(error),

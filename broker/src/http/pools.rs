@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-/// The same as the limit in `metrics`, where waiting requests could not be evicted.
+/// Equals the limit in `metrics`, so that scrapes wait here, where they can be evicted.
 const MAX_SCRAPES: usize = 2;
 const MAX_AUTHENTICATIONS: usize = 16;
 

@@ -95,7 +95,7 @@ impl HttpResponse {
     }
 
     pub(super) fn into_hyper(self, slot: Arc<Slot>) -> hyper::Response<ResponseBody> {
-        let mut response = hyper::Response::new(ResponseBody { body: self.body, slot, is_broken: false });
+        let mut response = hyper::Response::new(ResponseBody { body: self.body, slot, is_incomplete: false });
         *response.status_mut() = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let headers = response.headers_mut();
         if !self.content_type.is_empty() {
@@ -120,7 +120,7 @@ pub(super) struct ResponseBody {
     body: Body,
     slot: Arc<Slot>,
     /// The stream has ended without confirming that it is complete.
-    is_broken: bool,
+    is_incomplete: bool,
 }
 
 impl hyper::body::Body for ResponseBody {
@@ -130,7 +130,7 @@ impl hyper::body::Body for ResponseBody {
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
         let this = self.get_mut();
         let chunk = match &mut this.body {
-            _ if this.is_broken => return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into()))),
+            _ if this.is_incomplete => return Poll::Ready(Some(Err(io::ErrorKind::UnexpectedEof.into()))),
             Body::Full(bytes) => Some(std::mem::take(bytes)).filter(|bytes| !bytes.is_empty()),
             Body::Stream(chunks, completion) => {
                 let chunk = ready!(chunks.poll_recv(context));
@@ -138,7 +138,7 @@ impl hyper::body::Body for ResponseBody {
                     && ready!(Pin::new(completion).poll(context)).is_err()
                 {
                     // hyper discards its buffer on an error, so let it flush first.
-                    this.is_broken = true;
+                    this.is_incomplete = true;
                     context.waker().wake_by_ref();
                     return Poll::Pending;
                 }

@@ -1,6 +1,6 @@
 //! The interface between the HTTP server and the services that it hosts.
 //!
-//! For each request, the server calls [`Routes::policy`] with the head only, enforces those terms, reads the body, and
+//! For each request, the server calls [`Routes::policy`] with the head only, enforces that policy, reads the body, and
 //! calls [`Routes::handle`]. Routes never see a socket.
 
 use std::future::Future;
@@ -25,10 +25,10 @@ pub(crate) trait Routes: Send + Sync + 'static {
     /// Returns the requirements for a request. The path and query are still percent-encoded.
     fn policy(&self, method: &str, path: &str, query: &str) -> RoutePolicy;
 
-    /// Handles a request that has met its terms. The server applies no timeout, so a route that could wait
+    /// Handles a request that satisfies its policy. The server applies no timeout, so a route that could wait
     /// indefinitely needs its own. Box `async` blocks: `Box::pin(async move { … })`.
     ///
-    /// Runs as a contained section (`panics.rs`). It may be called twice for one GET or HEAD request.
+    /// A panic fails only this request (`panics.rs`). It may be called twice for one GET or HEAD request.
     fn handle(&self, request: Request) -> ResponseFuture<'_>;
 
     /// Formats the response to a request that the server rejects itself, such as for an invalid body or failed
@@ -51,7 +51,7 @@ pub(crate) struct RoutePolicy {
 }
 
 impl RoutePolicy {
-    /// The terms of public pages that take no body.
+    /// The policy for public pages that take no body.
     pub(crate) const PUBLIC: RoutePolicy =
         RoutePolicy { requirement: AuthRequirement::Public, body_max_bytes: 0, guard: Guard::NONE, pool: None };
 }
@@ -139,17 +139,17 @@ impl HttpClient {
     }
 
     /// Returns whether the client may perform the operation. A denial is logged with the command that would allow it.
-    pub(crate) fn authorize(&self, access: &AccessControl, operation: Operation, resource: Resource<'_>) -> bool {
-        access.is_disabled() || access.authorize(self.caller(), operation, resource)
+    pub(crate) fn authorize(&self, authorizer: &AccessControl, operation: Operation, resource: Resource<'_>) -> bool {
+        authorizer.is_disabled() || authorizer.authorize(self.caller(), operation, resource)
     }
 
     /// Like `authorize`, but does not log. Used to filter listings.
     pub(crate) fn authorize_quietly(
         &self,
-        access: &AccessControl,
+        authorizer: &AccessControl,
         operation: Operation,
         resource: Resource<'_>,
     ) -> bool {
-        access.is_disabled() || access.authorize_quietly(self.caller(), operation, resource)
+        authorizer.is_disabled() || authorizer.authorize_quietly(self.caller(), operation, resource)
     }
 }

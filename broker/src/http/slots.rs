@@ -91,7 +91,7 @@ struct SlotState {
     is_evicted: bool,
     /// Evicted from a queue: the connection gets one attempt to write its 503.
     is_shed: bool,
-    task: Option<Waker>,
+    waker: Option<Waker>,
 }
 
 impl Slots {
@@ -177,7 +177,7 @@ impl Slot {
     pub(super) async fn supervise<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let (mut work, mut timer) = (pin!(work), pin!(sleep(HEAD_TIMEOUT)));
         poll_fn(|context| {
-            lock(&self.state).task = Some(context.waker().clone());
+            lock(&self.state).waker = Some(context.waker().clone());
             // The work goes first: progress cancels an eviction, and a queued request responds to one with 503.
             if let Poll::Ready(done) = work.as_mut().poll(context) {
                 return Poll::Ready(Some(done));
@@ -278,7 +278,7 @@ impl SlotState {
             permits: Vec::new(),
             is_evicted: false,
             is_shed: false,
-            task: None,
+            waker: None,
         }
     }
 
@@ -292,7 +292,7 @@ impl SlotState {
     }
 
     fn wake(&self) {
-        self.task.iter().for_each(Waker::wake_by_ref);
+        self.waker.iter().for_each(Waker::wake_by_ref);
     }
 
     /// Since when the connection has made no progress; `None` while it waits for the broker.
@@ -311,7 +311,7 @@ impl SlotState {
             Phase::Closing => Some(self.since + CLOSE_TIMEOUT),
             // The request has its own timeouts, which end with a response.
             Phase::Body | Phase::Queued | Phase::Working => None,
-            // A tail has no end to wait for, so a client that closes its side has left.
+            // A tail never ends, so treat a half-close as a disconnect.
             Phase::Responding if self.peer_closed_at.is_some() && self.held.contains(&Resource::Pool(Pool::Tails)) => {
                 Some(self.since)
             }
@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_connection_evicts_the_longest_stalled_and_never_a_working_one() {
+    async fn new_connection_evicts_longest_stalled_and_never_a_working_one() {
         let slots = Slots::new(3);
         let before =
             [open(&slots, Phase::Working).await, open(&slots, Phase::Body).await, open(&slots, Phase::Idle).await];
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_busy_connection_is_asked_to_close_after_its_response() {
+    async fn busy_connection_closes_after_its_response_when_listener_is_full() {
         let slots = Slots::new(1);
         let busy = slots.admit().await;
         busy.enter(Phase::Working);
@@ -371,7 +371,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_queued_request_evicts_a_stalled_holder_of_its_resource() {
+    async fn queued_request_evicts_stalled_holder_of_its_resource() {
         let (slots, pool) = (Slots::new(3), Arc::new(Semaphore::new(1)));
         let (idle, holder) = (open(&slots, Phase::Idle).await, open(&slots, Phase::Responding).await);
         if let Some(holder) = holder.upgrade() {

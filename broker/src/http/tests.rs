@@ -256,7 +256,7 @@ async fn a_panic_in_a_route_fails_only_its_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stalled_reader_gives_up_its_response_memory_to_the_next_request() {
+async fn stalled_reader_is_evicted_to_free_response_memory() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
     let request = "GET /large HTTP/1.1\r\nConnection: close\r\n\r\n";
     let mut stalled = fixture.connect().await;
@@ -312,7 +312,7 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
             4096,
         );
         let security::ScramCredential { salt, stored_key, server_key, iterations } = credential;
-        let stored = state::cluster::StoredScram { salt, stored_key, server_key, iterations };
+        let stored = state::cluster::StoredScramCredential { salt, stored_key, server_key, iterations };
         let changes = std::collections::BTreeMap::from([(2, Some(stored))]);
         let alteration = ScramAlteration { user: "bob".to_owned(), changes };
         cluster.propose(Command::AlterScramCredentials(vec![alteration])).await.unwrap();

@@ -119,7 +119,7 @@ mod tests {
         let stats = ApiStats::new(&(0..=1));
         stats.record_errors(&MetadataResponse { topics, ..Default::default() });
         let counted: Vec<_> = stats.errors().filter(|(_, count)| *count > 0).collect();
-        let names = [ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE];
-        assert_eq!(counted, names.into_iter().zip([1, 3, 1]).collect::<Vec<_>>());
+        let codes = [ErrorCode::UNKNOWN_SERVER_ERROR, ErrorCode::NONE, ErrorCode::LEADER_NOT_AVAILABLE];
+        assert_eq!(counted, codes.into_iter().zip([1, 3, 1]).collect::<Vec<_>>());
     }
 }

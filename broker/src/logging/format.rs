@@ -66,7 +66,7 @@ where
         if !self.is_json {
             let mut line = String::new();
             self.text.format_event(context, Writer::new(&mut line), event)?;
-            // A name that a client chose must not start a line of its own or drive the reader's terminal.
+            // Prevents log injection: client-supplied text must not add line breaks or terminal escape sequences.
             let escape = if metadata.name() == MULTILINE { escape::lines } else { escape::line };
             return writeln!(writer, "{}", truncate(&escape(line.trim_end_matches('\n'))));
         }
@@ -96,46 +96,46 @@ struct JsonFields<'a, 'w> {
 }
 
 impl JsonFields<'_, '_> {
-    fn member(&mut self, field: &Field, value: fmt::Arguments<'_>) {
+    fn write_field(&mut self, field: &Field, value: fmt::Arguments<'_>) {
         if self.result.is_ok() {
             self.result = write!(self.writer, ",\"{}\":{value}", field.name());
         }
     }
 
-    fn text(&mut self, field: &Field, text: &str) {
+    fn write_string(&mut self, field: &Field, write_string: &str) {
         // Serializing a string cannot fail.
-        let quoted = serde_json::to_string(&truncate(text)).unwrap_or_default();
-        self.member(field, format_args!("{}", escape::line(&quoted)));
+        let quoted = serde_json::to_string(&truncate(write_string)).unwrap_or_default();
+        self.write_field(field, format_args!("{}", escape::line(&quoted)));
     }
 }
 
 impl Visit for JsonFields<'_, '_> {
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
-        self.text(field, &format!("{value:?}"));
+        self.write_string(field, &format!("{value:?}"));
     }
 
     fn record_str(&mut self, field: &Field, value: &str) {
-        self.text(field, value);
+        self.write_string(field, value);
     }
 
     fn record_bool(&mut self, field: &Field, value: bool) {
-        self.member(field, format_args!("{value}"));
+        self.write_field(field, format_args!("{value}"));
     }
 
     fn record_i64(&mut self, field: &Field, value: i64) {
-        self.member(field, format_args!("{value}"));
+        self.write_field(field, format_args!("{value}"));
     }
 
     fn record_u64(&mut self, field: &Field, value: u64) {
-        self.member(field, format_args!("{value}"));
+        self.write_field(field, format_args!("{value}"));
     }
 
     fn record_f64(&mut self, field: &Field, value: f64) {
         // JSON has no numbers for infinity and NaN.
         if value.is_finite() {
-            self.member(field, format_args!("{value}"))
+            self.write_field(field, format_args!("{value}"))
         } else {
-            self.text(field, &value.to_string())
+            self.write_string(field, &value.to_string())
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Memory accounting: everything that a client can make grow is charged to a budget here.
 //!
 //! What happens when a budget is used up depends on what it holds:
-//! * Bytes in transit (requests, responses, decompressed batches) move to a spill file, so a client that is slow or asks for
-//!   much never makes another one wait.
+//! * Bytes in transit (requests, responses, decompressed batches) move to a spill file, so a slow client or a
+//!   large request never blocks other clients.
 //! * Work (decoded requests and the responses being built) waits for a permit; `dispatch/admission.rs` splits it into pages.
 //! * State (metadata, groups, transactions, producers, schemas) is rejected; see `state.rs`.
 
@@ -102,7 +102,7 @@ impl Memory {
         }
     }
 
-    /// Whether the process has room for work that can be neither paged nor spilled. Always true without a memory limit.
+    /// Whether there is memory for work that can be neither paged nor spilled. Always true without a memory limit.
     pub(crate) fn has_capacity(&self, bytes: usize) -> bool {
         self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_capacity(bytes))
     }
@@ -119,7 +119,7 @@ impl Memory {
         permit
     }
 
-    /// Whether `bytes` more would bring the process too near its limit, even if their own budget has room. The budgets add up
+    /// Whether `bytes` more would bring the process too near its limit, even if their budget allows it. Budgets add up
     /// to more than the limit, because they are seldom all in use.
     pub(crate) fn is_near_limit(&self, bytes: usize) -> bool {
         let Some((limit_bytes, resident)) = self.sizes.limit_bytes.zip(self.resident.as_ref()) else { return false };
@@ -171,11 +171,11 @@ impl Memory {
         false
     }
 
-    /// Charges `heap_bytes` to the response budget until the last chunk is dropped. If the budget has no room, returns the
+    /// Charges `heap_bytes` to the response budget until the last chunk is dropped. If the budget is full, returns the
     /// same bytes in a spill file, and blocks while it writes them.
     ///
     /// # Errors
-    /// When there is room in neither.
+    /// Fails if the budget is full and the spill file cannot be written.
     pub(crate) fn charge_or_spill(&self, mut chunks: Vec<Bytes>, heap_bytes: usize) -> io::Result<Vec<Bytes>> {
         if let Some(permit) = self.try_acquire(&self.responses, heap_bytes) {
             if let Some(last) = chunks.pop() {
@@ -218,7 +218,7 @@ impl Memory {
         self.sizes.decompress_bytes
     }
 
-    /// The size limit of a response that has to be built whole and that the client can ask for in pages.
+    /// The size limit of a response that has to be built whole and that the client could request in pages.
     pub(crate) fn list_max_bytes(&self) -> usize {
         self.sizes.limit_bytes.map_or(usize::MAX, |_| self.sizes.work_bytes)
     }
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_response_that_fits_neither_in_memory_nor_on_disk_is_an_error() {
+    fn response_that_fits_neither_in_memory_nor_on_disk_is_an_error() {
         let dir = tempfile::tempdir().unwrap();
         let memory = Memory::for_tests(1 << 20, &dir.path().join("missing"));
         assert!(memory.charge_or_spill_buffer(vec![0; 2 << 20]).is_err());

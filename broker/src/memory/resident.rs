@@ -1,4 +1,4 @@
-//! Watches the memory that the process really has, which the budgets only estimate.
+//! Tracks the resident memory of the process, which the budgets only estimate.
 //!
 //! The allocator keeps freed pages for a second, separately for each arena, so a burst of large requests can leave twice their
 //! size resident. Near the limit those pages are returned to the kernel at once.
@@ -36,11 +36,11 @@ impl ResidentMemory {
             return;
         }
         self.churn_bytes.store(0, Ordering::Relaxed);
-        // Without the hook this is not the broker's own process, and its memory says nothing about the broker.
+        // Without the hook the broker is embedded in another process, whose memory use is not the broker's.
         let Some(purge) = PURGE.get() else { return };
         let mut resident_bytes = anonymous_bytes().unwrap_or(0);
         let live_bytes = self.live_bytes.fetch_min(resident_bytes, Ordering::Relaxed);
-        // Purged pages fault when they are used again, so a purge must be able to gain something.
+        // Reusing purged pages causes page faults, so purge only if it can free a significant amount.
         if resident_bytes + bytes > self.limit_bytes / 8 * 5 && resident_bytes > live_bytes + self.limit_bytes / 16 {
             purge();
             resident_bytes = anonymous_bytes().unwrap_or(0);

@@ -1,7 +1,7 @@
 //! The budget of long-lived state.
 //!
-//! Each owner reports an estimate of what it holds and asks for the headroom before it grows. What is already on disk is always
-//! loaded, so the total may exceed the budget; then everything that would add to it is refused.
+//! Each owner reports an estimate of what it holds and checks the headroom before it grows. State on disk is always
+//! loaded, so the total may exceed the budget; then everything that would add to it is rejected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -51,7 +51,7 @@ impl StateBudget {
         Arc::new(StateBudget { limit_bytes, used_bytes: Default::default(), largest_bytes: Default::default() })
     }
 
-    /// An empty account.
+    /// Creates an empty account for one owner of this kind of state.
     pub(crate) fn account(self: &Arc<Self>, kind: StateKind) -> StateAccount {
         StateAccount { budget: Arc::clone(self), kind, bytes: AtomicUsize::new(0) }
     }

@@ -1,8 +1,8 @@
 //! Exports metrics pushed by clients (KIP-714) and the usage of the telemetry store.
 
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::{Counter, Gauge};
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Counter, Gauge};
 use super::view::ScrapeView;
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
@@ -42,9 +42,9 @@ fn write_usage(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family(name, Counter, "Pushed series that were evicted and data points that were dropped.");
     for (reason, count) in [
         ("evicted", usage.dropped.evicted),
-        ("limit", usage.dropped.limit),
-        ("name", usage.dropped.name),
-        ("type", usage.dropped.kind),
+        ("limit", usage.dropped.over_limit),
+        ("name", usage.dropped.invalid_name),
+        ("type", usage.dropped.unsupported_kind),
     ] {
         out.sample(name, &[("reason", Text(reason))], count);
     }

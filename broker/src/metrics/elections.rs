@@ -167,11 +167,11 @@ mod tests {
         let events = observer.compare(Arc::clone(&fenced), now, &BTreeMap::from([(1, second), (2, 5 * second)]));
         assert_eq!(events, ElectionEvents { shrinks: 1, expands: 0, elections: vec![second], unclean: 0 });
         // The last replica is fenced and returns four seconds later.
-        let none = apply_commands(&fenced, &[Command::FenceBroker(incarnation(&fenced, 2))]);
-        let events = observer.compare(Arc::clone(&none), now, &BTreeMap::from([(2, second)]));
+        let leaderless = apply_commands(&fenced, &[Command::FenceBroker(incarnation(&fenced, 2))]);
+        let events = observer.compare(Arc::clone(&leaderless), now, &BTreeMap::from([(2, second)]));
         assert_eq!(events, ElectionEvents::default());
-        let back = apply_commands(&none, &[Command::UnfenceBroker(incarnation(&none, 2))]);
-        let events = observer.compare(back, now + 4 * second, &BTreeMap::new());
+        let unfenced = apply_commands(&leaderless, &[Command::UnfenceBroker(incarnation(&leaderless, 2))]);
+        let events = observer.compare(unfenced, now + 4 * second, &BTreeMap::new());
         assert_eq!((events.elections, events.unclean), (vec![5 * second], 0));
     }
 

@@ -40,7 +40,7 @@ pub(super) struct GroupViews {
 #[derive(Default)]
 pub(super) struct GroupCounts {
     /// Classic groups by state.
-    pub(super) states: BTreeMap<&'static str, usize>,
+    pub(super) classic_states: BTreeMap<&'static str, usize>,
     /// Consumer protocol groups by state.
     pub(super) consumer_states: BTreeMap<&'static str, usize>,
     /// Committed offsets.
@@ -52,7 +52,7 @@ pub(super) struct GroupCounts {
 
 impl GroupCounts {
     pub(super) fn count(&self) -> usize {
-        self.states.values().chain(self.consumer_states.values()).sum()
+        self.classic_states.values().chain(self.consumer_states.values()).sum()
     }
 }
 
@@ -92,8 +92,8 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
     for receiver in broker.groups().submit_to_all(|| GroupRequest::List(ListRequest::default())).await {
         let Some(GroupResponse::List(groups)) = await_response(Some(receiver)).await else { return None };
         for group in groups {
-            let is_consumer = group.group_type == CONSUMER;
-            let states = if is_consumer { &mut counts.consumer_states } else { &mut counts.states };
+            let is_consumer = group.group_type == CONSUMER_GROUP_TYPE;
+            let states = if is_consumer { &mut counts.consumer_states } else { &mut counts.classic_states };
             *states.entry(group.state).or_default() += 1;
             ids.push((group.group_id, group.group_type));
         }
@@ -119,7 +119,7 @@ async fn describe_into(broker: &Arc<Broker>, ids: GroupListing, views: &mut Grou
     let mut pending = Vec::with_capacity(ids.len());
     for (group_id, group_type) in ids {
         let group_ids = vec![group_id.clone()];
-        let describe = if group_type == CONSUMER {
+        let describe = if group_type == CONSUMER_GROUP_TYPE {
             GroupRequest::ConsumerDescribe(group_ids)
         } else {
             GroupRequest::Describe(group_ids)
@@ -159,7 +159,7 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
 }
 
 /// The group type of consumer protocol groups.
-const CONSUMER: &str = "consumer";
+const CONSUMER_GROUP_TYPE: &str = "consumer";
 
 type SubmittedRequest = Option<CoordinatorResponseFuture<GroupResponse>>;
 

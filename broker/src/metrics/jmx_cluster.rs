@@ -3,8 +3,8 @@
 use state::cluster::NO_LEADER;
 
 use super::elections::{ELECTIONS, UNCLEAN_ELECTIONS};
-use super::text::Exposition;
-use super::text::MetricType::{Counter, Gauge, Summary, Untyped};
+use super::exposition::Exposition;
+use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
 use super::view::ScrapeView;
 use super::windows;
 use crate::health::Phase;

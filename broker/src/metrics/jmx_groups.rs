@@ -1,9 +1,9 @@
 //! Metrics of classic and consumer protocol groups and their offsets, named after Kafka's MBeans.
 
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Gauge, Untyped};
 use super::groups::GroupCounts;
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::{Gauge, Untyped};
 use super::transactions::write_load_times;
 use super::view::ScrapeView;
 use crate::coordinator::GROUP_LOAD_TIMES;
@@ -46,7 +46,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 }
 
 fn write_counts(counts: &GroupCounts, out: &mut Exposition<'_>) {
-    let (classic, consumer) = (&counts.states, &counts.consumer_states);
+    let (classic, consumer) = (&counts.classic_states, &counts.consumer_states);
     out.single(
         &format!("{LEGACY_PREFIX}_numgroups"),
         Gauge,

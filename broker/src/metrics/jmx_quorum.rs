@@ -1,8 +1,8 @@
 //! Metadata quorum and metadata log metrics, named after Kafka's MBeans.
 
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::Gauge;
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::Gauge;
 use super::view::ScrapeView;
 use crate::cluster::METADATA_ERRORS;
 use crate::instruments::RateWindow;

@@ -1,9 +1,9 @@
 //! Replica, ISR and replication metrics, named after Kafka's MBeans.
 
 use super::elections::{ISR_EXPANDS, ISR_SHRINKS};
-use super::text::Label::{Number, Text};
-use super::text::MetricType::{Counter, Gauge, Untyped};
-use super::text::{Exposition, Label};
+use super::exposition::Label::{Number, Text};
+use super::exposition::MetricType::{Counter, Gauge, Untyped};
+use super::exposition::{Exposition, Label};
 use super::view::ScrapeView;
 use crate::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
@@ -61,7 +61,7 @@ fn write_fetchers(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     write_count(&format!("{name}in"), "Bytes replicated from other brokers.", fetched_bytes, out);
     write_count(&format!("{name}out"), "Bytes replicated to other brokers.", REPLICATED_OUT_BYTES.get(), out);
 
-    let fetchers: Vec<_> = fetchers.into_iter().filter(|(source, _)| view.sources.contains(source)).collect();
+    let fetchers: Vec<_> = fetchers.into_iter().filter(|(source, _)| view.source_brokers.contains(source)).collect();
     let rate = |fetcher: &FetcherTraffic| fetcher.rate_window.sample(now_ms, [fetcher.requests.get()]).per_second(0);
     let rates = fetchers.iter().map(|(_, fetcher)| rate(fetcher));
     let name = "kafka_server_replicafetchermanager_maxlag";

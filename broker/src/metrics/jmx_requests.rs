@@ -1,8 +1,8 @@
 //! Per-API request metrics, named after Kafka's `RequestMetrics`.
 
-use super::text::Exposition;
-use super::text::Label::{Number, Text};
-use super::text::MetricType::{Counter, Gauge, Summary, Untyped};
+use super::exposition::Exposition;
+use super::exposition::Label::{Number, Text};
+use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
 use super::view::ScrapeView;
 use crate::dispatch::ROUTES;
 use crate::instruments::{ApiStats, Histogram};

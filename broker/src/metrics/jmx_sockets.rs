@@ -4,9 +4,9 @@
 
 use std::sync::Arc;
 
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::{Counter, Gauge};
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Counter, Gauge};
 use super::view::ScrapeView;
 use crate::config::Listener;
 use crate::instruments::{AuthnCounts, Counter as Total, CounterDeltas, ListenerTraffic};

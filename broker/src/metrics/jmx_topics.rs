@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::kafka_exporter::labels;
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::{Counter, Gauge, Untyped};
 use super::view::{PartitionView, ScrapeView};
 use crate::instruments::EwmaRate;
 use crate::mutex::lock;
 use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 
-const FLOW_NAMES: &[(&str, TrafficMetric, &str)] = &[
+const TRAFFIC_FAMILIES: &[(&str, TrafficMetric, &str)] = &[
     ("messagesin", TrafficMetric::MessagesIn, "Records appended."),
     ("bytesin", TrafficMetric::BytesIn, "Bytes of record batches appended."),
     ("bytesout", TrafficMetric::BytesOut, "Bytes of record batches returned in fetch responses."),
@@ -40,17 +40,17 @@ const FLOW_NAMES: &[(&str, TrafficMetric, &str)] = &[
     ),
 ];
 
-/// The flows that also have a 15-minute rate, which kafbat UI displays.
-const EWMA_FLOWS: [(&str, TrafficMetric); 2] =
+/// The traffic metrics that also have a 15-minute rate, which kafbat UI displays.
+const EWMA_METRICS: [(&str, TrafficMetric); 2] =
     [("BytesInPerSec", TrafficMetric::BytesIn), ("BytesOutPerSec", TrafficMetric::BytesOut)];
-type EwmaRates = [EwmaRate; EWMA_FLOWS.len()];
+type EwmaRates = [EwmaRate; EWMA_METRICS.len()];
 /// EWMA state for the broker total and for each topic in the previous scrape.
 static RATES: Mutex<(EwmaRates, BTreeMap<Arc<str>, EwmaRates>)> =
-    Mutex::new(([EwmaRate::new(); EWMA_FLOWS.len()], BTreeMap::new()));
+    Mutex::new(([EwmaRate::new(); EWMA_METRICS.len()], BTreeMap::new()));
 
-type Value = fn(&PartitionView) -> u64;
+type ValueAccessor = fn(&PartitionView) -> u64;
 
-const LOG_FAMILIES: &[(&str, &str, Value)] = &[
+const LOG_FAMILIES: &[(&str, &str, ValueAccessor)] = &[
     ("kafka_log_log_size", "Size of the partition's log segments, in bytes.", |p| p.size_bytes),
     ("kafka_log_log_logstartoffset", "Log start offset of the partition.", |p| p.start_offset.max(0) as u64),
     ("kafka_log_log_logendoffset", "Log end offset of the partition.", |p| p.end_offset.max(0) as u64),
@@ -69,13 +69,13 @@ const LOG_FAMILIES: &[(&str, &str, Value)] = &[
 ];
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
-    for (metric, flow, help) in FLOW_NAMES {
+    for (metric, traffic_metric, help) in TRAFFIC_FAMILIES {
         for (suffix, kind) in [("_total", Counter), ("persec", Untyped)] {
             let name = format!("kafka_server_brokertopicmetrics_{metric}{suffix}");
             out.family(&name, kind, help);
-            out.sample(&name, &[], ALL_TRAFFIC.get(*flow));
+            out.sample(&name, &[], ALL_TRAFFIC.get(*traffic_metric));
             for topic in &view.topics {
-                out.sample(&name, &[("topic", Text(&topic.name))], topic.flow(*flow));
+                out.sample(&name, &[("topic", Text(&topic.name))], topic.traffic_count(*traffic_metric));
             }
         }
     }
@@ -95,15 +95,16 @@ fn write_rates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let (all, topics) = {
         let mut rates = lock(&RATES);
         let (all, before) = &mut *rates;
-        let all: [f64; EWMA_FLOWS.len()] =
-            std::array::from_fn(|i| all[i].update(now_ms, ALL_TRAFFIC.get(EWMA_FLOWS[i].1)));
+        let all: [f64; EWMA_METRICS.len()] =
+            std::array::from_fn(|i| all[i].update(now_ms, ALL_TRAFFIC.get(EWMA_METRICS[i].1)));
         let mut now = BTreeMap::new();
-        let topics: Vec<[f64; EWMA_FLOWS.len()]> = view
+        let topics: Vec<[f64; EWMA_METRICS.len()]> = view
             .topics
             .iter()
             .map(|topic| {
                 let mut ewma = before.get(&topic.name).copied().unwrap_or_default();
-                let per_second = std::array::from_fn(|i| ewma[i].update(now_ms, topic.flow(EWMA_FLOWS[i].1)));
+                let per_second =
+                    std::array::from_fn(|i| ewma[i].update(now_ms, topic.traffic_count(EWMA_METRICS[i].1)));
                 now.insert(Arc::clone(&topic.name), ewma);
                 per_second
             })
@@ -112,7 +113,7 @@ fn write_rates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
         (all, topics)
     };
     out.family(NAME, Gauge, "Bytes per second, as a 15-minute exponentially weighted moving average.");
-    for (index, (metric, _)) in EWMA_FLOWS.iter().enumerate() {
+    for (index, (metric, _)) in EWMA_METRICS.iter().enumerate() {
         out.sample(NAME, &[("name", Text(metric))], all[index]);
         for (topic, rates) in view.topics.iter().zip(&topics) {
             out.sample(NAME, &[("name", Text(metric)), ("topic", Text(&topic.name))], rates[index]);

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use protocol::records::Batch;
 use state::cluster::Topic;
 
+use super::exposition::Exposition;
+use super::exposition::Label::{Number, Text};
+use super::exposition::MetricType::Gauge;
 use super::groups::GroupView;
-use super::text::Exposition;
-use super::text::Label::{Number, Text};
-use super::text::MetricType::Gauge;
 use super::view::{PartitionView, ScrapeView};
 use crate::clock::wall_ms;
 use crate::instruments::client_mean_latencies_ms;
@@ -17,9 +17,9 @@ use crate::instruments::client_mean_latencies_ms;
 /// Maximum number of log reads per scrape to compute time-based consumer lag.
 const TIME_LAG_READS_MAX: usize = 1000;
 
-type Value = fn(&PartitionView) -> i64;
+type ValueAccessor = fn(&PartitionView) -> i64;
 
-const PER_PARTITION: &[(&str, &str, Value)] = &[
+const PARTITION_FAMILIES: &[(&str, &str, ValueAccessor)] = &[
     ("kafka_topic_partition_current_offset", "Log end offset of the partition.", |p| p.end_offset),
     ("kafka_topic_partition_oldest_offset", "Log start offset of the partition.", |p| p.start_offset),
     ("kafka_topic_partition_replicas", "Replicas of the partition.", |p| p.replicas as i64),
@@ -42,7 +42,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for partition in &view.partitions {
         out.sample("kafka_topic_partition_leader", &labels(partition), leader);
     }
-    for (name, help, value) in PER_PARTITION {
+    for (name, help, value) in PARTITION_FAMILIES {
         out.family(name, Gauge, help);
         for partition in &view.partitions {
             out.sample(name, &labels(partition), value(partition));
@@ -55,7 +55,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-pub(super) fn labels(partition: &PartitionView) -> [(&'static str, super::text::Label<'_>); 2] {
+pub(super) fn labels(partition: &PartitionView) -> [(&'static str, super::exposition::Label<'_>); 2] {
     [("topic", Text(&partition.topic)), ("partition", Number(partition.index.into()))]
 }
 
@@ -203,9 +203,9 @@ fn write_time_lag(view: &ScrapeView<'_>, positions: &[GroupPosition<'_>], out: &
 
 /// Returns the timestamp of the batch that contains the first unconsumed record.
 fn oldest_unconsumed_timestamp_ms(view: &ScrapeView<'_>, position: &GroupPosition<'_>) -> Option<i64> {
-    let open = view.broker.partitions().get_open(position.topic.id, position.index)?;
-    let offset = position.committed.max(open.log_start_offset());
-    let read = open.log().read(offset, 1, open.high_watermark(), true).ok()?;
+    let partition = view.broker.partitions().get_open(position.topic.id, position.index)?;
+    let offset = position.committed.max(partition.log_start_offset());
+    let read = partition.log().read(offset, 1, partition.high_watermark(), true).ok()?;
     let batch = Batch::parse(read.records.chunks().first()?).ok()?;
     Some(if batch.base_offset() >= offset { batch.base_timestamp() } else { batch.max_timestamp() })
 }

@@ -11,6 +11,7 @@
 
 mod client_telemetry;
 mod elections;
+mod exposition;
 mod groups;
 mod jmx_cluster;
 mod jmx_groups;
@@ -24,7 +25,6 @@ mod ottla;
 mod process;
 mod quotas;
 mod redpanda;
-mod text;
 mod transactions;
 mod view;
 mod windows;
@@ -35,8 +35,8 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::health::Health;
+use exposition::Exposition;
 use groups::GroupViews;
-use text::Exposition;
 use transactions::TransactionView;
 use view::ScrapeView;
 

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-use super::text::Exposition;
-use super::text::Label::Text;
-use super::text::MetricType::{Counter, Gauge, Histogram};
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Counter, Gauge, Histogram};
 use super::view::ScrapeView;
-use super::{groups, text::MetricType};
+use super::{exposition::MetricType, groups};
 use crate::clock::wall_ms;
 use crate::dispatch::ROUTES;
 use crate::logging::SUPPRESSED_LINES;
 use crate::partition::{CLEANER_STATS, FLUSH_STATS, SCRUB_STATS};
-use crate::server::TRAFFIC;
+use crate::server::CONNECTION_STATS;
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family("ottla_build_info", Gauge, "Ottla version.");
@@ -94,17 +94,17 @@ fn write_connections(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.single("ottla_connections", Gauge, "Open client connections.", view.broker.connections().count());
     let help = "Maximum number of client connections.";
     out.single("ottla_connections_max", Gauge, help, view.broker.config().max_connections);
-    let accepted = TRAFFIC.accepted.get();
+    let accepted = CONNECTION_STATS.accepted.get();
     out.single("ottla_connections_accepted_total", Counter, "Connections accepted.", accepted);
     let help = "Connections rejected by max.connections or max.connections.per.ip.";
-    out.single("ottla_connections_refused_total", Counter, help, TRAFFIC.rejected.get());
+    out.single("ottla_connections_refused_total", Counter, help, CONNECTION_STATS.rejected.get());
     let help = "Connections rejected by the connection rate quota of their IP address.";
-    out.single("ottla_connections_throttled_total", Counter, help, TRAFFIC.throttled.get());
+    out.single("ottla_connections_throttled_total", Counter, help, CONNECTION_STATS.throttled.get());
     let name = "ottla_connections_foreign_total";
     out.family(name, Counter, "Connections that used a different protocol on a Kafka listener.");
-    out.sample(name, &[("protocol", Text("tls"))], TRAFFIC.tls.get());
-    out.sample(name, &[("protocol", Text("http"))], TRAFFIC.http.get());
-    out.sample(name, &[("protocol", Text("plaintext"))], TRAFFIC.plaintext.get());
+    out.sample(name, &[("protocol", Text("tls"))], CONNECTION_STATS.tls.get());
+    out.sample(name, &[("protocol", Text("http"))], CONNECTION_STATS.http.get());
+    out.sample(name, &[("protocol", Text("plaintext"))], CONNECTION_STATS.plaintext.get());
     out.single("ottla_fetch_sessions", Gauge, "Incremental fetch sessions.", view.broker.fetch_sessions().count());
     let help = "Maximum number of incremental fetch sessions.";
     out.single("ottla_fetch_sessions_max", Gauge, help, view.broker.config().fetch_session_slots);

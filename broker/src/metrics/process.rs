@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use super::text::Exposition;
-use super::text::MetricType::{Counter, Gauge};
+use super::exposition::Exposition;
+use super::exposition::MetricType::{Counter, Gauge};
 
 /// The unit in which Linux reports CPU time to every program (`USER_HZ`).
 const TICKS_PER_SECOND: f64 = 100.0;

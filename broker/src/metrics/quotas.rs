@@ -1,8 +1,8 @@
 //! Client quota usage, named after Kafka's MBeans.
 
-use super::text::Exposition;
-use super::text::Label::{self, Text};
-use super::text::MetricType::Gauge;
+use super::exposition::Exposition;
+use super::exposition::Label::{self, Text};
+use super::exposition::MetricType::Gauge;
 use super::view::ScrapeView;
 use crate::quota::{QUOTA_TYPES, QuotaType, Usage};
 
@@ -14,12 +14,12 @@ const THROTTLE_TIME: Family =
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
-    for resource in QUOTA_TYPES {
-        let mut usage = view.broker.quotas().usage(resource, now_ms);
+    for quota_type in QUOTA_TYPES {
+        let mut usage = view.broker.quotas().usage(quota_type, now_ms);
         usage.sort_by(|a, b| a.quota_key.cmp(&b.quota_key));
         // Reuse the limit for groups: like a group, each entry is a client named by an operator.
         usage.truncate(view.broker.config().metrics_groups_max);
-        let (kind, families) = families(resource);
+        let (kind, families) = families(quota_type);
         for (suffix, help, value) in families.iter().chain([&THROTTLE_TIME]) {
             let name = format!("kafka_server_{kind}_{suffix}");
             out.family(&name, Gauge, help);
@@ -36,10 +36,10 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-fn families(resource: QuotaType) -> (&'static str, &'static [Family]) {
+fn families(quota_type: QuotaType) -> (&'static str, &'static [Family]) {
     const BYTE_RATE: &[Family] =
         &[("byte_rate", "Byte rate of clients that have a quota, per second.", |usage| Some(usage.rate))];
-    match resource {
+    match quota_type {
         QuotaType::Produce => ("produce", BYTE_RATE),
         QuotaType::Fetch => ("fetch", BYTE_RATE),
         QuotaType::Request => (

@@ -1,21 +1,21 @@
 //! Metrics under the names of Redpanda's public metrics, where the semantics match.
 
+use super::exposition::Exposition;
+use super::exposition::Label::{Number, Text};
+use super::exposition::MetricType::{Counter, Gauge, Histogram};
 use super::kafka_exporter::{GroupPosition, positions};
-use super::text::Exposition;
-use super::text::Label::{Number, Text};
-use super::text::MetricType::{Counter, Gauge, Histogram};
 use super::view::{PartitionView, ScrapeView};
 use super::{process, windows};
 use crate::dispatch::ROUTES;
 use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 
-const NAMESPACE: (&str, super::text::Label<'static>) = ("redpanda_namespace", Text("kafka"));
+const NAMESPACE: (&str, super::exposition::Label<'static>) = ("redpanda_namespace", Text("kafka"));
 
-const SERVER: (&str, super::text::Label<'static>) = ("redpanda_server", Text("kafka"));
+const SERVER: (&str, super::exposition::Label<'static>) = ("redpanda_server", Text("kafka"));
 /// Memory is a single pool, reported as shard 0.
-const SHARD: (&str, super::text::Label<'static>) = ("shard", Number(0));
+const SHARD: (&str, super::exposition::Label<'static>) = ("shard", Number(0));
 
-type Value = fn(&PartitionView) -> i64;
+type ValueAccessor = fn(&PartitionView) -> i64;
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let uptime = view.broker.clock().now().monotonic_ms as f64 / 1e3;
@@ -38,7 +38,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let connections = view.broker.connections().count();
     out.family("redpanda_rpc_active_connections", Gauge, "Open client connections.");
     out.sample("redpanda_rpc_active_connections", &[SERVER], connections);
-    write_machine(view, out);
+    write_memory_and_cpu(view, out);
     if let Ok((free, total)) = view.broker.partitions().volume_space() {
         out.single("redpanda_storage_disk_total_bytes", Gauge, "Size of the data volume, in bytes.", total);
         out.single("redpanda_storage_disk_free_bytes", Gauge, "Free space on the data volume, in bytes.", free);
@@ -49,7 +49,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 }
 
 /// Writes memory and CPU usage, as reported by Linux and the runtime.
-fn write_machine(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+fn write_memory_and_cpu(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     if let Some(resident) = process::resident_bytes() {
         let free = view.broker.config().limits.memory_bytes.saturating_sub(resident);
         for (name, help, value) in [
@@ -73,7 +73,7 @@ fn write_machine(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 }
 
 fn write_partitions(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
-    let values: [(&str, &str, Value); 2] = [
+    let values: [(&str, &str, ValueAccessor); 2] = [
         ("redpanda_kafka_max_offset", "Log end offset of the partition.", |p| p.end_offset),
         ("redpanda_kafka_under_replicated_replicas", "Replicas that are not in the ISR.", |p| {
             p.replicas.saturating_sub(p.isr) as i64
@@ -104,20 +104,20 @@ fn write_partitions(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 fn write_requests(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let name = "redpanda_kafka_request_bytes_total";
     out.family(name, Counter, "Bytes of record batches produced and consumed.");
-    for (request, flow) in [("produce", TrafficMetric::BytesIn), ("consume", TrafficMetric::BytesOut)] {
+    for (request, traffic_metric) in [("produce", TrafficMetric::BytesIn), ("consume", TrafficMetric::BytesOut)] {
         if view.topics.is_empty() {
-            out.sample(name, &[NAMESPACE, ("redpanda_request", Text(request))], ALL_TRAFFIC.get(flow));
+            out.sample(name, &[NAMESPACE, ("redpanda_request", Text(request))], ALL_TRAFFIC.get(traffic_metric));
         }
         for topic in &view.topics {
             let labels = [NAMESPACE, ("redpanda_topic", Text(&topic.name)), ("redpanda_request", Text(request))];
-            out.sample(name, &labels, topic.flow(flow));
+            out.sample(name, &labels, topic.traffic_count(traffic_metric));
         }
     }
     let name = "redpanda_kafka_records_produced_total";
     out.family(name, Counter, "Records produced.");
     for topic in &view.topics {
         let labels = [NAMESPACE, ("redpanda_topic", Text(&topic.name))];
-        out.sample(name, &labels, topic.flow(TrafficMetric::MessagesIn));
+        out.sample(name, &labels, topic.traffic_count(TrafficMetric::MessagesIn));
     }
     let name = "redpanda_kafka_request_latency_seconds";
     out.family(name, Histogram, "Request latency, in seconds.");

@@ -6,8 +6,8 @@ use std::time::Duration;
 use state::transaction::{TransactionCounts, TransactionRequest, TransactionResponse, TransactionTotals};
 use tokio::time::timeout;
 
-use super::text::Exposition;
-use super::text::MetricType::{Counter, Gauge};
+use super::exposition::Exposition;
+use super::exposition::MetricType::{Counter, Gauge};
 use crate::broker::Broker;
 use crate::coordinator::{LoadTimes, TRANSACTION_LOAD_TIMES};
 use crate::instruments;

@@ -46,8 +46,8 @@ pub(super) struct TopicView {
 }
 
 impl TopicView {
-    pub(super) fn flow(&self, flow: TrafficMetric) -> u64 {
-        self.traffic[flow as usize]
+    pub(super) fn traffic_count(&self, metric: TrafficMetric) -> u64 {
+        self.traffic[metric as usize]
     }
 }
 
@@ -59,7 +59,7 @@ pub(super) struct ScrapeView<'a> {
     /// Whether this node is the active controller, which reports cluster-wide metrics.
     pub(super) is_controller: bool,
     /// Whether the broker may act as leader of the partitions that the image assigns to it.
-    is_in_service: bool,
+    has_lease: bool,
     pub(super) leader_count: usize,
     /// The number of follower replicas on this broker.
     follower_count: usize,
@@ -69,9 +69,9 @@ pub(super) struct ScrapeView<'a> {
     pub(super) reassigning: usize,
     /// Partitions that only this broker could serve but whose logs it cannot open.
     pub(super) damaged: usize,
-    /// The largest lag of any follower replica here. `sources` holds the leaders of those replicas.
+    /// The largest lag of any follower replica here. `source_brokers` holds the leaders of those replicas.
     pub(super) max_lag: i64,
-    pub(super) sources: BTreeSet<i32>,
+    pub(super) source_brokers: BTreeSet<i32>,
     pub(super) logs_bytes: u64,
     /// The led partitions; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) partitions: Vec<PartitionView>,
@@ -88,7 +88,7 @@ impl<'a> ScrapeView<'a> {
             broker,
             groups,
             is_controller: broker.cluster().quorum().is_controller(),
-            is_in_service: broker.partitions().has_lease(),
+            has_lease: broker.partitions().has_lease(),
             leader_count: 0,
             follower_count: 0,
             under_replicated: 0,
@@ -97,7 +97,7 @@ impl<'a> ScrapeView<'a> {
             reassigning: 0,
             damaged: 0,
             max_lag: 0,
-            sources: BTreeSet::new(),
+            source_brokers: BTreeSet::new(),
             logs_bytes: 0,
             partitions: Vec::new(),
             followed: Vec::new(),
@@ -131,9 +131,9 @@ impl<'a> ScrapeView<'a> {
         self.leader_count > self.partitions.len() || self.follower_count > self.followed.len()
     }
 
-    /// Whether this broker is the partition's leader and is in service.
+    /// Whether this broker is the partition's leader and holds its lease.
     fn leads(&self, partition: &PartitionState) -> bool {
-        partition.leader == self.broker.node_id() && self.is_in_service
+        partition.leader == self.broker.node_id() && self.has_lease
     }
 
     /// Returns the log start offset and high watermark, if this broker leads the partition.
@@ -176,10 +176,7 @@ impl<'a> ScrapeView<'a> {
             sums.records += view.end_offset - view.start_offset;
             sums.size_bytes += view.size_bytes;
             if let Some(log) = log {
-                sums.traffic
-                    .iter_mut()
-                    .zip(log.traffic().values())
-                    .for_each(|(sum, count_leader)| *sum += count_leader);
+                sums.traffic.iter_mut().zip(log.traffic().values()).for_each(|(sum, count)| *sum += count);
             }
             self.count_leader(&view);
             if self.leader_count <= limit {
@@ -201,7 +198,7 @@ impl<'a> ScrapeView<'a> {
         let Some(log) = log.filter(|_| has_remote_leader) else { return };
         let lag = log.lag();
         self.max_lag = self.max_lag.max(lag);
-        self.sources.insert(state.leader);
+        self.source_brokers.insert(state.leader);
         self.follower_count += 1;
         if self.follower_count <= limit {
             self.followed.push(FollowedView { topic: Arc::clone(&topic.name), index, leader: state.leader, lag });

@@ -31,7 +31,7 @@ impl BusySnapshot {
         BusySnapshot { at: Instant::now(), busy: busy_times().sum() }
     }
 
-    /// Returns the idle ratio of `workers` between this mark and `now`, in parts per million.
+    /// Returns the idle ratio of `workers` between this snapshot and `now`, in parts per million.
     fn idle_ppm(&self, now: &BusySnapshot, workers: usize) -> i64 {
         let elapsed = (now.at - self.at).as_secs_f64().max(1e-3) * workers.max(1) as f64;
         let spent = now.busy.saturating_sub(self.busy).as_secs_f64() / elapsed;

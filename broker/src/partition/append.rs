@@ -81,8 +81,8 @@ impl AppendJob {
 /// whether all were attempted; pass the rest to [`append_batches`].
 pub(crate) fn try_append_inline(jobs: &mut [AppendJob], acks_all: bool) -> bool {
     // Claim the worker first, because `can_append_inline` takes locks that a stalled flush may hold.
-    let worker = InlineWritePermit::try_acquire();
-    let is_inline = worker.is_some() && can_append_inline(jobs);
+    let permit = InlineWritePermit::try_acquire();
+    let is_inline = permit.is_some() && can_append_inline(jobs);
     is_inline && append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all)
 }
 

@@ -77,16 +77,16 @@ impl CleanerState {
         // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
         // Tombstones are kept until consumers have had time to read them. A clock jump would remove them too early.
-        let mut age = ExpiryClock::new(partitions.clock());
-        let rate = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
+        let mut expiry_clock = ExpiryClock::new(partitions.clock());
+        let throttle = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {
             let config = partitions.config().cleaner;
             // Logs to skip for the rest of this round.
             let mut skipped = damaged.clone();
-            age.at(partitions.clock().now());
-            while config.enable && !age.has_untrusted_jump() && !self.is_stopping() {
+            expiry_clock.trusted_time(partitions.clock().now());
+            while config.enable && !expiry_clock.has_untrusted_jump() && !self.is_stopping() {
                 let Some(partition) = dirtiest_partition(partitions, &skipped) else { break };
-                match self.compact(&partition, config.map_bytes, &rate) {
+                match self.compact(&partition, config.map_bytes, &throttle) {
                     Ok(true) => {}
                     Ok(false) => drop(skipped.insert(partition.key())),
                     Err(error) => {
@@ -98,7 +98,7 @@ impl CleanerState {
                         error!(%partition, %error, "log compaction failed; no records are lost; check the disk");
                     }
                 }
-                age.at(partitions.clock().now());
+                expiry_clock.trusted_time(partitions.clock().now());
             }
             if self.pause(config.backoff.max(BACKOFF_MIN)) {
                 return;
@@ -107,10 +107,15 @@ impl CleanerState {
     }
 
     /// Returns whether the log was compacted.
-    fn compact(&self, partition: &Partition, map_bytes: usize, rate: &IoThrottle<'_>) -> Result<bool, StorageError> {
+    fn compact(
+        &self,
+        partition: &Partition,
+        map_bytes: usize,
+        throttle: &IoThrottle<'_>,
+    ) -> Result<bool, StorageError> {
         let started = Instant::now();
-        let Some(done) = partition.log().compact(wall_ms(), map_bytes, rate)? else { return Ok(false) };
-        let (keys, before_bytes, after_bytes) = (done.keys, done.before_bytes, done.after_bytes);
+        let Some(stats) = partition.log().compact(wall_ms(), map_bytes, throttle)? else { return Ok(false) };
+        let (keys, before_bytes, after_bytes) = (stats.keys, stats.before_bytes, stats.after_bytes);
         let ms = started.elapsed().as_millis() as u64;
         CLEANER_STATS.passes.add(1);
         CLEANER_STATS.before_bytes.add(before_bytes);
@@ -132,9 +137,9 @@ impl CleanerState {
 }
 
 /// The partition with the highest dirty ratio.
-fn dirtiest_partition(partitions: &Partitions, except: &BTreeSet<PartitionKey>) -> Option<Arc<Partition>> {
+fn dirtiest_partition(partitions: &Partitions, excluded: &BTreeSet<PartitionKey>) -> Option<Arc<Partition>> {
     let now_ms = wall_ms();
-    let open = partitions.all().into_iter().filter(|partition| !except.contains(&partition.key()));
+    let open = partitions.all().into_iter().filter(|partition| !excluded.contains(&partition.key()));
     let dirty = open.filter_map(|partition| Some((partition.log().compaction_backlog(now_ms)?, partition)));
     dirty.max_by_key(|(cleanable, _)| *cleanable).map(|(_, partition)| partition)
 }
@@ -190,7 +195,7 @@ mod tests {
     use super::*;
 
     /// Simulates `times` rounds of `work` and `bytes` of I/O on a virtual clock, and returns the total time.
-    fn time_to_spend(times: u64, bytes: u64, work: Duration, bytes_per_second: f64) -> Duration {
+    fn simulate_throttling(times: u64, bytes: u64, work: Duration, bytes_per_second: f64) -> Duration {
         let start = Instant::now();
         let mut now = start;
         let mut debt = IoDebt::new(now);
@@ -212,20 +217,20 @@ mod tests {
     fn throttled_io_matches_the_configured_rate() {
         let idle = Duration::ZERO;
         for (times, bytes, rate) in [(1_000, 1_000, 1e6), (10, 300_000, 1e6), (50_000, 100, 1e7), (3, 10, 1.0)] {
-            let took = time_to_spend(times, bytes, idle, rate).as_secs_f64();
+            let took = simulate_throttling(times, bytes, idle, rate).as_secs_f64();
             let least = (times * bytes) as f64 / rate;
             assert!(took >= least - 0.002 && took <= least + 0.001, "{times} times {bytes} at {rate} took {took} s");
         }
-        assert_eq!(time_to_spend(1_000, 1 << 20, idle, f64::MAX), idle, "no limit, no wait");
+        assert_eq!(simulate_throttling(1_000, 1 << 20, idle, f64::MAX), idle, "no limit, no wait");
     }
 
     #[test]
     fn work_time_reduces_debt_but_idle_time_earns_no_credit() {
         let work = Duration::from_millis(10);
         // Each batch costs 5 ms of quota and took 10 ms.
-        assert_eq!(time_to_spend(100, 5_000, work, 1e6), 100 * work);
+        assert_eq!(simulate_throttling(100, 5_000, work, 1e6), 100 * work);
         // Each batch costs 20 ms of quota, half of which the work already took.
-        let took = time_to_spend(100, 20_000, work, 1e6).as_millis();
+        let took = simulate_throttling(100, 20_000, work, 1e6).as_millis();
         assert!((1_998..=2_010).contains(&took), "{took}");
 
         let start = Instant::now();

@@ -116,8 +116,8 @@ mod tests {
         assert!(credit > 0 && plenty.admit(10));
         assert_eq!(plenty.credit_bytes.load(Ordering::Acquire), credit - 10, "the file system was not queried");
 
-        let none = DiskSpace::new(path, Some(u64::MAX));
-        assert!(!none.is_rejecting_writes(), "no write was rejected yet");
-        assert!(!none.admit(1) && none.is_rejecting_writes());
+        let full = DiskSpace::new(path, Some(u64::MAX));
+        assert!(!full.is_rejecting_writes(), "no write was rejected yet");
+        assert!(!full.admit(1) && full.is_rejecting_writes());
     }
 }

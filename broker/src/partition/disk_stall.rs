@@ -21,10 +21,10 @@ use crate::mutex::lock;
 /// The file that a member of a cluster flushes regularly, so that a stall is found before a client writes.
 const PROBE_FILE: &str = ".disk-probe";
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
-/// Between two checks while an operation is overdue or the disk is stalled.
+/// The check interval while an operation is overdue or the disk is stalled.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Between two checks whether a blocked worker may have left the runtime unattended.
+/// How often to check whether a blocked worker may have left no thread polling sockets and timers.
 const WAKE_INTERVAL: Duration = Duration::from_millis(500);
 const WAKER_STACK_BYTES: usize = 128 << 10;
 
@@ -137,7 +137,7 @@ impl Watchdog {
     fn start_probe(&self) -> Option<JoinHandle<()>> {
         let path = Arc::clone(self.probe_path.as_ref()?);
         Some(spawn_blocking(move || {
-            // An error is a response. Failed writes of real data have their own handling.
+            // A disk that returns an error is not stalled. Failed writes of real data are handled elsewhere.
             if let Err(error) = probe(&path) {
                 debug!(path = %path.display(), %error, "the disk probe failed");
             }

@@ -12,7 +12,7 @@ use state::cluster::Topic;
 
 use super::{Partition, Partitions};
 
-/// Consumers at the end of a partition are redirected for this long, then answered for this long, and so on.
+/// Consumers at the end of a partition are redirected for this long, then served for this long, and so on.
 const REDIRECT_PERIOD_MS: u64 = 2_000;
 /// Shorter than that period, so that a long poll cannot miss every redirection.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(1);
@@ -43,24 +43,24 @@ impl Partitions {
     ///
     /// # Errors
     /// As [`Partitions::leader_by_name`].
-    pub(crate) fn read_leader_by_name(&self, name: &str, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        self.read_leader(self.image.load().topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?, index)
+    pub(crate) fn leader_for_read_by_name(&self, name: &str, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+        self.leader_for_read(self.image.load().topic(name).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?, index)
     }
 
-    /// Like `read_leader_by_name`, by topic id.
+    /// Like `leader_for_read_by_name`, by topic id.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_id`].
-    pub(crate) fn read_leader_by_id(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
-        self.read_leader(self.image.load().topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?, index)
+    pub(crate) fn leader_for_read_by_id(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+        self.leader_for_read(self.image.load().topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_ID)?, index)
     }
 
-    fn read_leader(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    fn leader_for_read(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let partition = self.replica(topic, index)?;
         if partition.is_leader() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// Whether a broker without a lease answers a fetch at `offset` of a partition that is readable up to `end`.
+    /// Whether a broker without a lease serves a fetch at `offset` of a partition that is readable up to `end`.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER`, which makes the consumer refresh its metadata.
@@ -68,7 +68,7 @@ impl Partitions {
         if should_serve(offset, end, self.lease_expired_ms()) { Ok(()) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// How long a consumer's fetch that asks for `wait` may be parked.
+    /// Caps a consumer fetch's requested `wait` while the broker has no lease.
     pub(crate) fn limit_fetch_wait(&self, wait: Duration) -> Duration {
         if self.has_lease() { wait } else { wait.min(FETCH_WAIT_MAX) }
     }
@@ -109,12 +109,12 @@ mod tests {
         assert!(leader.may_acknowledge(&brokers.partition(1)));
         leader.revoke_lease();
         assert!(!leader.may_acknowledge(&brokers.partition(1)));
-        assert!(leader.read_leader_by_name(TOPIC, 0).is_ok());
-        assert_eq!(follower.read_leader_by_name(TOPIC, 0).err(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        assert!(leader.leader_for_read_by_name(TOPIC, 0).is_ok());
+        assert_eq!(follower.leader_for_read_by_name(TOPIC, 0).err(), Some(ErrorCode::NOT_LEADER_OR_FOLLOWER));
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn with_a_stale_image_only_acks_all_is_accepted() {
+    async fn leader_with_stale_image_accepts_only_acks_all() {
         let brokers = TestCluster::start(&[KAFKA_DURABILITY]);
         let append = async |acks_all| {
             let job = AppendJob::new(brokers.partition(1), fixture::record(), ResponseIndex::default());

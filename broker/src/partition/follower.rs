@@ -39,22 +39,22 @@ pub(crate) struct FetchedPartition {
 }
 
 /// Applies the responses in order, inline if that is quick and otherwise on a blocking thread.
-pub(crate) async fn apply_responses(mut all: Vec<FetchedPartition>) -> Vec<FetchedPartition> {
+pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec<FetchedPartition> {
     let can_apply_inline = |fetched: &FetchedPartition| {
         let is_append = matches!(fetched.response, LeaderResponse::Records { .. });
         is_append
             && (fetched.batches.is_empty() || fetched.partition.log.can_append_without_blocking(fetched.batches.len()))
     };
     {
-        let worker = InlineWritePermit::try_acquire();
-        if worker.is_some() && all.iter().all(can_apply_inline) {
-            all.iter_mut().for_each(FetchedPartition::apply);
-            return all;
+        let permit = InlineWritePermit::try_acquire();
+        if permit.is_some() && responses.iter().all(can_apply_inline) {
+            responses.iter_mut().for_each(FetchedPartition::apply);
+            return responses;
         }
     }
     let applied = disk_pool::run(WriterClass::Followers, move || {
-        all.iter_mut().for_each(FetchedPartition::apply);
-        all
+        responses.iter_mut().for_each(FetchedPartition::apply);
+        responses
     });
     // A blocking task is cancelled only when the runtime shuts down.
     applied.await.unwrap_or_default()
@@ -130,8 +130,8 @@ impl Partition {
                 let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
                 return Err(StorageError::Io { operation: "write", path, source }.into());
             }
-            FollowerStep::Append { max_epoch: epoch_max } => {
-                self.log.append_as_follower(batches, epoch_max, wall_ms())?;
+            FollowerStep::Append { max_epoch } => {
+                self.log.append_as_follower(batches, max_epoch, wall_ms())?;
                 self.disk.total_retention.record_append(size_bytes);
                 if !self.fsync.load(Ordering::Acquire) {
                     self.request_background_flush();
@@ -140,7 +140,7 @@ impl Partition {
             FollowerStep::Dispute(offset) => {
                 let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
                 warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
-                self.disk.replicas.report_dispute(self.key(), leader_epoch);
+                self.disk.replication_queues.report_dispute(self.key(), leader_epoch);
                 return Ok(());
             }
             FollowerStep::TruncateTo(offset) if offset < self.high_watermark() => {

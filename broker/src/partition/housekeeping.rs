@@ -22,7 +22,7 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
     let (mut next_checkpoint, mut next_retention) =
         (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
     let mut earliest = start;
-    let mut age = ExpiryClock::new(partitions.clock());
+    let mut expiry_clock = ExpiryClock::new(partitions.clock());
     loop {
         let next = next_checkpoint.min(next_retention);
         let next = next_removal(&partitions).map_or(next, |removal| next.min(removal));
@@ -32,10 +32,10 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
             _ = stop.changed() => return,
         }
         let now = Instant::now();
-        let (retention, checkpoint) = (now >= next_retention, now >= next_checkpoint);
-        let had_clock_jump = age.has_untrusted_jump();
-        let (worker, now_ms) = (Arc::clone(&partitions), age.at(partitions.clock().now()).wall_ms);
-        if age.has_untrusted_jump() && !had_clock_jump {
+        let (is_retention_due, is_checkpoint_due) = (now >= next_retention, now >= next_checkpoint);
+        let had_clock_jump = expiry_clock.has_untrusted_jump();
+        let (worker, now_ms) = (Arc::clone(&partitions), expiry_clock.trusted_time(partitions.clock().now()).wall_ms);
+        if expiry_clock.has_untrusted_jump() && !had_clock_jump {
             warn!(
                 "the system clock jumped forward; time-based retention is paused for an hour; correct the clock if \
                  it is wrong"
@@ -46,14 +46,14 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
             if worker.log_dir().state().offline().is_some() {
                 return;
             }
-            if retention {
+            if is_retention_due {
                 apply_retention(&worker, now_ms);
             }
             apply_total_retention(&worker);
             if worker.log_dir().next_removal().is_some() {
                 worker.remove_deleted();
             }
-            if (retention || checkpoint)
+            if (is_retention_due || is_checkpoint_due)
                 && let Err(error) = worker.checkpoint()
             {
                 error!(%error, "failed to write checkpoints; crash recovery will take longer");
@@ -61,10 +61,10 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
         });
         // The panic hook has already reported any panic.
         let _ = work.await;
-        if retention {
+        if is_retention_due {
             next_retention = now + partitions.config().log_retention_check_interval;
         }
-        if checkpoint {
+        if is_checkpoint_due {
             next_checkpoint = now + CHECKPOINT_INTERVAL;
         }
         earliest = Instant::now() + TOTAL_RETENTION_MIN_INTERVAL;

@@ -20,7 +20,7 @@ impl Partitions {
     /// Returns whether any log was deleted; [`Partitions::remove_deleted`] then removes the files.
     pub(crate) fn apply_image(&self, image: Arc<Image>, config: Arc<BrokerConfig>) -> bool {
         let mut last_applied = lock(&self.last_applied);
-        self.disk.replicas.set_lag_max_ms(config.replica_lag_time_max_ms);
+        self.disk.replication_queues.set_lag_max_ms(config.replica_lag_time_max_ms);
         self.image.store(Arc::clone(&image));
         self.config.store(config);
         let any_deleted = self.assign_roles(&image, &mut last_applied);
@@ -74,7 +74,7 @@ impl Partitions {
                 }
             }
         }
-        self.disk.replicas.notify_leaders_changed();
+        self.disk.replication_queues.notify_leaders_changed();
         any_deleted
     }
 

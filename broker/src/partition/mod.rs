@@ -4,7 +4,6 @@ mod append;
 mod change_feed;
 mod checkpoints;
 mod cleaner;
-mod damage;
 mod disk_space;
 mod disk_stall;
 mod expired_lease;
@@ -17,6 +16,7 @@ mod follower;
 mod housekeeping;
 mod leader_state;
 mod leadership_transfer;
+mod log_repair;
 mod metadata;
 mod read;
 mod registry;
@@ -76,7 +76,7 @@ pub(crate) struct SharedDisk {
     pub(crate) total_retention: TotalRetention,
     /// Notified when enough has been flushed since the last checkpoint.
     pub(crate) checkpoint_due: Notify,
-    pub(crate) replicas: ReplicationQueues,
+    pub(crate) replication_queues: ReplicationQueues,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
     /// Whether this broker may have lost a leadership that its image still shows.
@@ -85,7 +85,7 @@ pub(crate) struct SharedDisk {
 }
 
 impl SharedDisk {
-    pub(crate) fn new(flusher: Flusher, space: DiskSpace, replicas: ReplicationQueues) -> SharedDisk {
+    pub(crate) fn new(flusher: Flusher, space: DiskSpace, replication_queues: ReplicationQueues) -> SharedDisk {
         let (total_retention, checkpoint_due) = (TotalRetention::default(), Notify::new());
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
         SharedDisk {
@@ -93,7 +93,7 @@ impl SharedDisk {
             space,
             total_retention,
             checkpoint_due,
-            replicas,
+            replication_queues,
             stall,
             is_image_stale,
             suspects: Default::default(),

@@ -61,7 +61,7 @@ pub(crate) struct LogSlice {
     /// For `read_committed`, the aborted transactions that overlap the records.
     pub(crate) aborted: Vec<AbortedTransaction>,
     /// If the fetcher's log has diverged, the last common epoch and its end offset.
-    pub(crate) diverging: Option<(i32, i64)>,
+    pub(crate) diverging_epoch: Option<(i32, i64)>,
 }
 
 impl LogSlice {
@@ -74,7 +74,7 @@ impl LogSlice {
         last_stable_offset: -1,
         log_start_offset: -1,
         aborted: Vec::new(),
-        diverging: None,
+        diverging_epoch: None,
     };
 
     /// The size of the records in bytes.
@@ -112,7 +112,7 @@ impl PartitionRead {
 }
 
 /// Whether every partition can be read from memory or has failed its lookup.
-fn is_hot(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
+fn is_all_in_memory(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
     targets.iter().zip(found).all(|(targets, found)| {
         found.partition.as_ref().is_none_or(|partition| partition.log.is_in_memory(targets.fetch_offset))
     })
@@ -122,18 +122,18 @@ fn is_hot(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
 /// batch, regardless of size (KIP-74).
 pub(crate) async fn read_all_partitions(
     targets: &[FetchTarget],
-    mut found: Vec<PartitionRead>,
+    mut reads: Vec<PartitionRead>,
     limits: ReadLimits,
 ) -> Vec<PartitionRead> {
-    if is_hot(targets, &found) {
-        read_in_order(targets, &mut found, limits);
-        return found;
+    if is_all_in_memory(targets, &reads) {
+        read_in_order(targets, &mut reads, limits);
+        return reads;
     }
     // A page fault on cold data blocks the thread, so it must not happen on an async worker.
     let (owned, count) = (targets.to_vec(), targets.len());
     let read = tokio::task::spawn_blocking(move || {
-        read_in_order(&owned, &mut found, limits);
-        found
+        read_in_order(&owned, &mut reads, limits);
+        reads
     });
     let failed =
         || PartitionRead { partition: None, error_code: ErrorCode::KAFKA_STORAGE_ERROR, slice: LogSlice::UNKNOWN };
@@ -152,7 +152,7 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
     if let Some((index, last)) = charged_reads.find_map(|found| Some((last_large(found)?, found))) {
         let charged_chunk = permit.attach_to(last.slice.records.chunks()[index].clone());
         last.slice.records = match last.slice.records.chunks() {
-            // The usual case needs no list.
+            // A single chunk, the usual case, needs no allocation.
             [_] => Records::from(charged_chunk),
             chunks => {
                 let mut chunks = chunks.to_vec();
@@ -168,16 +168,16 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
 /// `held_max_bytes`.
 pub(crate) fn try_read_cached(
     targets: &[FetchTarget],
-    found: &mut [PartitionRead],
+    reads: &mut [PartitionRead],
     limits: ReadLimits,
     held_max_bytes: usize,
 ) -> bool {
-    read_each(targets, found, limits, Some(held_max_bytes))
+    read_each(targets, reads, limits, Some(held_max_bytes))
 }
 
 /// Reads on the current thread, skipping partitions whose lookup failed.
-pub(crate) fn read_in_order(targets: &[FetchTarget], found: &mut [PartitionRead], limits: ReadLimits) {
-    read_each(targets, found, limits, None);
+pub(crate) fn read_in_order(targets: &[FetchTarget], reads: &mut [PartitionRead], limits: ReadLimits) {
+    read_each(targets, reads, limits, None);
 }
 
 /// Passing `held_max_bytes` selects the non-blocking mode.
@@ -226,8 +226,8 @@ fn read_partition(
         log_start_offset: partition.log_start_offset(),
         ..Default::default()
     };
-    slice.diverging = if limits.is_follower { None } else { diverging(target, partition)? };
-    if slice.diverging.is_some() {
+    slice.diverging_epoch = if limits.is_follower { None } else { find_diverging_epoch(target, partition)? };
+    if slice.diverging_epoch.is_some() {
         return Ok(Some(slice));
     }
     let max_bytes = usize::try_from(target.max_bytes).unwrap_or(0).min(left_bytes);
@@ -264,7 +264,7 @@ fn read_partition(
 
 /// Finds where the fetcher's log diverges, based on its last fetched epoch (KIP-595). An epoch newer than any known is
 /// out of range.
-fn diverging(target: &FetchTarget, partition: &Partition) -> Result<Option<(i32, i64)>, ErrorCode> {
+fn find_diverging_epoch(target: &FetchTarget, partition: &Partition) -> Result<Option<(i32, i64)>, ErrorCode> {
     if target.last_fetched_epoch < 0 {
         return Ok(None);
     }

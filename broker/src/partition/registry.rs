@@ -34,7 +34,7 @@ pub(crate) struct Partitions {
     pub(super) node_id: i32,
     log_dir: Arc<LogDir>,
     pub(super) open: DashMap<(Uuid, i32), Arc<Partition>>,
-    /// Partitions whose log is damaged; they answer KAFKA_STORAGE_ERROR until they are repaired.
+    /// Partitions whose log is damaged; they return KAFKA_STORAGE_ERROR until they are repaired.
     pub(super) offline: DashMap<(Uuid, i32), RepairStage>,
     pub(super) repairs: Repairs,
     pub(super) image: ArcSwap<Image>,
@@ -61,7 +61,7 @@ impl Partitions {
         flusher: Flusher,
     ) -> Partitions {
         let space = DiskSpace::new(log_dir.path().to_owned(), config.disk.reserve_bytes);
-        let replicas = ReplicationQueues::new(node_id, config.replica_lag_time_max_ms);
+        let replication_queues = ReplicationQueues::new(node_id, config.replica_lag_time_max_ms);
         Partitions {
             node_id,
             log_dir,
@@ -70,7 +70,7 @@ impl Partitions {
             repairs: Repairs::default(),
             image: ArcSwap::new(image),
             config: ArcSwap::new(config),
-            disk: Arc::new(SharedDisk::new(flusher, space, replicas)),
+            disk: Arc::new(SharedDisk::new(flusher, space, replication_queues)),
             broker_epoch: AtomicI64::new(ANY_BROKER_EPOCH),
             lease_until_ms: AtomicU64::new(u64::MAX),
             last_applied: Mutex::default(),
@@ -274,7 +274,7 @@ impl Partitions {
         } else {
             open()
         };
-        // A replica with peers keeps the evidence of its loss until `repair`, when the controller knows of it.
+        // A replica with peers may accept a loss only in `repair`, after it was reported to the controller.
         let may_accept = || {
             self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
         };
@@ -303,12 +303,12 @@ impl Partitions {
 
     /// The clock for leases and all other partition timing.
     pub(crate) fn clock(&self) -> &Clock {
-        &self.disk.replicas.clock
+        &self.disk.replication_queues.clock
     }
 
     /// The queues between partitions and the replication tasks.
-    pub(crate) fn replicas(&self) -> &ReplicationQueues {
-        &self.disk.replicas
+    pub(crate) fn replication_queues(&self) -> &ReplicationQueues {
+        &self.disk.replication_queues
     }
 
     pub(super) fn delete(&self, partition: &Arc<Partition>) {

@@ -1,4 +1,4 @@
-//! What the partition registry records about damaged replicas while `damage.rs` repairs them.
+//! What the partition registry records about damaged replicas while `log_repair.rs` repairs them.
 
 use std::collections::BTreeSet;
 use std::sync::Mutex;

@@ -28,7 +28,7 @@ pub(crate) struct ReplicationQueues {
     leaders_changed: watch::Sender<()>,
     /// Whether a controlled shutdown is in progress.
     is_shutting_down: AtomicBool,
-    /// The leader epochs of leaders that lack records of this broker's replicas.
+    /// Disputes: partitions whose leader lacks records that the local replica has, with that leader's epoch.
     disputes: Mutex<BTreeMap<PartitionKey, i32>>,
     repair_requested: Notify,
 }

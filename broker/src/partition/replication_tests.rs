@@ -104,7 +104,7 @@ impl TestCluster {
     /// Acts as the controller and processes pending ISR proposals.
     fn process_isr_proposals(&mut self) {
         for id in 1..=BROKERS {
-            for (partition, change) in self.nodes[&id].partitions.replicas().take_isr_proposals() {
+            for (partition, change) in self.nodes[&id].partitions.replication_queues().take_isr_proposals() {
                 let requested = state::cluster::AlterPartition {
                     partition: PartitionId { topic_id: self.topic_id, partition: 0 },
                     change: change.clone(),
@@ -359,7 +359,7 @@ async fn controlled_shutdown_waits_for_followers_to_catch_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_a_lease_no_write_is_accepted() {
+async fn leader_without_a_lease_rejects_writes() {
     let brokers = TestCluster::start(&[]);
     let partitions = &brokers.nodes[&1].partitions;
     assert!(partitions.leader_by_name(TOPIC, 0).is_ok());
@@ -390,8 +390,8 @@ async fn acknowledged_records_survive_repeated_leader_changes() {
                 }
                 15 => {
                     let incarnation = brokers.nodes[&id].incarnation;
-                    let others = brokers.image.brokers().filter(|broker| !broker.fenced).count();
-                    if others > 1 {
+                    let unfenced_count = brokers.image.brokers().filter(|broker| !broker.fenced).count();
+                    if unfenced_count > 1 {
                         brokers.apply(&Command::FenceBroker(incarnation));
                     }
                 }

@@ -54,8 +54,8 @@ impl Partition {
         topic: &Topic,
         state: &PartitionState,
     ) -> Result<(), StorageError> {
-        if state.leader != self.disk.replicas.node_id {
-            let guard = TruncationGuard::new(image, state, self.disk.replicas.node_id);
+        if state.leader != self.disk.replication_queues.node_id {
+            let guard = TruncationGuard::new(image, state, self.disk.replication_queues.node_id);
             self.become_follower(state.leader, state.leader_epoch, guard);
             return Ok(());
         }
@@ -92,10 +92,10 @@ impl Partition {
         // Stop fetching first, or the new epoch could start before the previous leader's last records.
         self.stop_fetching();
         self.log.become_leader(leader_epoch)?;
-        let replicas = &self.disk.replicas;
-        let config = LeaderConfig { broker_id: replicas.node_id, max_lag_ms: replicas.lag_max_ms() };
+        let queues = &self.disk.replication_queues;
+        let config = LeaderConfig { broker_id: queues.node_id, max_lag_ms: queues.lag_max_ms() };
         self.change_role(leader_epoch, |high_watermark| {
-            let (now_ms, log) = (replicas.clock.monotonic_ms(), self.log_range(leader_epoch));
+            let (now_ms, log) = (queues.clock.monotonic_ms(), self.log_range(leader_epoch));
             let leader = PartitionLeader::new(now_ms, config, assignment.clone(), log, high_watermark);
             self.set_high_watermark(leader.high_watermark());
             Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
@@ -121,7 +121,7 @@ impl Partition {
             Role::Follower { leader, follower }
         });
         if leader != NO_LEADER {
-            self.disk.replicas.add_follower(leader, Arc::clone(self));
+            self.disk.replication_queues.add_follower(leader, Arc::clone(self));
         }
     }
 
@@ -179,7 +179,7 @@ impl Partition {
     /// Runs `update` on the leader state, then does what [`Partition::advance_high_watermark`] does under the same
     /// lock. Returns `None` unless this broker leads a replicated partition.
     fn update_leader_state<T>(self: &Arc<Self>, update: impl FnOnce(&mut LeaderState, u64) -> T) -> Option<T> {
-        let now_ms = self.disk.replicas.clock.monotonic_ms();
+        let now_ms = self.disk.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
         let result = update(self.refresh_leader_state(&mut role, now_ms)?, now_ms);
         self.advance_high_watermark_and_unlock(role, now_ms);
@@ -190,7 +190,7 @@ impl Partition {
     /// waited for it, and proposes any ISR change that is due. Does nothing unless this broker leads a replicated
     /// partition.
     pub(super) fn advance_high_watermark(self: &Arc<Self>) {
-        let now_ms = self.disk.replicas.clock.monotonic_ms();
+        let now_ms = self.disk.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
         if self.refresh_leader_state(&mut role, now_ms).is_some() {
             self.advance_high_watermark_and_unlock(role, now_ms);
@@ -206,7 +206,7 @@ impl Partition {
 
     /// Takes the guard so that waiters are notified after the role lock is released.
     fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
-        let replicas = &self.disk.replicas;
+        let queues = &self.disk.replication_queues;
         let Role::Leader(leader_state) = &mut *role else { return };
         let change = leader_state.next_isr_change(now_ms);
         let high_watermark = leader_state.leader.high_watermark();
@@ -225,10 +225,10 @@ impl Partition {
             NewlyReadable::Unknown => self.fetch_waiters.wake_all(),
         }
         if let Some(change) = change {
-            replicas.propose_isr_change((Arc::clone(self), change));
+            queues.propose_isr_change((Arc::clone(self), change));
         }
         if has_uncommitted_records && !self.is_lag_check_queued.swap(true, Ordering::AcqRel) {
-            replicas.queue_lag_check(Arc::clone(self));
+            queues.queue_lag_check(Arc::clone(self));
         }
     }
 
@@ -274,16 +274,16 @@ impl Partition {
 
     /// Validates a follower's fetch on arrival and records the follower's position.
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
-        let leader_verdict = self.update_leader_state(|leader_state, now_ms| {
+        let leader_decision = self.update_leader_state(|leader_state, now_ms| {
             if leader_state.leader.is_repeated_fetch(fetch) {
                 // The follower may have rejected the batch as corrupt.
                 self.request_verification(fetch.offset);
             }
-            let verdict = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
-            if verdict == FetchDecision::Read {
+            let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));
+            if decision == FetchDecision::Read {
                 leader_state.record_follower_log_start(fetch.replica.broker_id, log_start);
             }
-            verdict
+            decision
         });
         let rejection_code = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
             Err(error) => error,
@@ -291,12 +291,12 @@ impl Partition {
             Ok(()) if self.is_leader() => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Ok(()) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
-        match leader_verdict.unwrap_or_else(|| FetchDecision::Rejected(rejection_code())) {
+        match leader_decision.unwrap_or_else(|| FetchDecision::Rejected(rejection_code())) {
             // A fetcher that sends no epoch cannot handle UNKNOWN_LEADER_EPOCH.
             FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH) if fetch.leader_epoch < 0 => {
                 FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER)
             }
-            verdict => verdict,
+            decision => decision,
         }
     }
 

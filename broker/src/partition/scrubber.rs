@@ -16,11 +16,11 @@ use tracing::{error, warn};
 
 use super::{Partition, PartitionKey, Partitions};
 use crate::clock::wall_ms;
-use crate::error::read_code;
+use crate::error::read_error_code;
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
-/// Between the start of the broker and the first pass.
+/// The delay between broker startup and the first pass.
 const FIRST_PASS_DELAY: Duration = Duration::from_millis(500);
 /// The pause after a pass is this many times as long as the pass: small logs are rechecked soon, and at little cost.
 const PAUSE_FACTOR: u32 = 50;
@@ -56,7 +56,7 @@ pub(super) struct SuspectOffsets {
 }
 
 impl Partition {
-    /// Asks the scrubber to verify the batch at `offset` soon.
+    /// Requests that the scrubber verify the batch at `offset` soon.
     pub(super) fn request_verification(&self, offset: i64) {
         lock(&self.disk.suspects.offsets).insert(self.key(), offset);
         self.disk.suspects.added.notify_one();
@@ -71,7 +71,7 @@ impl Partition {
             }
             self.request_verification(offset);
         }
-        read_code(self, error)
+        read_error_code(self, error)
     }
 }
 

@@ -243,25 +243,25 @@ mod tests {
 
     #[test]
     fn internal_compacted_and_active_segments_count_but_are_not_deleted() {
-        let mut node = Fixture::new();
-        node.add("__consumer_offsets", true, &[1, 2, 3]);
-        node.add("compacted", false, &[1, 2, 3]);
-        node.add("a", true, &[10, 30, 50, 70]);
-        node.add("b", true, &[20, 40]);
-        node.add("empty", true, &[]);
-        assert_eq!(node.apply_limit(12), [0, 0, 0, 0, 0], "the size is within the limit");
-        assert_eq!(node.apply_limit(11), [0, 0, 1, 0, 0]);
-        assert_eq!(node.apply_limit(9), [0, 0, 2, 1, 0], "segments 20 and 30 are deleted, from two logs");
-        assert_eq!(node.apply_limit(1), [0, 0, 3, 1, 0], "active segments are kept");
+        let mut fixture = Fixture::new();
+        fixture.add("__consumer_offsets", true, &[1, 2, 3]);
+        fixture.add("compacted", false, &[1, 2, 3]);
+        fixture.add("a", true, &[10, 30, 50, 70]);
+        fixture.add("b", true, &[20, 40]);
+        fixture.add("empty", true, &[]);
+        assert_eq!(fixture.apply_limit(12), [0, 0, 0, 0, 0], "the size is within the limit");
+        assert_eq!(fixture.apply_limit(11), [0, 0, 1, 0, 0]);
+        assert_eq!(fixture.apply_limit(9), [0, 0, 2, 1, 0], "segments 20 and 30 are deleted, from two logs");
+        assert_eq!(fixture.apply_limit(1), [0, 0, 3, 1, 0], "active segments are kept");
     }
 
     #[test]
     fn failed_deletion_frees_space_from_other_logs() {
-        let mut node = Fixture::new();
-        node.add("sick", true, &[10, 20, 30]);
-        node.add("sound", true, &[40, 50, 60]);
-        std::fs::remove_dir_all(node.path.path().join("sick-0")).unwrap();
-        assert_eq!(node.apply_limit(4)[1], 2);
+        let mut fixture = Fixture::new();
+        fixture.add("sick", true, &[10, 20, 30]);
+        fixture.add("sound", true, &[40, 50, 60]);
+        std::fs::remove_dir_all(fixture.path.path().join("sick-0")).unwrap();
+        assert_eq!(fixture.apply_limit(4)[1], 2);
     }
 
     /// Segments of ten bytes.

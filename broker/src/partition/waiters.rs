@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fetch_wakes_on_enough_bytes_from_any_partition() {
+    fn fetch_wakes_on_enough_bytes_from_any_partition() {
         let (one, other) = (FetchWaiters::default(), FetchWaiters::default());
         let waiter = FetchWaiter::new(100);
         one.register(&waiter);
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_waiters_do_not_pile_up() {
+    fn dropped_waiters_are_removed() {
         let waiters = FetchWaiters::default();
         for _ in 0..10_000 {
             waiters.register(&FetchWaiter::new(1));

@@ -42,11 +42,11 @@ impl QuotaAccount {
     }
 
     /// Mutes the client's connection for `delay_ms`.
-    pub(super) fn mute_for(&self, resource: QuotaType, delay_ms: i32) {
+    pub(super) fn mute_for(&self, quota_type: QuotaType, delay_ms: i32) {
         let Some(delay) = u64::try_from(delay_ms).ok().filter(|delay| *delay > 0) else { return };
         let now_ms = self.now_ms();
         self.mute.mute_until(now_ms + delay);
-        self.quotas.record_throttle(resource, &self.client, delay_ms, now_ms);
+        self.quotas.record_throttle(quota_type, &self.client, delay_ms, now_ms);
     }
 
     pub(super) fn now_ms(&self) -> u64 {

@@ -26,7 +26,7 @@ pub(crate) enum QuotaType {
     ControllerMutation,
 }
 
-/// All resources, in discriminant order.
+/// All quota types, in discriminant order.
 pub(crate) const QUOTA_TYPES: [QuotaType; 4] =
     [QuotaType::Produce, QuotaType::Fetch, QuotaType::Request, QuotaType::ControllerMutation];
 
@@ -86,9 +86,9 @@ impl QuotaLimits {
         let mut limits = QuotaLimits::default();
         for (entity, quotas) in image.all_quotas() {
             let parts = (EntityPart::from_entity(entity, USER), EntityPart::from_entity(entity, CLIENT_ID));
-            for resource in QUOTA_TYPES {
-                if let Some(limit) = quotas.get(resource.key()) {
-                    limits.tables[resource as usize].insert(parts.clone(), limit.0);
+            for quota_type in QUOTA_TYPES {
+                if let Some(limit) = quotas.get(quota_type.key()) {
+                    limits.tables[quota_type as usize].insert(parts.clone(), limit.0);
                 }
             }
             let rate = quotas.get(CONNECTION_RATE).map(|limit| limit.0);
@@ -103,8 +103,8 @@ impl QuotaLimits {
         limits
     }
 
-    pub(super) fn has(&self, resource: QuotaType) -> bool {
-        !self.tables[resource as usize].is_empty()
+    pub(super) fn has(&self, quota_type: QuotaType) -> bool {
+        !self.tables[quota_type as usize].is_empty()
     }
 
     pub(super) fn has_connection_rates(&self) -> bool {
@@ -119,9 +119,9 @@ impl QuotaLimits {
     /// Returns the most specific quota that applies to the client, and the group of connections that shares it.
     ///
     /// A client with an empty client ID matches no client ID quota, not even the default.
-    pub(super) fn find(&self, resource: QuotaType, client: &QuotaClient) -> Option<(QuotaKey, f64)> {
+    pub(super) fn find(&self, quota_type: QuotaType, client: &QuotaClient) -> Option<(QuotaKey, f64)> {
         let QuotaClient { user, client_id } = client;
-        let table = &self.tables[resource as usize];
+        let table = &self.tables[quota_type as usize];
         if table.is_empty() {
             return None;
         }
@@ -223,15 +223,15 @@ mod tests {
     #[test]
     fn ip_rate_falls_back_to_the_default() {
         let mut image = Image::default();
-        let of = |name: Option<&str>| QuotaEntity(BTreeMap::from([(IP.to_owned(), name.map(str::to_owned))]));
+        let ip_entity = |name: Option<&str>| QuotaEntity(BTreeMap::from([(IP.to_owned(), name.map(str::to_owned))]));
         let (one, other): (IpAddr, IpAddr) = ("127.0.0.1".parse().unwrap(), "::1".parse().unwrap());
         assert!(!QuotaLimits::from_image(&image).has_connection_rates());
-        set(&mut image, of(Some("::ffff:127.0.0.1")), CONNECTION_RATE, 3.0);
+        set(&mut image, ip_entity(Some("::ffff:127.0.0.1")), CONNECTION_RATE, 3.0);
         let rates = |image: &Image| {
             (QuotaLimits::from_image(image).connection_rate(one), QuotaLimits::from_image(image).connection_rate(other))
         };
         assert_eq!(rates(&image), (Some(3.0), None));
-        set(&mut image, of(None), CONNECTION_RATE, 9.0);
+        set(&mut image, ip_entity(None), CONNECTION_RATE, 9.0);
         assert_eq!(rates(&image), (Some(3.0), Some(9.0)));
     }
 }

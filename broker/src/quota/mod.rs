@@ -103,7 +103,7 @@ impl Quotas {
             return;
         }
         let limits = QuotaLimits::from_image(image);
-        let is_active = QUOTA_TYPES.iter().any(|resource| limits.has(*resource));
+        let is_active = QUOTA_TYPES.iter().any(|quota_type| limits.has(*quota_type));
         let has_connection_rates = limits.has_connection_rates();
         self.limits.store(Arc::new(limits));
         self.is_active.store(is_active, Ordering::Relaxed);
@@ -117,40 +117,40 @@ impl Quotas {
     }
 
     /// Records usage and returns the throttle time in milliseconds, which is 0 within the quota.
-    fn record(&self, resource: QuotaType, client: &QuotaClient, amount: f64, now_ms: u64) -> i32 {
-        let used = self.with_sensor(resource, client, now_ms, |sensor, windows, limit| {
+    fn record(&self, quota_type: QuotaType, client: &QuotaClient, amount: f64, now_ms: u64) -> i32 {
+        let throttle_ms = self.with_sensor(quota_type, client, now_ms, |sensor, windows, limit| {
             sensor.rate.record(windows, amount, now_ms);
             sensor.rate.throttle_ms(windows, limit, now_ms)
         });
-        used.unwrap_or(0)
+        throttle_ms.unwrap_or(0)
     }
 
     /// Returns the throttle time for the usage recorded so far.
-    fn check(&self, resource: QuotaType, client: &QuotaClient, now_ms: u64) -> i32 {
+    fn throttle_ms(&self, quota_type: QuotaType, client: &QuotaClient, now_ms: u64) -> i32 {
         let limits = self.limits.load();
-        let Some((quota_key, limit)) = limits.find(resource, client) else { return 0 };
-        let windows = self.windows_of(resource);
-        lock(&self.sensors[resource as usize])
+        let Some((quota_key, limit)) = limits.find(quota_type, client) else { return 0 };
+        let windows = self.sample_windows(quota_type);
+        lock(&self.sensors[quota_type as usize])
             .peek(&quota_key)
             .map_or(0, |sensor| sensor.rate.throttle_ms(windows, limit, now_ms))
     }
 
     /// Records CPU time against the client's `request_percentage` quota.
-    fn record_time(&self, client: &QuotaClient, spent: Duration, now_ms: u64) {
+    fn record_request_time(&self, client: &QuotaClient, spent: Duration, now_ms: u64) {
         self.record(QuotaType::Request, client, spent.as_secs_f64() * 100.0, now_ms);
     }
 
     /// Returns the throttle time for the request quota in milliseconds, capped at one window as in Kafka.
-    fn check_time(&self, client: &QuotaClient, now_ms: u64) -> i32 {
+    fn request_time_throttle_ms(&self, client: &QuotaClient, now_ms: u64) -> i32 {
         let max_ms = i32::try_from(self.windows.clients.window_ms).unwrap_or(i32::MAX);
-        self.check(QuotaType::Request, client, now_ms).min(max_ms)
+        self.throttle_ms(QuotaType::Request, client, now_ms).min(max_ms)
     }
 
     /// Records the size of a fetch response. If it exceeds the quota, its records are withheld and not charged. A
     /// response is never withheld when the windows are empty; otherwise a batch larger than all windows allow could
     /// never be read.
     fn record_fetch(&self, client: &QuotaClient, bytes: usize, now_ms: u64) -> FetchQuotaDecision {
-        let counted = self.with_sensor(QuotaType::Fetch, client, now_ms, |sensor, windows, limit| {
+        let decision = self.with_sensor(QuotaType::Fetch, client, now_ms, |sensor, windows, limit| {
             let is_first = sensor.rate.sum(windows, now_ms) == 0.0;
             sensor.rate.record(windows, bytes as f64, now_ms);
             let throttle_ms = sensor.rate.throttle_ms(windows, limit, now_ms);
@@ -160,7 +160,7 @@ impl Quotas {
             }
             FetchQuotaDecision { throttle_ms, is_withheld }
         });
-        counted.unwrap_or(FetchQuotaDecision { throttle_ms: 0, is_withheld: false })
+        decision.unwrap_or(FetchQuotaDecision { throttle_ms: 0, is_withheld: false })
     }
 
     /// The largest fetch response that fits within the client's quota.
@@ -171,8 +171,8 @@ impl Quotas {
     }
 
     /// Records a throttle time for the metrics.
-    fn record_throttle(&self, resource: QuotaType, client: &QuotaClient, delay_ms: i32, now_ms: u64) {
-        self.with_sensor(resource, client, now_ms, |sensor, _, _| sensor.record_throttle(delay_ms, now_ms));
+    fn record_throttle(&self, quota_type: QuotaType, client: &QuotaClient, delay_ms: i32, now_ms: u64) {
+        self.with_sensor(quota_type, client, now_ms, |sensor, _, _| sensor.record_throttle(delay_ms, now_ms));
     }
 
     /// Records a new connection. If the address exceeds its connection rate, the connection is not charged and the
@@ -195,9 +195,9 @@ impl Quotas {
         Some(Duration::from_millis(throttle_ms.min(windows.window_ms)))
     }
 
-    /// Returns the recent usage of every client that has a quota for `resource`.
-    pub(crate) fn usage(&self, resource: QuotaType, now_ms: u64) -> Vec<Usage> {
-        let windows = self.windows_of(resource);
+    /// Returns the recent usage of every client that has a quota for `quota_type`.
+    pub(crate) fn usage(&self, quota_type: QuotaType, now_ms: u64) -> Vec<Usage> {
+        let windows = self.sample_windows(quota_type);
         let to_usage = |(quota_key, sensor): (&QuotaKey, &mut Sensor)| {
             let limit = sensor.limit;
             Usage {
@@ -207,7 +207,7 @@ impl Quotas {
                 mean_delay_ms: sensor.mean_delay_ms(now_ms),
             }
         };
-        lock(&self.sensors[resource as usize]).iter_mut().map(to_usage).collect()
+        lock(&self.sensors[quota_type as usize]).iter_mut().map(to_usage).collect()
     }
 
     /// Removes the sensors of long-idle clients.
@@ -216,8 +216,8 @@ impl Quotas {
         lock(&self.addresses).expire(now_ms);
     }
 
-    fn windows_of(&self, resource: QuotaType) -> SampleWindows {
-        match resource {
+    fn sample_windows(&self, quota_type: QuotaType) -> SampleWindows {
+        match quota_type {
             QuotaType::ControllerMutation => self.windows.mutations,
             _ => self.windows.clients,
         }
@@ -226,16 +226,16 @@ impl Quotas {
     /// Calls `action` with the client's sensor and quota. Returns `None` if the client has no quota.
     fn with_sensor<T>(
         &self,
-        resource: QuotaType,
+        quota_type: QuotaType,
         client: &QuotaClient,
         now_ms: u64,
         action: impl FnOnce(&mut Sensor, SampleWindows, f64) -> T,
     ) -> Option<T> {
-        let (quota_key, limit) = self.limits.load().find(resource, client)?;
-        let mut sensors = lock(&self.sensors[resource as usize]);
+        let (quota_key, limit) = self.limits.load().find(quota_type, client)?;
+        let mut sensors = lock(&self.sensors[quota_type as usize]);
         let sensor = sensors.get_or_create(quota_key, now_ms);
         sensor.limit = limit;
-        Some(action(sensor, self.windows_of(resource), limit))
+        Some(action(sensor, self.sample_windows(quota_type), limit))
     }
 
     /// Calls `action` with the client's mutation token bucket. Returns `None` if the client has no quota.
@@ -309,13 +309,13 @@ mod tests {
     #[test]
     fn request_time_throttle_is_capped_at_one_window() {
         let (quotas, client) = (quotas("request_percentage", 1.0), client());
-        assert_eq!(quotas.check_time(&client, 0), 0);
-        quotas.record_time(&client, Duration::from_millis(100), 0);
-        assert_eq!(quotas.check_time(&client, 0), 0, "10 percent of a second in ten seconds");
-        quotas.record_time(&client, Duration::from_millis(5), 0);
-        assert_eq!(quotas.check_time(&client, 0), 500);
-        quotas.record_time(&client, Duration::from_secs(10), 0);
-        assert_eq!(quotas.check_time(&client, 0), 1_000);
+        assert_eq!(quotas.request_time_throttle_ms(&client, 0), 0);
+        quotas.record_request_time(&client, Duration::from_millis(100), 0);
+        assert_eq!(quotas.request_time_throttle_ms(&client, 0), 0, "10 percent of a second in ten seconds");
+        quotas.record_request_time(&client, Duration::from_millis(5), 0);
+        assert_eq!(quotas.request_time_throttle_ms(&client, 0), 500);
+        quotas.record_request_time(&client, Duration::from_secs(10), 0);
+        assert_eq!(quotas.request_time_throttle_ms(&client, 0), 1_000);
     }
 
     #[test]

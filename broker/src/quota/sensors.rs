@@ -7,7 +7,7 @@ use std::hash::Hash;
 use super::window::{Rate, TokenBucket};
 use crate::config::SampleWindows;
 
-/// Maximum number of sensors per resource.
+/// Maximum number of sensors per quota type.
 const SENSORS_MAX: usize = 10_000;
 /// A sensor expires after this idle time, as in Kafka.
 const EXPIRY_MS: u64 = 3_600_000;
@@ -36,7 +36,7 @@ impl Sensor {
     }
 }
 
-/// The sensors of one resource.
+/// The sensors of one quota type.
 pub(super) struct Sensors<K> {
     by_key: HashMap<K, Sensor>,
     /// A min-heap with one entry per key, ordered by a possibly stale last-use time. Entries are refreshed lazily

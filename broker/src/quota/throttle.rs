@@ -43,7 +43,7 @@ impl RequestThrottle {
         let account = &self.account;
         let request_ms = match self.api_key {
             WriteTxnMarkersRequest::KEY => 0,
-            _ => account.quotas.check_time(&account.client, account.now_ms()),
+            _ => account.quotas.request_time_throttle_ms(&account.client, account.now_ms()),
         };
         let mut ignored = 0;
         let throttle_ms = response.throttle_time_ms().unwrap_or(&mut ignored);
@@ -52,13 +52,13 @@ impl RequestThrottle {
             account.mute_for(QuotaType::Request, request_ms);
         } else if self.produce_ms > 0 {
             *throttle_ms = self.produce_ms;
-        } else if let Some(resource) = self.resource() {
-            account.mute_for(resource, *throttle_ms);
+        } else if let Some(quota_type) = self.quota_type() {
+            account.mute_for(quota_type, *throttle_ms);
         }
     }
 
-    /// The resource that this API's handler charges.
-    fn resource(&self) -> Option<QuotaType> {
+    /// The quota that this API's handler charges.
+    fn quota_type(&self) -> Option<QuotaType> {
         match self.api_key {
             FetchRequest::KEY => Some(QuotaType::Fetch),
             CreateTopicsRequest::KEY | DeleteTopicsRequest::KEY | CreatePartitionsRequest::KEY => {
@@ -98,6 +98,6 @@ impl CpuMeter {
 impl Drop for CpuMeter {
     fn drop(&mut self) {
         let QuotaAccount { quotas, client, .. } = &self.account;
-        quotas.record_time(client, self.spent, self.account.now_ms());
+        quotas.record_request_time(client, self.spent, self.account.now_ms());
     }
 }

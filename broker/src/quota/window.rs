@@ -116,7 +116,7 @@ mod tests {
     const KAFKA_WINDOWS: SampleWindows = SampleWindows { samples: 11, window_ms: 1000 };
 
     #[test]
-    fn the_delay_brings_the_rate_back_to_the_limit() {
+    fn throttle_time_brings_the_rate_back_to_the_limit() {
         let mut rate = Rate::default();
         rate.record(KAFKA_WINDOWS, 1000.0, 5_000);
         // Ten idle windows are assumed before the first amount.

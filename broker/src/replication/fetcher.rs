@@ -1,7 +1,7 @@
 //! The replica fetcher, which replicates all partitions that this broker follows from one leader.
 //!
 //! It uses one connection with an incremental fetch session, and normally has a single long-polling fetch in flight.
-//! When a partition is added, it sends the next fetch early, which makes the leader answer the previous one.
+//! When a partition is added, it sends the next fetch early, so that the leader responds to the previous one.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::pin::Pin;
@@ -110,7 +110,7 @@ impl ReplicaFetcher {
 
     /// Runs until `stop` changes. Holds no connection while there is nothing to follow.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
-        let mut leader_changes = self.cluster.partitions().replicas().subscribe_leader_changes();
+        let mut leader_changes = self.cluster.partitions().replication_queues().subscribe_leader_changes();
         let mut failures = 0;
         loop {
             self.refresh_partitions();
@@ -154,7 +154,7 @@ impl ReplicaFetcher {
 
     /// Adds partitions that have started following this source and drops those that have stopped.
     fn refresh_partitions(&mut self) {
-        for partition in self.cluster.partitions().replicas().take_new_followers(self.source) {
+        for partition in self.cluster.partitions().replication_queues().take_new_followers(self.source) {
             self.to_send.insert(partition.key());
             self.followed.insert(
                 partition.key(),
@@ -319,10 +319,10 @@ impl ReplicaFetcher {
                     continue;
                 };
                 let partition = Arc::clone(&followed.partition);
-                if let Some(throttled) =
+                if let Some(throttle) =
                     ReplicaThrottle::find(&self.cluster, ReplicationSide::Follower, key, self.cluster.node_id())
                 {
-                    throttled.record(record_bytes(&data));
+                    throttle.record(record_bytes(&data));
                 }
                 match data.error_code {
                     ErrorCode::NONE => received.push(to_fetched_partition(partition, position, data, total_bytes)),
@@ -400,7 +400,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// The leader's log is damaged at the fetch offset. Returns whether the replica has passed it with its own damaged copy.
+    /// When the leader's log is damaged here, tries the replica's set-aside copy. Returns whether that made progress.
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
         if followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset) {
@@ -422,14 +422,14 @@ impl ReplicaFetcher {
 
     /// Schedules the partition for the next request if its position has changed.
     fn on_applied(&mut self, partition: &Partition, position: FetchPosition, response: LeaderResponse) {
-        let is_same = partition.next_fetch(self.source, self.incarnation()) == Some(position);
+        let is_position_unchanged = partition.next_fetch(self.source, self.incarnation()) == Some(position);
         let has_records_response = matches!(response, LeaderResponse::Records { .. });
         let key = partition.key();
         let Some(followed) = self.followed.get_mut(&key) else { return };
         if partition.has_waiting_consumers() {
             self.with_waiting_consumers.insert(key);
         }
-        match (has_records_response, is_same) {
+        match (has_records_response, is_position_unchanged) {
             (true, true) => followed.errors = FetchFailures::default(),
             (true, false) => {
                 followed.errors = FetchFailures::default();
@@ -445,7 +445,7 @@ impl ReplicaFetcher {
     /// until the delay has passed.
     fn schedule_fetch(&mut self, key: PartitionKey) {
         let wait = ReplicaThrottle::find(&self.cluster, ReplicationSide::Follower, key, self.cluster.node_id())
-            .and_then(|throttled| throttled.delay());
+            .and_then(|throttle| throttle.delay());
         let Some(wait) = wait else {
             self.to_send.insert(key);
             return;

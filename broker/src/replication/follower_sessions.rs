@@ -240,7 +240,7 @@ mod tests {
     /// A request number later than any other.
     const LAST: u64 = u64::MAX;
 
-    fn wanted(partition: i32, fetch_offset: i64) -> FetchTarget {
+    fn target(partition: i32, fetch_offset: i64) -> FetchTarget {
         let topic = TopicKey::Id(Uuid::ZERO);
         FetchTarget {
             topic,
@@ -252,15 +252,15 @@ mod tests {
         }
     }
 
-    fn request(session_id: i32, epoch: i32, wanted: Vec<FetchTarget>) -> FollowerSessionRequest {
-        FollowerSessionRequest { broker_id: FOLLOWER, session_id, epoch, targets: wanted, forgotten: Vec::new() }
+    fn request(session_id: i32, epoch: i32, targets: Vec<FetchTarget>) -> FollowerSessionRequest {
+        FollowerSessionRequest { broker_id: FOLLOWER, session_id, epoch, targets, forgotten: Vec::new() }
     }
 
     /// The changed partitions and their fetch offsets, in read order.
     fn changed_partitions(session: &FollowerSession) -> Vec<(i32, i64)> {
         let mut partitions = HashSet::new();
         session.feed().take(&mut partitions);
-        session.fetch_targets(&partitions, LAST).iter().map(|wanted| (wanted.partition, wanted.fetch_offset)).collect()
+        session.fetch_targets(&partitions, LAST).iter().map(|target| (target.partition, target.fetch_offset)).collect()
     }
 
     fn offsets(high_watermark: i64, log_end: i64, has_records: bool) -> SentOffsets {
@@ -271,7 +271,7 @@ mod tests {
     fn only_changed_partitions_are_read() {
         let sessions = FollowerSessions::new(1);
         let SessionFetch { session, is_incremental, .. } =
-            sessions.start_fetch(request(0, 0, vec![wanted(0, 5), wanted(1, 7)])).unwrap();
+            sessions.start_fetch(request(0, 0, vec![target(0, 5), target(1, 7)])).unwrap();
         assert!(!is_incremental && changed_partitions(&session).is_empty());
         let (first, second) = ((Uuid::ZERO, 0), (Uuid::ZERO, 1));
         assert!(
@@ -289,7 +289,7 @@ mod tests {
         // The partition stays pending until the follower's fetch offset passes the records.
         assert!(session.record_response(first, offsets(5, 6, true), LAST));
         assert_eq!(changed_partitions(&session), [(0, 5)]);
-        let same = sessions.start_fetch(request(session.id(), 1, vec![wanted(0, 6)])).unwrap();
+        let same = sessions.start_fetch(request(session.id(), 1, vec![target(0, 6)])).unwrap();
         assert!(same.is_incremental && same.session.id() == session.id());
         assert!(session.record_response(first, offsets(6, 6, false), LAST) && changed_partitions(&session).is_empty());
     }
@@ -297,30 +297,30 @@ mod tests {
     #[test]
     fn wrong_ids_and_epochs_are_rejected_and_a_new_session_replaces_the_old() {
         let sessions = FollowerSessions::new(1);
-        let first = sessions.start_fetch(request(0, 0, vec![wanted(0, 5)])).unwrap();
+        let first = sessions.start_fetch(request(0, 0, vec![target(0, 5)])).unwrap();
         let old = Arc::clone(&first.session);
         let error_for = |id, epoch| sessions.start_fetch(request(id, epoch, Vec::new())).err();
         assert_eq!(error_for(old.id(), 2), Some(ErrorCode::INVALID_FETCH_SESSION_EPOCH));
         assert!(!first.is_superseded());
-        let second = sessions.start_fetch(request(0, 0, vec![wanted(0, 5)])).unwrap();
+        let second = sessions.start_fetch(request(0, 0, vec![target(0, 5)])).unwrap();
         assert!(first.is_superseded() && !second.is_superseded(), "only the latest fetch waits");
         let new = &second.session;
         assert!(new.id() != old.id() && new.id() > 0);
         assert_eq!(error_for(old.id(), 1), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
         let third = sessions.start_fetch(request(new.id(), 1, Vec::new())).unwrap();
         assert!(second.is_superseded() && !third.is_superseded());
-        let none = sessions.start_fetch(request(new.id(), -1, vec![wanted(0, 5)])).unwrap().session;
-        assert_eq!(none.id(), 0);
+        let sessionless = sessions.start_fetch(request(new.id(), -1, vec![target(0, 5)])).unwrap().session;
+        assert_eq!(sessionless.id(), 0);
         assert_eq!(error_for(new.id(), 1), Some(ErrorCode::FETCH_SESSION_ID_NOT_FOUND));
     }
 
     #[test]
     fn superseded_fetch_does_not_change_newer_positions() {
         let sessions = FollowerSessions::new(1);
-        let id = sessions.start_fetch(request(0, 0, vec![wanted(0, 5), wanted(1, 7)])).unwrap().session.id();
+        let id = sessions.start_fetch(request(0, 0, vec![target(0, 5), target(1, 7)])).unwrap().session.id();
         let (both, key) = (HashSet::from([(Uuid::ZERO, 0), (Uuid::ZERO, 1)]), (Uuid::ZERO, 0));
         let before = sessions.start_fetch(request(id, 1, Vec::new())).unwrap();
-        let after = sessions.start_fetch(request(id, 2, vec![wanted(0, 6)])).unwrap();
+        let after = sessions.start_fetch(request(id, 2, vec![target(0, 6)])).unwrap();
         assert_eq!(before.fetch_targets(&both).len(), 1, "the follower would ignore the other partition");
         before.forget(key);
         assert!(!before.record_response(key, offsets(6, 6, false)));

@@ -22,7 +22,7 @@ const PARTITIONS_PER_COMMAND: usize = 1_000;
 
 /// Runs until `stop` changes. Sleeps while all replicas are in sync.
 pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let queues = cluster.partitions().replicas();
+    let queues = cluster.partitions().replication_queues();
     let mut next_lag_check = None;
     let (mut failed, mut next_retry): (Vec<Arc<Partition>>, _) = (Vec::new(), None);
     loop {

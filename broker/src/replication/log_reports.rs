@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use state::cluster::{
-    Finding, Image, LeaderlessReason, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState,
+    Image, LeaderlessReason, LogReport, LogSummary, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaFinding,
     ReplicaReport, Topic,
 };
 use tokio::time::Instant;
@@ -16,11 +16,11 @@ use crate::cluster::Cluster;
 use crate::partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
 /// A replica that may have lost unflushed records waits this many session timeouts for the others; any other waits one.
-const POWER_LOSS_SESSIONS: u32 = 5;
+const POWER_LOSS_WAIT_SESSION_TIMEOUTS: u32 = 5;
 
 #[derive(Default)]
 pub(super) struct LogReporter {
-    /// When this broker was first in service.
+    /// When this broker first became active (unfenced).
     active_since: Option<Instant>,
     /// The last logged reason for each partition that stays without a leader.
     logged: BTreeMap<PartitionKey, LeaderlessReason>,
@@ -36,12 +36,12 @@ struct ReplicaProblems {
 /// Checks the last batch of each log that takes part in an election, and reports implausible logs as corrupt.
 async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, i64> {
     let node_id = cluster.node_id();
-    if leaderless(&image, node_id).next().is_none() {
+    if leaderless_partitions(&image, node_id).next().is_none() {
         return BTreeMap::new();
     }
     let check_all = move |partitions: &Partitions| {
         let mut found = BTreeMap::new();
-        for (topic, index, state) in leaderless(&image, node_id) {
+        for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let Some(partition) = partitions.get_open(topic.id, index) else { continue };
             // The scrubber reports a log that cannot be read.
             let Ok(Some(offset)) = partition.log().first_implausible_offset(state.leader_epoch) else { continue };
@@ -58,7 +58,7 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
 }
 
 /// The partitions without a leader of which `node_id` has a replica.
-fn leaderless(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>, i32, &PartitionState)> {
+fn leaderless_partitions(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>, i32, &PartitionState)> {
     let topics = image.topics().filter(|_| image.metadata_version() >= MetadataVersion::V2);
     let all = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, state)| (topic, index, state)));
     // A member of the ELR is elected without a report as soon as it is unfenced.
@@ -69,7 +69,7 @@ fn leaderless(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>,
 
 /// A partition of `node_id` that is about to elect a leader, if there is one.
 pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
-    let mut all = leaderless(image, node_id);
+    let mut all = leaderless_partitions(image, node_id);
     let (topic, index, _) =
         all.find(|(_, _, state)| image.leaderless_reason(state) == Some(LeaderlessReason::Collecting))?;
     Some(format!("{}-{index}", topic.name))
@@ -83,8 +83,8 @@ impl LogReporter {
             self.active_since.get_or_insert_with(Instant::now);
         }
         // The next leader may be elected for records that only this log has, so they must be durable.
-        let open =
-            leaderless(&image, node_id).filter_map(|(topic, index, _)| cluster.partitions().get_open(topic.id, index));
+        let open = leaderless_partitions(&image, node_id)
+            .filter_map(|(topic, index, _)| cluster.partitions().get_open(topic.id, index));
         flush_all(
             &open.filter(|partition| !partition.meets_durability() && !partition.is_offline()).collect::<Vec<_>>(),
         )
@@ -93,12 +93,12 @@ impl LogReporter {
         let implausible = find_implausible(cluster, Arc::clone(&image)).await;
         let problems = ReplicaProblems { offline: cluster.partitions().offline_replicas(), implausible };
         let (mut reports, mut logged, mut any_leaderless) = (Vec::new(), BTreeMap::new(), false);
-        for (topic, index, state) in leaderless(&image, node_id) {
+        for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let key = (topic.id, index);
             any_leaderless = true;
             let Some(report) = self.build_report(cluster, key, state, &problems) else { continue };
             if state.log_election.report_of(node_id) != Some(&report) {
-                let finding = Finding::Log { leader_epoch: state.leader_epoch, report };
+                let finding = ReplicaFinding::Log { leader_epoch: state.leader_epoch, report };
                 reports.push(ReplicaReport { partition: partition_id(key), finding });
             } else if let Some(reason) =
                 image.leaderless_reason(state).filter(|reason| *reason != LeaderlessReason::Collecting)
@@ -139,7 +139,7 @@ impl LogReporter {
         let broker_id = cluster.node_id();
         let lost_power = state.log_election.loss_of(broker_id) == Some(Loss::Unflushed);
         let wait = Duration::from_millis(cluster.config().session_timeout_ms)
-            * if lost_power { POWER_LOSS_SESSIONS } else { 1 };
+            * if lost_power { POWER_LOSS_WAIT_SESSION_TIMEOUTS } else { 1 };
         let has_waited = self.active_since.is_some_and(|since| since.elapsed() >= wait);
         Some(LogReport { broker_id, log, is_damaged, has_waited })
     }

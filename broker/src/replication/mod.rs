@@ -40,7 +40,7 @@ pub(crate) fn start(cluster: Arc<Cluster>, stop: watch::Receiver<bool>) {
 
 /// Starts a fetcher for each broker that leads a locally followed partition.
 async fn spawn_fetchers(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let queues = cluster.partitions().replicas();
+    let queues = cluster.partitions().replication_queues();
     let (mut leader_changes, mut started) = (queues.subscribe_leader_changes(), BTreeSet::new());
     loop {
         for source in queues.pending_leaders() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use state::cluster::{Finding, Image, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaReport};
+use state::cluster::{Image, Loss, MetadataVersion, NO_LEADER, PartitionState, ReplicaFinding, ReplicaReport};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -27,15 +27,15 @@ pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver
         partitions.finish_repairs();
         // Neither a rename nor a truncation is durable in a directory whose flush has failed.
         if partitions.log_dir().state().offline().is_none() {
-            close_corrupt(&cluster).await;
-            repair_offline(&cluster).await;
+            take_corrupt_replicas_offline(&cluster).await;
+            repair_offline_replicas(&cluster).await;
         }
         dispute_leaders(&cluster).await;
         let is_electing = reporter.report(&cluster).await;
         let is_pending = is_electing || partitions.offline_count() > 0 || !partitions.corrupt_replicas().is_empty();
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
-            () = partitions.replicas().repair_requested() => {}
+            () = partitions.replication_queues().repair_requested() => {}
             () = sleep(RETRY_INTERVAL), if is_pending => {}
             _ = stop.changed() => return,
         }
@@ -47,7 +47,7 @@ fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> 
 }
 
 /// Takes corrupt replicas offline if their partition can spare them. The last in-sync replica keeps serving.
-async fn close_corrupt(cluster: &Arc<Cluster>) {
+async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
     let node_id = cluster.node_id();
     for key in cluster.partitions().corrupt_replicas() {
         let image = cluster.image();
@@ -55,11 +55,11 @@ async fn close_corrupt(cluster: &Arc<Cluster>) {
         else {
             continue;
         };
-        let is_released = match state.isr.contains(&node_id) {
+        let can_go_offline = match state.isr.contains(&node_id) {
             true => may_leave_isr(&image, state, node_id) && leave_isr(cluster, key).await == Ok(1),
             false => state.leader != NO_LEADER,
         };
-        if is_released {
+        if can_go_offline {
             cluster.partitions().run_disk_work(move |partitions| partitions.take_offline(key)).await;
         }
     }
@@ -82,7 +82,7 @@ async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, E
 }
 
 /// Reports new losses to the controller, and repairs the replicas whose loss it has recorded.
-async fn repair_offline(cluster: &Arc<Cluster>) {
+async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
     let (image, node_id) = (cluster.image(), cluster.node_id());
     let (mut unreported, mut reported) = (Vec::new(), Vec::new());
     for (key, stage) in cluster.partitions().offline_replicas() {
@@ -99,7 +99,7 @@ async fn repair_offline(cluster: &Arc<Cluster>) {
         let assess = move |partitions: &Partitions| {
             let report = |key: PartitionKey| {
                 let loss: Loss = partitions.assess_loss(image.topic_by_id(key.0)?, key.1);
-                Some(ReplicaReport { partition: partition_id(key), finding: Finding::Loss(loss) })
+                Some(ReplicaReport { partition: partition_id(key), finding: ReplicaFinding::Loss(loss) })
             };
             unreported.into_iter().filter_map(report).collect::<Vec<_>>()
         };
@@ -115,8 +115,8 @@ async fn repair_offline(cluster: &Arc<Cluster>) {
 async fn dispute_leaders(cluster: &Arc<Cluster>) {
     let report = |(key, leader_epoch)| ReplicaReport {
         partition: partition_id(key),
-        finding: Finding::LeaderLacksRecords { leader_epoch },
+        finding: ReplicaFinding::LeaderLacksRecords { leader_epoch },
     };
-    let reports: Vec<_> = cluster.partitions().replicas().take_disputes().into_iter().map(report).collect();
+    let reports: Vec<_> = cluster.partitions().replication_queues().take_disputes().into_iter().map(report).collect();
     send_reports(cluster, &reports).await;
 }

@@ -12,7 +12,7 @@ use storage::spill::DecompressError;
 use tokio::sync::Mutex;
 use tracing::warn;
 
-use crate::error::PartitionError;
+use crate::error::CoordinatorLoadError;
 use crate::memory::{Memory, StateAccount, StateKind};
 use crate::panics;
 use crate::partition::Partition;
@@ -85,7 +85,7 @@ impl LoadedState {
     ///
     /// # Errors
     /// If the log cannot be read or is corrupt.
-    pub(super) async fn catch_up(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), PartitionError> {
+    pub(super) async fn catch_up(self: &Arc<Self>, partition: &Arc<Partition>) -> Result<(), CoordinatorLoadError> {
         if self.next_offset.load(Ordering::Acquire) >= partition.high_watermark() {
             return Ok(());
         }
@@ -101,7 +101,7 @@ impl LoadedState {
             let (loaded, log) = (Arc::clone(self), Arc::clone(partition));
             // Applying many schemas is slow, so keep it off the async workers.
             let applied = panics::spawn_blocking(move || loaded.apply_records(&records, end, &log));
-            let read_to = applied.await.unwrap_or(Err(PartitionError::Closed))?;
+            let read_to = applied.await.unwrap_or(Err(CoordinatorLoadError::Closed))?;
             if read_to <= next {
                 // Compaction has removed every record up to `end`.
                 self.advance_to(end, partition);
@@ -110,12 +110,13 @@ impl LoadedState {
     }
 
     /// Applies the batches below `end`. Returns the next offset to read.
-    fn apply_records(&self, records: &Records, end: i64, partition: &Partition) -> Result<i64, PartitionError> {
-        let mut registry = self.registry.write().map_err(|_| PartitionError::Closed)?;
+    fn apply_records(&self, records: &Records, end: i64, partition: &Partition) -> Result<i64, CoordinatorLoadError> {
+        let mut registry = self.registry.write().map_err(|_| CoordinatorLoadError::Closed)?;
         for chunk in records.chunks() {
             for batch in records::batches(chunk) {
                 let offset = self.next_offset.load(Ordering::Acquire);
-                let damaged = |reason: String| PartitionError::from(partition.log().corrupt_error(offset, reason));
+                let damaged =
+                    |reason: String| CoordinatorLoadError::from(partition.log().corrupt_error(offset, reason));
                 let batch = batch.map_err(|error| damaged(error.to_string()))?;
                 if batch.next_offset() > end {
                     return Ok(offset);
@@ -172,7 +173,7 @@ mod tests {
     use crate::schema_registry::RawRequest;
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn a_panic_fails_one_request_and_a_half_applied_state_is_reloaded() {
+    async fn panic_fails_one_request_and_half_applied_state_is_reloaded() {
         let dir = tempfile::tempdir().unwrap();
         let set = vec!["listeners=PLAINTEXT://127.0.0.1:0".to_owned(), format!("log.dirs={}", dir.path().display())];
         let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
@@ -192,7 +193,7 @@ mod tests {
         assert!(registry.handle(&register("int"), caller).await.body.contains(r#""id":1"#));
 
         let loaded = lock(&registry.loaded).clone().unwrap();
-        let outcome = registry.workers.run(&loaded, &register("long"), || panic!("injected panic")).await;
+        let outcome = registry.work_queues.run(&loaded, &register("long"), || panic!("injected panic")).await;
         assert!(matches!(outcome, Outcome::Respond(response) if response.status == 500) && !loaded.is_poisoned());
         let applied: Result<(), _> = panics::contain(|| {
             let mut state = loaded.registry.write().unwrap();

@@ -3,8 +3,8 @@
 //!
 //! No state is loaded until the first request. The topic is then read to its end, and new records are applied before
 //! each response. Only the leader of the topic's single partition writes, one request at a time, so that no id is
-//! issued twice. Other brokers answer immutable lookups locally and forward everything else to the leader. If the
-//! leader is unavailable, they answer reads from their local state.
+//! issued twice. Other brokers serve immutable lookups locally and forward everything else to the leader. If the
+//! leader is unavailable, they serve reads from their local state.
 
 mod limits;
 mod loaded_state;
@@ -12,7 +12,7 @@ mod other_writers;
 mod permissions;
 mod raw_request;
 mod validation;
-mod workers;
+mod work_queues;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,15 +32,15 @@ use tracing::warn;
 use crate::authz::{AccessControl, Caller};
 use crate::cluster::Cluster;
 use crate::coordinator::GroupCoordinators;
-use crate::error::PartitionError;
+use crate::error::CoordinatorLoadError;
 use crate::mutex::lock;
 use crate::panics::uncontained;
 use crate::partition::Partition;
 use loaded_state::LoadedState;
-use workers::WorkQueues;
+use work_queues::WorkQueues;
 
 pub(crate) use raw_request::{RawRequest, encode_response};
-pub(crate) use workers::internal_error;
+pub(crate) use work_queues::internal_error;
 
 /// How long a request waits for a broker that can handle it. This is longer than a leader failover.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,7 +60,7 @@ pub(crate) struct SchemaRegistry {
     write_lock: Arc<Mutex<()>>,
     /// Limits concurrent batch decompression.
     decompression_permits: Semaphore,
-    workers: WorkQueues,
+    work_queues: WorkQueues,
 }
 
 /// A handle to the loaded schemas, for decoding many records.
@@ -100,9 +100,9 @@ enum Access {
 /// The request cannot be handled now and should be retried.
 struct RetryLater;
 
-impl From<PartitionError> for RetryLater {
-    fn from(error: PartitionError) -> RetryLater {
-        if !matches!(error, PartitionError::Closed) {
+impl From<CoordinatorLoadError> for RetryLater {
+    fn from(error: CoordinatorLoadError) -> RetryLater {
+        if !matches!(error, CoordinatorLoadError::Closed) {
             warn!(%error, "failed to read the _schemas topic");
         }
         RetryLater
@@ -117,13 +117,13 @@ impl SchemaRegistry {
             loaded: std::sync::Mutex::default(),
             write_lock: Arc::default(),
             decompression_permits: Semaphore::new(CONCURRENT_DECOMPRESSIONS_MAX),
-            workers: WorkQueues::new(),
+            work_queues: WorkQueues::new(),
         }
     }
 
     /// Whether a request for `path` is expected to have a large response.
     pub(crate) fn has_large_response(&self, path: &str) -> bool {
-        self.workers.has_large_response(path)
+        self.work_queues.has_large_response(path)
     }
 
     /// Handles a client's request, retrying until `REQUEST_TIMEOUT` elapses.
@@ -222,7 +222,7 @@ impl SchemaRegistry {
                 self.wait_until_committed(partition).await?;
                 loaded.catch_up(partition).await?;
                 match self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
-                    Outcome::Respond(settled) => response = settled,
+                    Outcome::Respond(retried) => response = retried,
                     _ => return Err(RetryLater),
                 }
             }
@@ -341,7 +341,7 @@ impl SchemaRegistry {
         caller: Caller<'_>,
         access: Access,
     ) -> Outcome {
-        self.workers.run(loaded, raw_request, || self.execute_blocking(loaded, raw_request, caller, access)).await
+        self.work_queues.run(loaded, raw_request, || self.execute_blocking(loaded, raw_request, caller, access)).await
     }
 
     fn execute_blocking(
@@ -355,7 +355,7 @@ impl SchemaRegistry {
             let reason = "Mode changes are not allowed: ottla.registry.mode.mutability is false";
             return Outcome::Respond(Response::error(422, 42205, reason));
         }
-        let authorizer = self.cluster.access();
+        let authorizer = self.cluster.access_control();
         let registry = loaded.registry();
         let handle = |request: &registry::Request<'_>| {
             limits::handle(&registry, request, access == Access::ReadWrite, &loaded.account, self.cluster.memory())

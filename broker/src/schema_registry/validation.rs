@@ -73,7 +73,7 @@ impl SchemaRegistry {
                 continue;
             }
             if let Entry::Vacant(unknown) = subjects.entry(id) {
-                unknown.insert(self.subjects_of(id, api_key).await?);
+                unknown.insert(self.subjects_for_schema(id, api_key).await?);
             }
             let is_match =
                 |subject: &String| strategy.is_none_or(|strategy| part.matches_subject(strategy, topic, subject));
@@ -97,7 +97,7 @@ impl SchemaRegistry {
     }
 
     /// Returns the subjects under which a schema is registered; empty for an unknown id.
-    async fn subjects_of(&self, id: SchemaId, api_key: i16) -> Result<Vec<String>, AppendFailure> {
+    async fn subjects_for_schema(&self, id: SchemaId, api_key: i16) -> Result<Vec<String>, AppendFailure> {
         #[derive(Deserialize)]
         struct ContextId {
             context: String,

@@ -20,6 +20,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
+use super::connection_stats::CONNECTION_STATS;
 use super::frame_reader::FrameReader;
 use super::poll_once::now_or_never;
 use super::protocol_mismatch::{ProtocolMismatch, sniff};
@@ -28,7 +29,6 @@ use super::response_queue::{QueuedResponse, ResponseQueue};
 use super::socket_writer::{CountedSocket, WriteHalf};
 use super::tls_halves::split;
 use super::tls_handshake::{AcceptedTls, HandshakeFailure, accept_tls};
-use super::traffic::TRAFFIC;
 use crate::authn::Authenticator;
 use crate::broker::Broker;
 use crate::context::ConnectionInfo;
@@ -99,7 +99,7 @@ async fn serve_tls(
     }
     // With SASL, the principal comes from SASL and not from the client certificate.
     if info.session.is_none() {
-        match authenticator.principal_of(certificate.as_deref()) {
+        match authenticator.certificate_principal(certificate.as_deref()) {
             Ok(principal) => info.set_principal(principal),
             Err(reason) => return authenticator.reject(peer, &reason),
         }
@@ -197,13 +197,14 @@ async fn admit<R: ReadHalf, W: WriteHalf + Send>(
 /// Logs a protocol mismatch and returns the bytes to send before closing.
 fn report_mismatch(broker: &Broker, info: &ConnectionInfo, mismatch: ProtocolMismatch) -> &'static [u8] {
     match mismatch {
-        ProtocolMismatch::Tls => TRAFFIC.tls.add(1),
-        ProtocolMismatch::Http => TRAFFIC.http.add(1),
-        ProtocolMismatch::Plaintext => TRAFFIC.plaintext.add(1),
+        ProtocolMismatch::Tls => CONNECTION_STATS.tls.add(1),
+        ProtocolMismatch::Http => CONNECTION_STATS.http.add(1),
+        ProtocolMismatch::Plaintext => CONNECTION_STATS.plaintext.add(1),
     }
-    if let Some(untold) = info.authenticator.record_protocol_mismatch(info.peer) {
-        let (remedy, untold) = (mismatch.remedy(&info.listener, &broker.config()), (untold > 0).then_some(untold));
-        warn!(client = %info.peer, listener = %info.listener.name, untold, "connection closed: {remedy}");
+    if let Some(suppressed) = info.authenticator.record_protocol_mismatch(info.peer) {
+        let (remedy, suppressed) =
+            (mismatch.remedy(&info.listener, &broker.config()), (suppressed > 0).then_some(suppressed));
+        warn!(client = %info.peer, listener = %info.listener.name, untold = suppressed, "connection closed: {remedy}");
     }
     mismatch.reply()
 }
@@ -353,7 +354,7 @@ fn log_close(info: &ConnectionInfo, error: &ReadError) {
                 "connection closed: timed out reading the rest of a request; check the client and the network"
             )
         }
-        ReadError::Truncated { announced, got } => {
+        ReadError::Truncated { announced, received: got } => {
             warn!(%client, %listener, announced, got, "connection closed by the client in the middle of a request")
         }
         ReadError::NegativeSize(size) => {

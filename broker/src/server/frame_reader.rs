@@ -23,8 +23,8 @@ use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
 use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
-/// The smallest buffer for a request that does not fit into a block. An unauthenticated connection gets it without asking the
-/// budget, because it has no spill file to fall back on.
+/// The smallest buffer for a request that does not fit into a block. For an unauthenticated connection it is not
+/// charged to the budget, because there is no spill file to fall back on.
 const FIRST_STEP_BYTES: usize = 16 * 1024;
 /// The size of the per-thread block, which is every request's first buffer. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
@@ -107,7 +107,9 @@ impl<S: ReadHalf> FrameReader<S> {
                 return Box::pin(self.finish_spilled()).await;
             }
             self.fill(STALL_TIMEOUT, true).await.map_err(|error| match error {
-                ReadError::Closed => ReadError::Truncated { announced: size, got: self.buffer.len().saturating_sub(4) },
+                ReadError::Closed => {
+                    ReadError::Truncated { announced: size, received: self.buffer.len().saturating_sub(4) }
+                }
                 other => other,
             })?;
         }
@@ -159,8 +161,8 @@ impl<S: ReadHalf> FrameReader<S> {
         let predicted =
             (self.buffer.len() * GROWTH_FACTOR).max(FIRST_STEP_BYTES).max(self.last_bytes.min(MAX_PREDICTED_BYTES));
         let target = frame_bytes.min(predicted);
-        let free_bytes = if self.memory.is_some() { BLOCK_BYTES } else { FIRST_STEP_BYTES };
-        if target <= free_bytes {
+        let uncharged_bytes = if self.memory.is_some() { BLOCK_BYTES } else { FIRST_STEP_BYTES };
+        if target <= uncharged_bytes {
             return self.allocate(target);
         }
         let permit = self.permit.get_or_insert_with(|| BytePermit::empty(Arc::clone(&self.budget)));
@@ -227,7 +229,7 @@ impl<S: ReadHalf> FrameReader<S> {
             Err(_) => Err(ReadError::Idle { mid_frame }),
             Ok(Err(error)) => Err(ReadError::Io(error)),
             Ok(Ok(0)) if self.buffer.is_empty() || mid_frame => Err(ReadError::Closed),
-            Ok(Ok(0)) => Err(ReadError::Truncated { announced: 0, got: self.buffer.len() }),
+            Ok(Ok(0)) => Err(ReadError::Truncated { announced: 0, received: self.buffer.len() }),
             Ok(Ok(_)) => Ok(()),
         }
     }

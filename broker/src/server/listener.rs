@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tracing::warn;
 
 use super::connection;
-use super::traffic::TRAFFIC;
+use super::connection_stats::CONNECTION_STATS;
 use crate::authn::Authenticator;
 use crate::broker::Broker;
 use crate::config::Listener;
@@ -128,12 +128,12 @@ async fn accept(
             }
         };
         let Some(slot) = broker.connections().admit(peer.ip(), &broker.config()) else {
-            TRAFFIC.rejected.add(1);
+            CONNECTION_STATS.rejected.add(1);
             warn!(client = %peer, "connection refused: max.connections or max.connections.per.ip reached");
             continue;
         };
         if let Some(delay) = broker.quotas().record_connection(peer.ip(), broker.clock().now().monotonic_ms) {
-            TRAFFIC.throttled.add(1);
+            CONNECTION_STATS.throttled.add(1);
             let ms = delay.as_millis() as u64;
             warn!(
                 client = %peer, ms,
@@ -147,7 +147,7 @@ async fn accept(
             });
             continue;
         }
-        TRAFFIC.accepted.add(1);
+        CONNECTION_STATS.accepted.add(1);
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
         // Limit only unsent data. Limiting in-flight data too (SO_SNDBUF) halves the throughput with many consumers.

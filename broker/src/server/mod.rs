@@ -1,6 +1,7 @@
 //! The network layer: accepts connections, reads request frames and writes responses in order.
 
 mod connection;
+mod connection_stats;
 mod frame_reader;
 mod listener;
 mod poll_once;
@@ -14,7 +15,6 @@ mod tls_halves;
 mod tls_handshake;
 mod tls_read_buffer;
 mod tls_stream;
-mod traffic;
 
+pub(crate) use connection_stats::CONNECTION_STATS;
 pub(crate) use listener::{BoundListener, bind, bind_tcp, serve};
-pub(crate) use traffic::TRAFFIC;

@@ -34,10 +34,10 @@ impl ReadHalf for OwnedReadHalf {
 pub(crate) enum ReadError {
     /// The peer closed between frames.
     Closed,
-    /// The peer closed mid-frame, after sending `got` of `announced` bytes.
+    /// The peer closed mid-frame, after sending `received` of `announced` bytes.
     Truncated {
         announced: usize,
-        got: usize,
+        received: usize,
     },
     /// The read timed out, either within a frame or between frames.
     Idle {

@@ -79,12 +79,12 @@ impl<W: WriteHalf> ResponseQueue<W> {
     }
 
     /// Queues the response to the latest request.
-    pub(crate) fn push(&mut self, slot: QueuedResponse) {
-        match slot {
+    pub(crate) fn push(&mut self, queued: QueuedResponse) {
+        match queued {
             QueuedResponse::Ready(response) if self.queue.is_empty() && !self.out.is_broken => {
                 self.out.extend(response)
             }
-            slot => self.queue.push_back(slot),
+            queued => self.queue.push_back(queued),
         }
     }
 
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_are_one_long_buffer() {
+    fn chunks_behave_as_one_contiguous_buffer() {
         let mut chunks = Chunks::default();
         chunks.extend(vec![Bytes::from_static(b"ab"), Bytes::new(), Bytes::from_static(b"cde")]);
         assert_eq!(chunks.remaining(), 5);
@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_dropped_response_ends_the_connection_after_those_before_it() {
+    async fn dropped_response_closes_the_connection_after_earlier_responses() {
         let mut responses = ResponseQueue::new(Vec::new(), TIMEOUT);
         responses.push(QueuedResponse::Ready(response("a")));
         responses.push(QueuedResponse::Pending(Box::pin(async { EncodedResponse::new() })));

@@ -51,7 +51,7 @@ impl SpilledFrame {
                 match now_or_never(stream.read_buf(&mut piece)).await {
                     None => break,
                     Some(Ok(0)) => {
-                        return Err(ReadError::Truncated { announced: self.size_bytes, got: self.received_bytes });
+                        return Err(ReadError::Truncated { announced: self.size_bytes, received: self.received_bytes });
                     }
                     Some(Ok(_)) => {}
                     Some(Err(error)) => return Err(ReadError::Io(error)),

@@ -112,7 +112,7 @@ fn to_failure(error: io::Error, sni_name: Option<&str>, tls: &ServerTls) -> Hand
     }
 }
 
-/// Describes a failure and its remedy. `sni_name` is the SNI name.
+/// Describes a failure and its remedy.
 fn explain(reason: &Error, sni_name: Option<&str>, tls: &ServerTls) -> String {
     use AlertDescription as Alert;
     match reason {

@@ -80,10 +80,10 @@ impl TlsReadBuffer {
                 (self.buffer, self.plaintext, self.ciphertext) = (scratch, 0..0, 0..partial_bytes + count);
                 Poll::Ready(Ok(()))
             }
-            nothing => {
+            not_read => {
                 return_scratch(scratch);
                 // EOF without close_notify may be a truncation by a third party.
-                ready!(nothing)?;
+                ready!(not_read)?;
                 Poll::Ready(Err(ErrorKind::UnexpectedEof.into()))
             }
         }

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bad_record_gets_its_fatal_alert_and_no_close_notify() {
+    async fn invalid_record_gets_a_fatal_alert_and_no_close_notify() {
         use tokio_rustls::rustls::AlertDescription::{BadRecordMac, DecodeError, RecordOverflow, UnexpectedMessage};
         let forged = [&[23, 3, 3, 0, 32][..], &[7; 32]].concat();
         for (record, alert) in [

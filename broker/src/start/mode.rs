@@ -1,10 +1,10 @@
-//! Decides at startup whether a node is standalone or a member, and lets the only voter change from one to the other.
+//! Decides at startup whether a node is standalone or a member, and lets a sole voter switch modes.
 
 use std::future::pending;
 use std::io;
 use std::path::Path;
 
-use raft::{PeerCheck, RaftError};
+use raft::{PeerAuthn, RaftError};
 use state::cluster::Image;
 use storage::{LogDir, OsDisk, files};
 use tokio::task::spawn_blocking;
@@ -14,7 +14,7 @@ use super::ports::bind_controllers;
 use super::{BrokerError, prepare_certificates};
 use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
-/// Exists in the data directory of an only voter once another node has asked to join it.
+/// Exists in the data directory of a sole voter once another node has requested to join it.
 const JOINED_FILE: &str = "ottla-joined";
 
 /// The settings that a node starts with.
@@ -25,7 +25,7 @@ pub(super) struct StartupMode {
     pub(super) is_joinable: bool,
 }
 
-/// Reads the metadata log only if the node has one role, names another node, or has been joined.
+/// Chooses the mode. Reads the metadata log only if the node has one role, names another node, or has been joined.
 pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     let config = resolve(&source)?;
     let (source, config, layout) = blocking(move || {
@@ -38,7 +38,7 @@ pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerEr
         ClusterLayout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
             return Ok(StartupMode { source, config, is_joinable: true });
         }
-        ClusterLayout::Listed => identify_local_node(source).await?,
+        ClusterLayout::MultiVoter => identify_local_node(source).await?,
         ClusterLayout::OnlyVoter | ClusterLayout::Dependent => reconcile(source, &config, layout).await?,
     };
     let loaded = config;
@@ -52,7 +52,7 @@ pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerEr
         reject_partitions_on_controller(config.data_dir())?;
     }
     let mut source = source;
-    source.checks_node_addresses = config.peer_check() == PeerCheck::Address;
+    source.checks_node_addresses = config.peer_check() == PeerAuthn::Address;
     Ok(StartupMode { source, config, is_joinable: false })
 }
 
@@ -69,7 +69,7 @@ async fn reconcile(
         Err(RaftError::Corrupt { .. }) => None,
         stored => stored?,
     };
-    // The only voter takes its standalone log into the cluster.
+    // A sole voter keeps its standalone metadata log when it becomes a cluster member.
     let stored = stored.filter(|stored| !(stored.is_standalone && layout == ClusterLayout::OnlyVoter));
     let (source, warning) = source.reconcile(node_id, stored.as_ref()).map_err(BrokerError::Config)?;
     if let Some(warning) = warning {
@@ -88,7 +88,7 @@ fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
     )))
 }
 
-/// Resolves when another node has asked to join this standalone node and that is recorded, so that the next start is as a
+/// Resolves once another node's request to join this standalone node is recorded, so that it next starts as a
 /// member. If the node cannot be joined, this logs why and never resolves: it must keep serving in any case.
 pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: bool) {
     match listen_for_joiner(source, has_observers).await {
@@ -103,16 +103,16 @@ pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: b
 async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<(), BrokerError> {
     let config = resolve(&identify_local_node(source.into_member()).await?)?;
     if let Some(membership) = config.membership.as_deref().filter(|_| !has_observers) {
-        if config.peer_check() == PeerCheck::Address {
+        if config.peer_check() == PeerAuthn::Address {
             return Err(BrokerError::Config(
                 "clients must authenticate and nodes would not, so the controller listener stays closed; set \
                  ottla.cluster.secret to the same value on every node"
                     .to_owned(),
             ));
         }
-        let membership = membership.confined_to(&config.listeners);
-        let members = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
-        raft::wait_for_joiner(config.quorum(None), members).await?;
+        let membership = membership.with_loopback_listeners_if_local(&config.listeners);
+        let multi_node = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
+        raft::wait_for_joiner(config.quorum(None), multi_node).await?;
     }
     let path = config.data_dir().join(JOINED_FILE);
     let note = b"Other nodes have joined this node, so it starts as a cluster member.\n";
@@ -127,7 +127,7 @@ async fn identify_local_node(source: ConfigSource) -> Result<ConfigSource, Broke
     blocking(|| source.resolve_identity()).await?.map_err(BrokerError::Config)
 }
 
-/// For work that may wait for the resolver or the disk.
+/// Runs work that may block on DNS or the disk.
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
     spawn_blocking(work).await.map_err(io::Error::other)
 }

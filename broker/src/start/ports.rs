@@ -61,7 +61,7 @@ pub(super) fn bind_controllers(
         own.or(first_endpoint).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
     let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
-    Ok(MultiNodeConfig { sockets, advertised, nodes, secret, peer_check: config.peer_check(), tls })
+    Ok(MultiNodeConfig { sockets, advertised, voters: nodes, secret, peer_authn: config.peer_check(), tls })
 }
 
 /// The TLS configuration between controllers, if their listener uses TLS.
@@ -73,9 +73,9 @@ fn member_tls(
     let is_controller_listener =
         |candidate: &&Arc<ListenerCertificates>| listeners.iter().any(|listener| listener.name == candidate.listener());
     let Some(certificates) = certificates.iter().find(is_controller_listener).map(Arc::clone) else { return Ok(None) };
-    let keys = PeerCredentials::load(&membership.security, None)?;
-    let tls = |keys: &PeerCredentials| keys.get_blocking().tls.as_ref().map(|tls| tls.config());
-    let first = tls(&keys).ok_or_else(|| {
+    let credentials = PeerCredentials::load(&membership.security, None)?;
+    let tls = |credentials: &PeerCredentials| credentials.get_blocking().tls.as_ref().map(|tls| tls.config());
+    let first = tls(&credentials).ok_or_else(|| {
         format!(
             "listener {} uses TLS, but connections to other nodes are not configured for TLS",
             certificates.listener()
@@ -83,7 +83,7 @@ fn member_tls(
     })?;
     Ok(Some(MemberTls {
         server: Box::new(move || certificates.tls().config()),
-        client: Box::new(move || tls(&keys).unwrap_or_else(|| Arc::clone(&first))),
+        client: Box::new(move || tls(&credentials).unwrap_or_else(|| Arc::clone(&first))),
     }))
 }
 

@@ -1,12 +1,12 @@
-//! Registers the broker with the cluster at startup and reports any data loss since its last run.
+//! Registers the broker with the cluster at startup and reports any data loss since its last incarnation.
 
 use std::io;
 
 use protocol::{ErrorCode, Uuid};
 use raft::Quorum;
 use state::cluster::{
-    BrokerIncarnation, BrokerRegistration, Command, Finding, Listener, Loss, MetadataVersion, PartitionId,
-    RegisterBroker, ReplicaReport,
+    BrokerIncarnation, BrokerRegistration, Command, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
+    ReplicaFinding, ReplicaReport,
 };
 use storage::LogDir;
 use tracing::warn;
@@ -112,7 +112,7 @@ async fn report_power_loss(
         let local = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
         reports.extend(local.map(|(partition, _)| ReplicaReport {
             partition: PartitionId { topic_id: topic.id, partition },
-            finding: Finding::Loss(Loss::Unflushed),
+            finding: ReplicaFinding::Loss(Loss::Unflushed),
         }));
     }
     for reports in reports.chunks(REPORTS_PER_COMMAND) {

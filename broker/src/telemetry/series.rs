@@ -17,7 +17,7 @@ use super::otlp::{Attribute, Point, Sink, ValueKind};
 const SERIES_PER_CLIENT_MAX: usize = 2_000;
 /// Metrics with longer names are dropped.
 const NAME_BYTES_MAX: usize = 128;
-/// One client may use at most `1 / SHARES` of the budget, so that it cannot evict all other clients' series.
+/// One client may use at most this fraction (1/n) of the budget, so that it cannot evict all other clients' series.
 const CLIENT_BUDGET_DIVISOR: usize = 4;
 /// Attributes with longer names are dropped.
 const LABEL_NAME_BYTES_MAX: usize = 64;
@@ -42,11 +42,11 @@ pub(crate) struct Dropped {
     /// Series of the least recently active clients, evicted to make space.
     pub(crate) evicted: u64,
     /// Points dropped because of the per-client limit or the total budget.
-    pub(crate) limit: u64,
+    pub(crate) over_limit: u64,
     /// Points whose metric name is empty, too long, or already used for another metric type.
-    pub(crate) name: u64,
+    pub(crate) invalid_name: u64,
     /// Metrics that are neither gauges nor sums, and non-finite deltas.
-    pub(crate) kind: u64,
+    pub(crate) unsupported_kind: u64,
 }
 
 /// A copy of one metric family for a scrape.
@@ -74,7 +74,7 @@ struct Sample {
 #[derive(Debug)]
 struct PushingClient {
     labels: Arc<str>,
-    series: usize,
+    series_count: usize,
     /// The memory used by the client's series.
     series_bytes: usize,
     pushed_ms: u64,
@@ -124,12 +124,14 @@ impl SeriesStore {
             // If the client entry does not fit, its points are dropped too.
             if self.evict_to_fit(bytes, id) {
                 self.used_bytes += bytes;
-                self.clients
-                    .insert(id, PushingClient { labels, series: 0, series_bytes: 0, pushed_ms: now_ms, expires_ms });
+                self.clients.insert(
+                    id,
+                    PushingClient { labels, series_count: 0, series_bytes: 0, pushed_ms: now_ms, expires_ms },
+                );
             }
         }
         self.touch(id, now_ms, expires_ms);
-        PushSink { series: self, id, now_ms }
+        PushSink { store: self, id, now_ms }
     }
 
     /// Extends the client's expiry after a push, which may be empty.
@@ -154,7 +156,7 @@ impl SeriesStore {
                 let keep = is_counter || !client.is_sample_expired(sample.pushed_ms, now_ms);
                 if !keep {
                     let bytes = SERIES_BYTES + labels.len();
-                    client.series -= 1;
+                    client.series_count -= 1;
                     client.series_bytes -= bytes;
                     freed += bytes;
                 }
@@ -184,7 +186,7 @@ impl SeriesStore {
 
     /// Returns the number of series and the number of clients.
     pub(super) fn count(&self) -> (usize, usize) {
-        (self.clients.values().map(|client| client.series).sum(), self.clients.len())
+        (self.clients.values().map(|client| client.series_count).sum(), self.clients.len())
     }
 
     pub(super) fn dropped(&self) -> Dropped {
@@ -195,16 +197,16 @@ impl SeriesStore {
         let ValueKind { is_monotonic, is_delta } = point.kind;
         if is_delta && !point.value.is_finite() {
             // A non-finite delta would corrupt the running sum permanently.
-            self.dropped.kind += 1;
+            self.dropped.unsupported_kind += 1;
             return;
         }
         let Some(name) = exported_name(point.metric, is_monotonic) else {
-            self.dropped.name += 1;
+            self.dropped.invalid_name += 1;
             return;
         };
         let family = self.families.get_mut(name.as_str());
         if family.as_ref().is_some_and(|family| family.is_counter != is_monotonic) {
-            self.dropped.name += 1;
+            self.dropped.invalid_name += 1;
             return;
         }
         let key = (id, label_text(point.attributes, &CLIENT_LABELS));
@@ -224,12 +226,11 @@ impl SeriesStore {
         let family_bytes = if self.families.contains_key(name) { 0 } else { FAMILY_BYTES + name.len() };
         let bytes = SERIES_BYTES + key.1.len();
         let share_bytes = self.max_bytes / CLIENT_BUDGET_DIVISOR;
-        let is_within_client_limit = self
-            .clients
-            .get(&id)
-            .is_some_and(|client| client.series < SERIES_PER_CLIENT_MAX && client.series_bytes + bytes <= share_bytes);
+        let is_within_client_limit = self.clients.get(&id).is_some_and(|client| {
+            client.series_count < SERIES_PER_CLIENT_MAX && client.series_bytes + bytes <= share_bytes
+        });
         if !is_within_client_limit || !self.evict_to_fit(bytes + family_bytes, id) {
-            self.dropped.limit += 1;
+            self.dropped.over_limit += 1;
             return;
         }
         // The eviction may have removed the family.
@@ -239,7 +240,7 @@ impl SeriesStore {
         }
         if let (Some(family), Some(client)) = (self.families.get_mut(name), self.clients.get_mut(&id)) {
             family.series.insert(key, sample);
-            client.series += 1;
+            client.series_count += 1;
             client.series_bytes += bytes;
             self.used_bytes += bytes;
         }
@@ -270,24 +271,24 @@ impl SeriesStore {
             !is_empty
         });
         self.used_bytes = self.used_bytes.saturating_sub(freed);
-        client.series
+        client.series_count
     }
 }
 
 /// The sink for a push in progress.
 struct PushSink<'a> {
-    series: &'a mut SeriesStore,
+    store: &'a mut SeriesStore,
     id: Uuid,
     now_ms: u64,
 }
 
 impl Sink for PushSink<'_> {
     fn point(&mut self, point: &Point<'_>) {
-        self.series.record(self.id, point, self.now_ms);
+        self.store.record(self.id, point, self.now_ms);
     }
 
     fn unsupported_metric(&mut self) {
-        self.series.dropped.kind += 1;
+        self.store.dropped.unsupported_kind += 1;
     }
 }
 

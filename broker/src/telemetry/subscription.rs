@@ -24,7 +24,7 @@ const UNKNOWN: &str = "unknown";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Selector {
     InstanceId,
-    Id,
+    ClientId,
     SoftwareName,
     SoftwareVersion,
     SourceAddress,
@@ -35,7 +35,7 @@ impl Selector {
     fn from_name(name: &str) -> Option<Selector> {
         match name {
             "client_instance_id" => Some(Selector::InstanceId),
-            "client_id" => Some(Selector::Id),
+            "client_id" => Some(Selector::ClientId),
             "client_software_name" => Some(Selector::SoftwareName),
             "client_software_version" => Some(Selector::SoftwareVersion),
             "client_source_address" => Some(Selector::SourceAddress),
@@ -62,7 +62,7 @@ impl Client<'_> {
         let matches = |text: &str| text.len() <= MATCHED_BYTES_MAX && pattern.is_match(text);
         match selector {
             Selector::InstanceId => pattern.is_match(&instance_id.to_string()),
-            Selector::Id => !self.client_id.is_empty() && matches(self.client_id),
+            Selector::ClientId => !self.client_id.is_empty() && matches(self.client_id),
             Selector::SoftwareName => matches(name),
             Selector::SoftwareVersion => matches(version),
             Selector::SourceAddress => pattern.is_match(&self.peer.ip().to_canonical().to_string()),

@@ -20,8 +20,8 @@ async fn client_without_trusted_certificate_is_rejected_when_required() {
     let fixture = Fixture::start(&["listener.name.ssl.ssl.client.auth=required"]).await;
     let connection = fixture.connect(Protocol::Ssl, &[]).await.unwrap();
     connection.send(&MetadataRequest::default()).await.unwrap();
-    let none = [("ssl.keystore.location", ""), ("ssl.keystore.type", "")];
-    assert!(fixture.connect(Protocol::Ssl, &none).await.is_err());
+    let no_keystore = [("ssl.keystore.location", ""), ("ssl.keystore.type", "")];
+    assert!(fixture.connect(Protocol::Ssl, &no_keystore).await.is_err());
     // A certificate signed by another CA.
     let other = tempfile::tempdir().unwrap();
     write_certificate(other.path(), &CertificateAuthority::create("Others", 1).unwrap(), "broker");
@@ -56,7 +56,7 @@ async fn certificate_reload_under_load_keeps_open_connections() {
     // Registering a handler keeps SIGHUP from terminating the test process.
     let _hangups = signal(SignalKind::hangup()).unwrap();
     let fixture = Arc::new(Fixture::start(&[]).await);
-    let before = fixture.connect(Protocol::Ssl, &[]).await.unwrap();
+    let open_connection = fixture.connect(Protocol::Ssl, &[]).await.unwrap();
     let old = fixture.dir.path().join("old.pem");
     std::fs::copy(fixture.dir.path().join("ca.pem"), &old).unwrap();
     let old = old.display().to_string();
@@ -90,7 +90,7 @@ async fn certificate_reload_under_load_keeps_open_connections() {
     is_done.store(true, Ordering::Relaxed);
     load.await.unwrap();
     assert!(served.load(Ordering::Relaxed) > 0);
-    before.send(&MetadataRequest::default()).await.unwrap();
+    open_connection.send(&MetadataRequest::default()).await.unwrap();
     Arc::into_inner(fixture).unwrap().stop().await;
 }
 
@@ -98,7 +98,7 @@ async fn certificate_reload_under_load_keeps_open_connections() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setting_keystore_location_again_reloads_immediately() {
     let fixture = Fixture::start(&[]).await;
-    let before = fixture.connect(Protocol::Ssl, &[]).await.unwrap();
+    let open_connection = fixture.connect(Protocol::Ssl, &[]).await.unwrap();
     let started = Instant::now();
     write_certificate(fixture.dir.path(), &CertificateAuthority::create("Newer", 1).unwrap(), "broker");
     let keystore = fixture.dir.path().join("own.pem").display().to_string();
@@ -106,7 +106,7 @@ async fn setting_keystore_location_again_reloads_immediately() {
     let config = AlterableConfig { name, config_operation: 0, value: Some(keystore) };
     let resource = AlterConfigsResource { resource_type: 4, resource_name: "1".into(), configs: vec![config] };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
-    assert_eq!(before.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
+    assert_eq!(open_connection.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
     while fixture.connect(Protocol::Ssl, &[]).await.is_err() {
         // The periodic reload would need two checks, ten seconds apart.
         assert!(started.elapsed() < Duration::from_secs(10), "the new certificate was not loaded");

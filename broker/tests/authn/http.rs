@@ -51,8 +51,8 @@ async fn https_shares_certificate_and_users_with_kafka_listeners() {
     let status = |path: &str, headers: &str| {
         https_request(&fixture, &ca, None, &format!("GET {path} HTTP/1.1\r\nHost: localhost\r\n{headers}")).unwrap().0
     };
-    for open in ["/livez", "/readyz", "/metrics", "/version"] {
-        assert_eq!(status(open, ""), 200, "{open}");
+    for public_path in ["/livez", "/readyz", "/metrics", "/version"] {
+        assert_eq!(status(public_path, ""), 200, "{public_path}");
     }
     assert_eq!((status("/api/topics", ""), status("/api/topics", &basic_auth_header(USER, "guess"))), (401, 401));
     assert_eq!(status("/api/topics", &basic_auth_header(USER, PASSWORD)), 200);
@@ -85,10 +85,12 @@ async fn https_accepts_bearer_tokens_when_oauthbearer_is_enabled() {
 /// HTTPS needs only the listener setting and no keystore.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn https_generates_certificate_without_keystore() {
-    let none = ["ssl.keystore.location=", "ssl.truststore.location=", "ssl.keystore.type=", "ssl.truststore.type="];
+    let no_stores =
+        ["ssl.keystore.location=", "ssl.truststore.location=", "ssl.keystore.type=", "ssl.truststore.type="];
     let plaintext_only = ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.users=", "sasl.enabled.mechanisms="];
     let fixture =
-        Fixture::start(&[&none[..], &plaintext_only[..], &["ottla.http.listener=https://127.0.0.1:0"]].concat()).await;
+        Fixture::start(&[&no_stores[..], &plaintext_only[..], &["ottla.http.listener=https://127.0.0.1:0"]].concat())
+            .await;
     let ca = fixture.dir.path().join("data/certificates/ca.pem");
     assert_eq!(
         https_request(&fixture, &ca, None, "GET /version HTTP/1.1\r\n").unwrap().0,

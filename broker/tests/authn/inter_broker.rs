@@ -27,10 +27,10 @@ fn free_ports(count: usize) -> Vec<u16> {
     sockets.iter().map(|socket| socket.local_addr().unwrap().port()).collect()
 }
 
-async fn start(dir: &Path, ca: &CertificateAuthority, settings: &[&str]) -> Vec<RunningBroker> {
-    let (clients, controllers) = (free_ports(NODES), free_ports(NODES));
+async fn start_cluster(dir: &Path, ca: &CertificateAuthority, settings: &[&str]) -> Vec<RunningBroker> {
+    let (client_ports, controller_ports) = (free_ports(NODES), free_ports(NODES));
     let voters: Vec<String> =
-        controllers.iter().enumerate().map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
+        controller_ports.iter().enumerate().map(|(id, port)| format!("{id}@127.0.0.1:{port}")).collect();
     let mut starting = Vec::new();
     for id in 0..NODES {
         let dir = dir.join(id.to_string());
@@ -39,7 +39,10 @@ async fn start(dir: &Path, ca: &CertificateAuthority, settings: &[&str]) -> Vec<
         let mut set = vec![
             format!("node.id={id}"),
             format!("controller.quorum.voters={}", voters.join(",")),
-            format!("listeners=SASL_SSL://127.0.0.1:{},CONTROLLER://127.0.0.1:{}", clients[id], controllers[id]),
+            format!(
+                "listeners=SASL_SSL://127.0.0.1:{},CONTROLLER://127.0.0.1:{}",
+                client_ports[id], controller_ports[id]
+            ),
             "controller.listener.names=CONTROLLER".to_owned(),
             "listener.security.protocol.map=SASL_SSL:SASL_SSL,CONTROLLER:SSL".to_owned(),
             "inter.broker.listener.name=SASL_SSL".to_owned(),
@@ -65,7 +68,7 @@ async fn start(dir: &Path, ca: &CertificateAuthority, settings: &[&str]) -> Vec<
 async fn brokers_authenticate_with_cluster_secret_and_replicate() {
     let dir = tempfile::tempdir().unwrap();
     let ca = CertificateAuthority::create("Cluster", 1).unwrap();
-    let running = start(dir.path(), &ca, &["ottla.cluster.secret=between us"]).await;
+    let running = start_cluster(dir.path(), &ca, &["ottla.cluster.secret=between us"]).await;
 
     let mut settings = BTreeMap::from(store_settings(&dir.path().join("0")));
     for (key, value) in [

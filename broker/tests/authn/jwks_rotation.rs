@@ -85,7 +85,7 @@ async fn first_authn_after_key_rotation_succeeds_and_withdrawn_keys_fail() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_first_http_request_after_a_rotation_succeeds() {
+async fn first_http_request_after_key_rotation_succeeds() {
     let (file, new) = (NamedTempFile::new().unwrap(), SigningKey::new("second"));
     SigningKey::new("first").publish(&file);
     let fixture = start(&file).await;

@@ -18,7 +18,7 @@ fn handshake(mechanism: &str) -> SaslHandshakeRequest {
     SaslHandshakeRequest { mechanism: mechanism.to_owned() }
 }
 
-fn plain(user: &str, password: &str) -> Vec<u8> {
+fn plain_message(user: &str, password: &str) -> Vec<u8> {
     format!("\0{user}\0{password}").into_bytes()
 }
 
@@ -27,11 +27,11 @@ async fn every_mechanism_accepts_only_valid_credentials() {
     let fixture = Fixture::start(&[]).await;
     for protocol in [Protocol::SaslPlaintext, Protocol::SaslSsl] {
         for mechanism in MECHANISMS {
-            let name = ("sasl.mechanism", mechanism);
-            let connection = fixture.connect(protocol, &[name]).await.unwrap();
+            let mechanism_setting = ("sasl.mechanism", mechanism);
+            let connection = fixture.connect(protocol, &[mechanism_setting]).await.unwrap();
             connection.send(&MetadataRequest::default()).await.unwrap();
             for wrong in [("sasl.password", "guessed"), ("sasl.username", "bob")] {
-                let rejected = fixture.connect(protocol, &[name, wrong]).await.err().unwrap();
+                let rejected = fixture.connect(protocol, &[mechanism_setting, wrong]).await.err().unwrap();
                 let ClientError::Login { reason, .. } = &rejected else { panic!("{rejected}") };
                 // An unknown user and a wrong password give the same message, to prevent user enumeration.
                 let expected =
@@ -53,7 +53,7 @@ async fn pre_kip_152_clients_authenticate_with_raw_sasl_tokens() {
         let mut raw = RawClient::connect(fixture.address(Protocol::SaslPlaintext));
         let response = raw.call(&handshake("PLAIN"), 0).unwrap();
         assert_eq!((response.error_code, response.mechanisms.len()), (ErrorCode::NONE, 3));
-        let message = plain(USER, password);
+        let message = plain_message(USER, password);
         let length = u32::try_from(message.len()).unwrap().to_be_bytes();
         // Pipeline the next request before the response arrives, as some clients do.
         raw.write(&[&length[..], &message, &encode(&MetadataRequest::default(), 0)].concat());
@@ -82,7 +82,7 @@ async fn other_requests_are_rejected_before_authentication() {
     assert_eq!(rejected.mechanisms, ["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"]);
     assert!(raw.read().is_none());
 
-    let message = SaslAuthenticateRequest { auth_bytes: plain(USER, PASSWORD).into() };
+    let message = SaslAuthenticateRequest { auth_bytes: plain_message(USER, PASSWORD).into() };
     let mut raw = connect();
     assert_eq!(raw.call(&message, 2).unwrap().error_code, ErrorCode::ILLEGAL_SASL_STATE);
     assert!(raw.read().is_none());

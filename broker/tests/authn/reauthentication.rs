@@ -13,16 +13,16 @@ use crate::fixture::{Fixture, PASSWORD, Protocol, RawClient, TIMEOUT, USER, enco
 
 const LIFETIME_MS: i64 = 2_000;
 
-fn message(user: &str, password: &str) -> SaslAuthenticateRequest {
+fn plain_authenticate_request(user: &str, password: &str) -> SaslAuthenticateRequest {
     SaslAuthenticateRequest { auth_bytes: format!("\0{user}\0{password}").into_bytes().into() }
 }
 
 /// Returns a connection authenticated with PLAIN.
 fn authenticate(fixture: &Fixture) -> RawClient {
     let mut raw = RawClient::connect(fixture.address(Protocol::SaslPlaintext));
-    let plain = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
-    assert!(!raw.call(&plain, 1).unwrap().error_code.is_error());
-    let response = raw.call(&message(USER, PASSWORD), 2).unwrap();
+    let handshake = SaslHandshakeRequest { mechanism: "PLAIN".to_owned() };
+    assert!(!raw.call(&handshake, 1).unwrap().error_code.is_error());
+    let response = raw.call(&plain_authenticate_request(USER, PASSWORD), 2).unwrap();
     assert_eq!((response.error_code, response.session_lifetime_ms), (ErrorCode::NONE, LIFETIME_MS));
     raw
 }
@@ -31,12 +31,13 @@ fn authenticate(fixture: &Fixture) -> RawClient {
 async fn sessions_reauthenticate_between_pipelined_requests_or_expire() {
     let reauth_setting = format!("connections.max.reauth.ms={LIFETIME_MS}");
     let fixture = Fixture::start(&[&reauth_setting, "ottla.users=alice:alice's secret,bob:b"]).await;
-    let plain = |mechanism: &str| SaslHandshakeRequest { mechanism: mechanism.to_owned() };
+    let handshake_for = |mechanism: &str| SaslHandshakeRequest { mechanism: mechanism.to_owned() };
     let metadata = encode(&MetadataRequest::default(), 1);
 
     // All requests are pipelined and answered in order.
     let mut raw = authenticate(&fixture);
-    let (handshake, authenticate_request) = (encode(&plain("PLAIN"), 1), encode(&message(USER, PASSWORD), 2));
+    let (handshake, authenticate_request) =
+        (encode(&handshake_for("PLAIN"), 1), encode(&plain_authenticate_request(USER, PASSWORD), 2));
     raw.write(&[&metadata[..], &handshake, &metadata, &authenticate_request, &metadata].concat());
     assert!(raw.read_response::<MetadataRequest>(1).is_some());
     assert_eq!(raw.read_response::<SaslHandshakeRequest>(1).unwrap().error_code, ErrorCode::NONE);
@@ -44,7 +45,7 @@ async fn sessions_reauthenticate_between_pipelined_requests_or_expire() {
     assert_eq!(raw.read_response::<SaslAuthenticateRequest>(2).unwrap().session_lifetime_ms, LIFETIME_MS);
     assert!(raw.read_response::<MetadataRequest>(1).is_some());
     // An immediate second re-authentication is rejected and has no effect.
-    assert_eq!(raw.call(&plain("PLAIN"), 1).unwrap().error_code, ErrorCode::ILLEGAL_SASL_STATE);
+    assert_eq!(raw.call(&handshake_for("PLAIN"), 1).unwrap().error_code, ErrorCode::ILLEGAL_SASL_STATE);
 
     // Changing the principal or the mechanism closes the connection.
     for (mechanism, user, password, expected) in [
@@ -52,8 +53,8 @@ async fn sessions_reauthenticate_between_pipelined_requests_or_expire() {
         ("SCRAM-SHA-256", USER, PASSWORD, "is not supported for re-authentication of mechanism 'PLAIN'"),
     ] {
         let mut other = authenticate(&fixture);
-        assert!(!other.call(&plain(mechanism), 1).unwrap().error_code.is_error());
-        let rejected = other.call(&message(user, password), 2).unwrap();
+        assert!(!other.call(&handshake_for(mechanism), 1).unwrap().error_code.is_error());
+        let rejected = other.call(&plain_authenticate_request(user, password), 2).unwrap();
         assert_eq!(rejected.error_code, ErrorCode::SASL_AUTHENTICATION_FAILED);
         assert!(rejected.error_message.as_ref().unwrap().contains(expected), "{rejected:?}");
         assert!(other.read().is_none());
@@ -101,13 +102,13 @@ async fn deleting_credentials_closes_the_users_connections() {
     let (carol, dave) =
         (authenticate("carol", "SCRAM-SHA-512").await.unwrap(), authenticate("dave", "SCRAM-SHA-512").await.unwrap());
     // Stored SCRAM credentials are also valid for PLAIN.
-    let plain = authenticate("carol", "PLAIN").await.unwrap();
-    for connection in [&carol, &plain] {
+    let carol_over_plain = authenticate("carol", "PLAIN").await.unwrap();
+    for connection in [&carol, &carol_over_plain] {
         connection.send(&MetadataRequest::default()).await.unwrap();
     }
     let deletions = vec![ScramCredentialDeletion { name: "carol".to_owned(), mechanism: SHA_512 }];
     alter(AlterUserScramCredentialsRequest { deletions, ..Default::default() }).await;
-    for connection in [&carol, &plain] {
+    for connection in [&carol, &carol_over_plain] {
         assert!(connection.send(&MetadataRequest::default()).await.is_err());
     }
     dave.send(&MetadataRequest::default()).await.unwrap();

@@ -24,15 +24,15 @@ pub(super) enum Decision<'a> {
     },
 }
 
-/// Evaluates `access` against `rules`, which must be all the ACLs that apply to the resource.
-pub(super) fn evaluate<'a>(rules: &'a [AclBinding], access: &AccessRequest<'_>) -> Decision<'a> {
-    let applies_to = |rule: &&AclBinding| applies_to(&rule.entry, access);
-    if let Some(rule) = rules.iter().filter(applies_to).find(|rule| denies(&rule.entry, access.operation)) {
-        return Decision::Denied(rule);
+/// Evaluates `access` against `acls`, which must be all the ACLs that apply to the resource.
+pub(super) fn evaluate<'a>(acls: &'a [AclBinding], access: &AccessRequest<'_>) -> Decision<'a> {
+    let applies_to = |acl: &&AclBinding| applies_to(&acl.entry, access);
+    if let Some(acl) = acls.iter().filter(applies_to).find(|acl| denies(&acl.entry, access.operation)) {
+        return Decision::Denied(acl);
     }
-    match rules.iter().filter(applies_to).find(|rule| allows(&rule.entry, access.operation)) {
-        Some(rule) => Decision::Allowed(rule),
-        None => Decision::NoMatch { has_no_acls: rules.is_empty() },
+    match acls.iter().filter(applies_to).find(|acl| allows(&acl.entry, access.operation)) {
+        Some(acl) => Decision::Allowed(acl),
+        None => Decision::NoMatch { has_no_acls: acls.is_empty() },
     }
 }
 
@@ -42,10 +42,10 @@ fn applies_to(entry: &AccessControlEntry, access: &AccessRequest<'_>) -> bool {
 }
 
 /// Compares parsed addresses too, because an IP address has several textual forms.
-fn host_matches(rule: &str, host: Option<&str>) -> bool {
+fn host_matches(acl_host: &str, host: Option<&str>) -> bool {
     let address = |text: &str| text.parse::<IpAddr>().ok().map(|address| address.to_canonical());
-    rule == WILDCARD
-        || host.is_some_and(|host| host == rule || (address(host).is_some() && address(host) == address(rule)))
+    acl_host == WILDCARD
+        || host.is_some_and(|host| host == acl_host || (address(host).is_some() && address(host) == address(acl_host)))
 }
 
 fn denies(entry: &AccessControlEntry, operation: Operation) -> bool {
@@ -68,8 +68,9 @@ mod tests {
     use super::*;
     use crate::admin::acls::{Pattern, Resource, ResourcePattern};
 
-    fn rule(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
-        let pattern = ResourcePattern { resource: Resource::TOPIC, name: "t".into(), pattern: Pattern::LITERAL };
+    fn acl(principal: &str, host: &str, operation: Operation, permission: Permission) -> AclBinding {
+        let pattern =
+            ResourcePattern { resource_type: Resource::TOPIC, name: "t".into(), pattern_type: Pattern::LITERAL };
         let entry = AccessControlEntry { principal: principal.into(), host: host.into(), operation, permission };
         AclBinding { pattern, entry }
     }
@@ -78,27 +79,27 @@ mod tests {
     fn deny_overrides_allow_and_some_operations_imply_describe() {
         use Operation as O;
         use Permission as P;
-        let rules = [
-            rule("User:a", "*", O::WRITE, P::ALLOW),
-            rule("User:*", "*", O::READ, P::ALLOW),
-            rule("User:b", "*", O::READ, P::DENY),
-            rule("User:c", "*", O::DESCRIBE, P::DENY),
-            rule("User:d", "::ffff:10.0.0.1", O::ALL, P::ALLOW),
+        let acls = [
+            acl("User:a", "*", O::WRITE, P::ALLOW),
+            acl("User:*", "*", O::READ, P::ALLOW),
+            acl("User:b", "*", O::READ, P::DENY),
+            acl("User:c", "*", O::DESCRIBE, P::DENY),
+            acl("User:d", "::ffff:10.0.0.1", O::ALL, P::ALLOW),
         ];
-        let check = |principal, host, operation| evaluate(&rules, &AccessRequest { principal, host, operation });
-        assert_eq!(check("User:a", None, O::WRITE), Decision::Allowed(&rules[0]));
-        assert_eq!(check("User:a", None, O::DESCRIBE), Decision::Allowed(&rules[0]));
+        let check = |principal, host, operation| evaluate(&acls, &AccessRequest { principal, host, operation });
+        assert_eq!(check("User:a", None, O::WRITE), Decision::Allowed(&acls[0]));
+        assert_eq!(check("User:a", None, O::DESCRIBE), Decision::Allowed(&acls[0]));
         assert_eq!(check("User:a", None, O::DELETE), Decision::NoMatch { has_no_acls: false });
-        assert_eq!(check("User:b", None, O::READ), Decision::Denied(&rules[2]));
+        assert_eq!(check("User:b", None, O::READ), Decision::Denied(&acls[2]));
         assert_eq!(
             check("User:b", None, O::DESCRIBE),
-            Decision::Allowed(&rules[1]),
+            Decision::Allowed(&acls[1]),
             "a DENY implies no other operation"
         );
-        assert_eq!(check("User:c", None, O::DESCRIBE), Decision::Denied(&rules[3]));
-        assert_eq!(check("User:c", None, O::READ), Decision::Allowed(&rules[1]));
+        assert_eq!(check("User:c", None, O::DESCRIBE), Decision::Denied(&acls[3]));
+        assert_eq!(check("User:c", None, O::READ), Decision::Allowed(&acls[1]));
         assert_eq!(check("Group:x", None, O::READ), Decision::NoMatch { has_no_acls: false });
-        assert_eq!(check("User:d", Some("10.0.0.1"), O::DELETE), Decision::Allowed(&rules[4]));
+        assert_eq!(check("User:d", Some("10.0.0.1"), O::DELETE), Decision::Allowed(&acls[4]));
         assert_eq!(check("User:d", None, O::DELETE), Decision::NoMatch { has_no_acls: false });
         assert_eq!(
             evaluate(&[], &AccessRequest { principal: "User:a", host: None, operation: O::READ }),

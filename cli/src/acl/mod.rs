@@ -141,25 +141,21 @@ pub(crate) fn format_acl(acl: &AclBinding) -> String {
 
 async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     // Wildcard and prefixed ACLs also apply to a literal name.
-    let pattern = args.resource.clone().map(|pattern| match pattern.pattern {
-        Pattern::LITERAL => ResourcePattern { pattern: Pattern::MATCH, ..pattern },
+    let pattern = args.resource.clone().map(|pattern| match pattern.pattern_type {
+        Pattern::LITERAL => ResourcePattern { pattern_type: Pattern::MATCH, ..pattern },
         _ => pattern,
     });
-    let wanted = args.user.as_deref().map(principal);
-    let rules = acls::describe(connection, &AclFilter { pattern, entry: None }).await?;
-    let is_wanted = |rule: &&AclBinding| wanted.as_ref().is_none_or(|wanted| rule.entry.principal == *wanted);
-    let shown: Vec<AclRow> = rules.iter().filter(is_wanted).map(AclRow::from).collect();
-    print_as(args.output, &shown, |shown| {
+    let principal_filter = args.user.as_deref().map(principal);
+    let bindings = acls::describe(connection, &AclFilter { pattern, entry: None }).await?;
+    let is_wanted = |acl: &&AclBinding| {
+        principal_filter.as_ref().is_none_or(|principal_filter| acl.entry.principal == *principal_filter)
+    };
+    let rows: Vec<AclRow> = bindings.iter().filter(is_wanted).map(AclRow::from).collect();
+    print_as(args.output, &rows, |rows| {
         let mut table = Table::new(&["PERMISSION", "USER", "OPERATION", "RESOURCE", "HOST"]);
-        for rule in shown {
-            let user = rule.principal.strip_prefix("User:").unwrap_or(&rule.principal).to_string();
-            table.row([
-                rule.permission.clone(),
-                user,
-                rule.operation.clone(),
-                rule.resource.clone(),
-                rule.host.clone(),
-            ]);
+        for acl in rows {
+            let user = acl.principal.strip_prefix("User:").unwrap_or(&acl.principal).to_string();
+            table.row([acl.permission.clone(), user, acl.operation.clone(), acl.resource.clone(), acl.host.clone()]);
         }
         table.to_string()
     })
@@ -167,15 +163,16 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
 
 /// Expands the arguments into ACLs. A role applies only to the resource types that it covers, as in `produce,consume
 /// topic:t group:g`.
-fn rules(
+fn expand_acls(
     user: &str,
     operation_args: &[OperationOrRole],
     patterns: &[ResourcePattern],
     host: &str,
     permission: Permission,
 ) -> Result<Vec<AclBinding>, Failure> {
-    let rejection =
-        |operation_arg: &OperationOrRole, pattern: &ResourcePattern| operation_arg.operations(pattern.resource).err();
+    let rejection = |operation_arg: &OperationOrRole, pattern: &ResourcePattern| {
+        operation_arg.operations(pattern.resource_type).err()
+    };
     let unused_operation = operation_args.iter().find_map(|operation_arg| {
         first_if_all_rejected(patterns.iter().map(|pattern| rejection(operation_arg, pattern)))
     });
@@ -185,21 +182,21 @@ fn rules(
     if let Some(reason) = unused_operation.or(unused_pattern) {
         return Err(Failure::Input(reason));
     }
-    let mut rules = BTreeSet::new();
+    let mut bindings = BTreeSet::new();
     for pattern in patterns {
         for operation_arg in operation_args {
-            let operations = match operation_arg.operations(pattern.resource) {
+            let operations = match operation_arg.operations(pattern.resource_type) {
                 Err(reason) if !operation_arg.is_role() => return Err(Failure::Input(reason)),
                 operations => operations.unwrap_or_default(),
             };
             for operation in operations {
                 let (principal, host) = (principal(user), host.to_owned());
                 let entry = AccessControlEntry { principal, host, operation, permission };
-                rules.insert(AclBinding { pattern: pattern.clone(), entry });
+                bindings.insert(AclBinding { pattern: pattern.clone(), entry });
             }
         }
     }
-    Ok(rules.into_iter().collect())
+    Ok(bindings.into_iter().collect())
 }
 
 /// Returns the first error if every item is an error.
@@ -208,23 +205,23 @@ fn first_if_all_rejected(rejections: impl Iterator<Item = Option<String>>) -> Op
 }
 
 async fn add(connection: &Connection, args: &AclRuleArgs, permission: Permission) -> Outcome {
-    let rules = rules(&args.user, &args.operations.0, &args.resources, &args.host, permission)?;
-    acls::create(connection, &rules).await?;
-    rules.iter().try_for_each(|rule| print_text(&format!("{}\n", format_acl(rule))))
+    let bindings = expand_acls(&args.user, &args.operations.0, &args.resources, &args.host, permission)?;
+    acls::create(connection, &bindings).await?;
+    bindings.iter().try_for_each(|acl| print_text(&format!("{}\n", format_acl(acl))))
 }
 
 async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
-    let wanted = principal(&args.user);
+    let user_principal = principal(&args.user);
     let existing = acls::describe(connection, &AclFilter::default()).await?;
     let operations = args.operations.clone().unwrap_or_default().0;
-    let named = rules(&args.user, &operations, &args.resources, WILDCARD, Permission::ALLOW)?;
-    let is_named = |AclBinding { pattern, entry }: &AclBinding| {
+    let selected_acls = expand_acls(&args.user, &operations, &args.resources, WILDCARD, Permission::ALLOW)?;
+    let is_selected = |AclBinding { pattern, entry }: &AclBinding| {
         args.resources.is_empty()
-            || named.iter().any(|rule| rule.pattern == *pattern && rule.entry.operation == entry.operation)
+            || selected_acls.iter().any(|acl| acl.pattern == *pattern && acl.entry.operation == entry.operation)
     };
     let to_delete: Vec<AclFilter> = existing
         .into_iter()
-        .filter(|rule| rule.entry.principal == wanted && is_named(rule))
+        .filter(|acl| acl.entry.principal == user_principal && is_selected(acl))
         .map(AclBinding::into_filter)
         .collect();
     if to_delete.is_empty() {
@@ -235,7 +232,7 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
         )));
     }
     let removed = acls::delete(connection, &to_delete).await?;
-    removed.iter().try_for_each(|rule| print_text(&format!("removed: {}\n", format_acl(rule))))
+    removed.iter().try_for_each(|acl| print_text(&format!("removed: {}\n", format_acl(acl))))
 }
 
 /// The broker settings that affect authorization.
@@ -249,48 +246,48 @@ struct AuthorizerSettings {
 
 async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) -> Outcome {
     let AclCheckArgs { user, operation, resource, host } = args;
-    if resource.pattern == Pattern::PREFIXED {
-        let shown = format_resource_pattern(resource);
-        return Err(Failure::Input(format!("{shown} is a prefix pattern; specify a single resource name")));
+    if resource.pattern_type == Pattern::PREFIXED {
+        let resource_text = format_resource_pattern(resource);
+        return Err(Failure::Input(format!("{resource_text} is a prefix pattern; specify a single resource name")));
     }
-    let (principal, shown) = (principal(user), format_resource_pattern(resource));
-    let settings = settings(cluster).await?;
+    let (principal, resource_text) = (principal(user), format_resource_pattern(resource));
+    let settings = fetch_authorizer_settings(cluster).await?;
     if settings.super_users.contains(&principal) {
         return print_text(&format!("yes: {user} is a super user and is allowed all operations\n"));
     }
-    let applying = |pattern: &ResourcePattern| AclFilter {
-        pattern: Some(ResourcePattern { pattern: Pattern::MATCH, ..pattern.clone() }),
+    let match_filter = |pattern: &ResourcePattern| AclFilter {
+        pattern: Some(ResourcePattern { pattern_type: Pattern::MATCH, ..pattern.clone() }),
         entry: None,
     };
-    let acls_for_resource = match acls::describe(connection, &applying(resource)).await {
+    let acls_for_resource = match acls::describe(connection, &match_filter(resource)).await {
         Err(error) if error.code() == Some(ErrorCode::SECURITY_DISABLED) => {
             return print_text("yes: the broker has no authorizer, so all operations are allowed\n");
         }
-        rules => rules?,
+        bindings => bindings?,
     };
     let mut all_allowed = true;
-    for operation in operation.operations(resource.resource).map_err(Failure::Input)? {
+    for operation in operation.operations(resource.resource_type).map_err(Failure::Input)? {
         let access = AccessRequest { principal: &principal, host: host.as_deref(), operation };
         let name = format_operation(operation);
         let (is_allowed, reason) = match evaluate(&acls_for_resource, &access) {
-            Decision::Allowed(rule) => (true, format!("matched ACL: {}", format_acl(rule))),
-            Decision::Denied(rule) => (false, format!("matched ACL: {}", format_acl(rule))),
+            Decision::Allowed(acl) => (true, format!("matched ACL: {}", format_acl(acl))),
+            Decision::Denied(acl) => (false, format!("matched ACL: {}", format_acl(acl))),
             Decision::NoMatch { has_no_acls: true } if settings.allows_everyone_if_no_acl => {
-                (true, format!("no ACL applies to {shown}, and allow.everyone.if.no.acl.found is true"))
+                (true, format!("no ACL applies to {resource_text}, and allow.everyone.if.no.acl.found is true"))
             }
             // Create on the cluster allows creating any topic.
-            Decision::NoMatch { .. } if operation == Operation::CREATE && resource.resource == Resource::TOPIC => {
+            Decision::NoMatch { .. } if operation == Operation::CREATE && resource.resource_type == Resource::TOPIC => {
                 let cluster = parse_resource_pattern("cluster").map_err(Failure::Input)?;
-                let acls_for_resource = acls::describe(connection, &applying(&cluster)).await?;
+                let acls_for_resource = acls::describe(connection, &match_filter(&cluster)).await?;
                 match evaluate(&acls_for_resource, &access) {
-                    Decision::Allowed(rule) => (true, format!("matched ACL: {}", format_acl(rule))),
-                    _ => (false, no_acl_message(user, &name, &shown)),
+                    Decision::Allowed(acl) => (true, format!("matched ACL: {}", format_acl(acl))),
+                    _ => (false, no_acl_message(user, &name, &resource_text)),
                 }
             }
-            Decision::NoMatch { .. } => (false, no_acl_message(user, &name, &shown)),
+            Decision::NoMatch { .. } => (false, no_acl_message(user, &name, &resource_text)),
         };
         all_allowed &= is_allowed;
-        print_text(&format!("{}: {user} {name} {shown}: {reason}\n", if is_allowed { "yes" } else { "no" }))?;
+        print_text(&format!("{}: {user} {name} {resource_text}: {reason}\n", if is_allowed { "yes" } else { "no" }))?;
     }
     if !all_allowed && !settings.is_known {
         eprintln!("ottla: warning: super users were not checked; that requires DescribeConfigs on the cluster");
@@ -303,8 +300,8 @@ fn no_acl_message(user: &str, operation: &str, resource: &str) -> String {
     format!("no ACL allows it; to add one, run `ottla acl allow {user} {operation} {resource}`")
 }
 
-async fn settings(cluster: &Cluster) -> Result<AuthorizerSettings, Failure> {
-    let Some((broker_id, _)) = nodes::reachable(cluster, "").await else {
+async fn fetch_authorizer_settings(cluster: &Cluster) -> Result<AuthorizerSettings, Failure> {
+    let Some((broker_id, _)) = nodes::connect_to_reachable_broker(cluster, "").await else {
         return Ok(AuthorizerSettings::default());
     };
     let described = match configs::describe(cluster, ResourceType::Broker, &broker_id.to_string()).await {
@@ -341,8 +338,8 @@ mod tests {
         let (operation_args, patterns) =
             (["consume"].map(|text| parse_operation_or_role(text).unwrap()), ["topic:a-*", "group:g"]);
         let patterns = patterns.map(|text| parse_resource_pattern(text).unwrap());
-        let rules = rules("alice", &operation_args, &patterns, "10.0.0.1", Permission::DENY).unwrap();
-        let formatted: Vec<String> = rules.iter().map(format_acl).collect();
+        let bindings = expand_acls("alice", &operation_args, &patterns, "10.0.0.1", Permission::DENY).unwrap();
+        let formatted: Vec<String> = bindings.iter().map(format_acl).collect();
         assert_eq!(
             formatted,
             [
@@ -358,8 +355,14 @@ mod tests {
         let count = |operation_args: &str, patterns: &str| {
             let patterns: Vec<ResourcePattern> =
                 patterns.split(' ').map(|text| parse_resource_pattern(text).unwrap()).collect();
-            rules("a", &self::parse_operation_list(operation_args).unwrap().0, &patterns, WILDCARD, Permission::ALLOW)
-                .map(|rules| rules.len())
+            expand_acls(
+                "a",
+                &self::parse_operation_list(operation_args).unwrap().0,
+                &patterns,
+                WILDCARD,
+                Permission::ALLOW,
+            )
+            .map(|bindings| bindings.len())
         };
         assert_eq!(count("produce,consume", "topic:t group:g").unwrap(), 5);
         for (operation_args, patterns) in [

@@ -32,9 +32,9 @@ impl OperationOrRole {
     /// that type.
     pub(super) fn operations(&self, resource: Resource) -> Result<BTreeSet<Operation>, String> {
         use Operation as O;
-        let known = resource.operations();
-        let all: &[Operation] = match (self, resource) {
-            (OperationOrRole::Operation(operation), _) if *operation == O::ALL || known.contains(operation) => {
+        let valid = resource.operations();
+        let role_operations: &[Operation] = match (self, resource) {
+            (OperationOrRole::Operation(operation), _) if *operation == O::ALL || valid.contains(operation) => {
                 return Ok(BTreeSet::from([*operation]));
             }
             (OperationOrRole::Produce, Resource::TOPIC) => &[O::WRITE, O::DESCRIBE, O::CREATE],
@@ -42,15 +42,15 @@ impl OperationOrRole {
             (OperationOrRole::Consume, Resource::TOPIC) => &[O::READ, O::DESCRIBE],
             (OperationOrRole::Consume, Resource::GROUP) => &[O::READ],
             _ => {
-                let known: Vec<String> = known.iter().map(|operation| format_operation(*operation)).collect();
+                let valid: Vec<String> = valid.iter().map(|operation| format_operation(*operation)).collect();
                 let type_name = resource_type_name(resource);
                 return Err(format!(
                     "the operation is not valid for a {type_name}; valid operations are {} and all",
-                    known.join(", ")
+                    valid.join(", ")
                 ));
             }
         };
-        Ok(all.iter().copied().collect())
+        Ok(role_operations.iter().copied().collect())
     }
 }
 
@@ -83,13 +83,14 @@ pub(crate) fn parse_operation_or_role(text: &str) -> Result<OperationOrRole, Str
 pub(crate) fn parse_resource_pattern(text: &str) -> Result<ResourcePattern, String> {
     if text == "cluster" {
         return Ok(ResourcePattern {
-            resource: Resource::CLUSTER,
+            resource_type: Resource::CLUSTER,
             name: CLUSTER_NAME.into(),
-            pattern: Pattern::LITERAL,
+            pattern_type: Pattern::LITERAL,
         });
     }
-    let wrong = || "expected a resource such as cluster, topic:orders, topic:orders-* or group:billing".to_string();
-    let (kind, name) = text.split_once(':').filter(|(_, name)| !name.is_empty()).ok_or_else(wrong)?;
+    let syntax_error =
+        || "expected a resource such as cluster, topic:orders, topic:orders-* or group:billing".to_string();
+    let (kind, name) = text.split_once(':').filter(|(_, name)| !name.is_empty()).ok_or_else(syntax_error)?;
     let (_, resource) = RESOURCE_TYPES.into_iter().find(|(known, _)| *known == kind).ok_or_else(|| {
         let known = RESOURCE_TYPES.map(|(known, _)| known).join(", ");
         format!("unknown resource type {kind}; valid types are cluster, {known}")
@@ -97,9 +98,9 @@ pub(crate) fn parse_resource_pattern(text: &str) -> Result<ResourcePattern, Stri
     let name = if resource == Resource::USER { principal(name) } else { name.into() };
     Ok(match name.strip_suffix(WILDCARD) {
         Some(prefix) if !prefix.is_empty() && prefix != USER_PREFIX => {
-            ResourcePattern { resource, name: prefix.into(), pattern: Pattern::PREFIXED }
+            ResourcePattern { resource_type: resource, name: prefix.into(), pattern_type: Pattern::PREFIXED }
         }
-        _ => ResourcePattern { resource, name, pattern: Pattern::LITERAL },
+        _ => ResourcePattern { resource_type: resource, name, pattern_type: Pattern::LITERAL },
     })
 }
 
@@ -125,10 +126,10 @@ fn resource_type_name(resource: Resource) -> &'static str {
 }
 
 pub(super) fn format_resource_pattern(pattern: &ResourcePattern) -> String {
-    let end = if pattern.pattern == Pattern::PREFIXED { WILDCARD } else { "" };
-    match pattern.resource {
+    let suffix = if pattern.pattern_type == Pattern::PREFIXED { WILDCARD } else { "" };
+    match pattern.resource_type {
         Resource::CLUSTER => "cluster".into(),
-        resource => format!("{}:{}{end}", resource_type_name(resource), pattern.name),
+        resource => format!("{}:{}{suffix}", resource_type_name(resource), pattern.name),
     }
 }
 
@@ -143,8 +144,8 @@ mod tests {
         {
             assert_eq!(format_resource_pattern(&parse_resource_pattern(text).unwrap()), text);
         }
-        assert_eq!(parse_resource_pattern("topic:o*").unwrap().pattern, Pattern::PREFIXED);
-        assert_eq!(parse_resource_pattern("topic:*").unwrap().pattern, Pattern::LITERAL);
+        assert_eq!(parse_resource_pattern("topic:o*").unwrap().pattern_type, Pattern::PREFIXED);
+        assert_eq!(parse_resource_pattern("topic:*").unwrap().pattern_type, Pattern::LITERAL);
         assert_eq!(parse_resource_pattern("user:alice").unwrap().name, "User:alice");
         for wrong in ["orders", "topic:", "topics:a", "cluster:a"] {
             assert!(parse_resource_pattern(wrong).is_err(), "{wrong}");

@@ -11,10 +11,10 @@ use security::escape;
 /// Names indexed by protocol code.
 type Names = &'static [&'static str];
 
-const RESOURCES: Names =
+const RESOURCE_TYPE_NAMES: Names =
     &["UNKNOWN", "ANY", "TOPIC", "GROUP", "CLUSTER", "TRANSACTIONAL_ID", "DELEGATION_TOKEN", "USER"];
-const PATTERNS: Names = &["UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"];
-const OPERATIONS: Names = &[
+const PATTERN_TYPE_NAMES: Names = &["UNKNOWN", "ANY", "MATCH", "LITERAL", "PREFIXED"];
+const OPERATION_NAMES: Names = &[
     "UNKNOWN",
     "ANY",
     "ALL",
@@ -32,7 +32,7 @@ const OPERATIONS: Names = &[
     "DESCRIBE_TOKENS",
     "TWO_PHASE_COMMIT",
 ];
-const PERMISSIONS: Names = &["UNKNOWN", "ANY", "DENY", "ALLOW"];
+const PERMISSION_NAMES: Names = &["UNKNOWN", "ANY", "DENY", "ALLOW"];
 
 /// The fixed name of the cluster resource.
 pub(crate) const CLUSTER_NAME: &str = "kafka-cluster";
@@ -59,21 +59,21 @@ macro_rules! code_type {
 
 code_type! {
     /// An ACL resource type.
-    Resource RESOURCES: ANY 1, TOPIC 2, GROUP 3, CLUSTER 4, TRANSACTIONAL_ID 5, DELEGATION_TOKEN 6, USER 7
+    Resource RESOURCE_TYPE_NAMES: ANY 1, TOPIC 2, GROUP 3, CLUSTER 4, TRANSACTIONAL_ID 5, DELEGATION_TOKEN 6, USER 7
 }
 code_type! {
     /// The pattern type, which determines how an ACL's name is matched against a resource name.
-    Pattern PATTERNS: ANY 1, MATCH 2, LITERAL 3, PREFIXED 4
+    Pattern PATTERN_TYPE_NAMES: ANY 1, MATCH 2, LITERAL 3, PREFIXED 4
 }
 code_type! {
     /// An ACL operation.
-    Operation OPERATIONS: ANY 1, ALL 2, READ 3, WRITE 4, CREATE 5, DELETE 6, ALTER 7, DESCRIBE 8, CLUSTER_ACTION 9,
+    Operation OPERATION_NAMES: ANY 1, ALL 2, READ 3, WRITE 4, CREATE 5, DELETE 6, ALTER 7, DESCRIBE 8, CLUSTER_ACTION 9,
         DESCRIBE_CONFIGS 10, ALTER_CONFIGS 11, IDEMPOTENT_WRITE 12, CREATE_TOKENS 13, DESCRIBE_TOKENS 14,
         TWO_PHASE_COMMIT 15
 }
 code_type! {
     /// An ACL permission type.
-    Permission PERMISSIONS: ANY 1, DENY 2, ALLOW 3
+    Permission PERMISSION_NAMES: ANY 1, DENY 2, ALLOW 3
 }
 
 macro_rules! impl_parse {
@@ -89,7 +89,7 @@ macro_rules! impl_parse {
     };
 }
 
-impl_parse!(Resource RESOURCES, Pattern PATTERNS, Operation OPERATIONS);
+impl_parse!(Resource RESOURCE_TYPE_NAMES, Pattern PATTERN_TYPE_NAMES, Operation OPERATION_NAMES);
 
 impl Resource {
     /// Returns the operations that are valid for this resource type.
@@ -120,16 +120,16 @@ impl Resource {
 /// A resource pattern.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ResourcePattern {
-    pub(crate) resource: Resource,
+    pub(crate) resource_type: Resource,
     pub(crate) name: String,
-    pub(crate) pattern: Pattern,
+    pub(crate) pattern_type: Pattern,
 }
 
 impl fmt::Display for ResourcePattern {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ResourcePattern { resource, name, pattern } = self;
+        let ResourcePattern { resource_type, name, pattern_type } = self;
         let name = escape::line(name);
-        write!(f, "ResourcePattern(resourceType={resource}, name={name}, patternType={pattern})")
+        write!(f, "ResourcePattern(resourceType={resource_type}, name={name}, patternType={pattern_type})")
     }
 }
 
@@ -174,9 +174,9 @@ pub(crate) struct AclFilter {
 
 fn to_wire(AclFilter { pattern, entry }: &AclFilter) -> DeleteAclsFilter {
     DeleteAclsFilter {
-        resource_type_filter: pattern.as_ref().map_or(Resource::ANY, |pattern| pattern.resource).0,
+        resource_type_filter: pattern.as_ref().map_or(Resource::ANY, |pattern| pattern.resource_type).0,
         resource_name_filter: pattern.as_ref().map(|pattern| pattern.name.clone()),
-        pattern_type_filter: pattern.as_ref().map_or(Pattern::ANY, |pattern| pattern.pattern).0,
+        pattern_type_filter: pattern.as_ref().map_or(Pattern::ANY, |pattern| pattern.pattern_type).0,
         principal_filter: entry.as_ref().map(|entry| entry.principal.clone()),
         host_filter: entry.as_ref().map(|entry| entry.host.clone()),
         operation: entry.as_ref().map_or(Operation::ANY, |entry| entry.operation).0,
@@ -201,9 +201,9 @@ pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Res
     let mut bindings = Vec::new();
     for resource in response.resources {
         let resource_pattern = ResourcePattern {
-            resource: Resource(resource.resource_type),
+            resource_type: Resource(resource.resource_type),
             name: resource.resource_name,
-            pattern: Pattern(resource.pattern_type),
+            pattern_type: Pattern(resource.pattern_type),
         };
         bindings.extend(resource.acls.into_iter().map(|acl| {
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
@@ -223,9 +223,9 @@ pub(crate) async fn describe(connection: &Connection, filter: &AclFilter) -> Res
 /// Returns the first error in the response. The ACLs that the broker accepted are still created.
 pub(crate) async fn create(connection: &Connection, bindings: &[AclBinding]) -> Result<(), ClientError> {
     let creation = |AclBinding { pattern, entry }: &AclBinding| AclCreation {
-        resource_type: pattern.resource.0,
+        resource_type: pattern.resource_type.0,
         resource_name: pattern.name.clone(),
-        resource_pattern_type: pattern.pattern.0,
+        resource_pattern_type: pattern.pattern_type.0,
         principal: entry.principal.clone(),
         host: entry.host.clone(),
         operation: entry.operation.0,
@@ -250,7 +250,7 @@ pub(crate) async fn delete(connection: &Connection, filters: &[AclFilter]) -> Re
             let (resource, pattern) = (Resource(acl.resource_type), Pattern(acl.pattern_type));
             let (operation, permission) = (Operation(acl.operation), Permission(acl.permission_type));
             removed.push(AclBinding {
-                pattern: ResourcePattern { resource, name: acl.resource_name, pattern },
+                pattern: ResourcePattern { resource_type: resource, name: acl.resource_name, pattern_type: pattern },
                 entry: AccessControlEntry { principal: acl.principal, host: acl.host, operation, permission },
             });
         }
@@ -270,8 +270,11 @@ mod tests {
         }
         assert_eq!((Operation::parse("unknown"), Operation::parse("x")), (None, None));
         assert_eq!((Operation(99).to_string(), Operation(-1).to_string()), ("UNKNOWN".into(), "UNKNOWN".into()));
-        let pattern =
-            ResourcePattern { resource: Resource::TRANSACTIONAL_ID, name: "t".into(), pattern: Pattern::PREFIXED };
+        let pattern = ResourcePattern {
+            resource_type: Resource::TRANSACTIONAL_ID,
+            name: "t".into(),
+            pattern_type: Pattern::PREFIXED,
+        };
         let text = "ResourcePattern(resourceType=TRANSACTIONAL_ID, name=t, patternType=PREFIXED)";
         assert_eq!(pattern.to_string(), text);
     }

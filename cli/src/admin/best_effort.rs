@@ -42,19 +42,19 @@ pub(crate) async fn offsets(
         if attempt > 0 {
             tokio::time::sleep(BACKOFF).await;
         }
-        for (leader, led) in by_leader(cluster, &std::mem::take(&mut pending)).await? {
+        for (leader, leader_partitions) in group_by_leader(cluster, &std::mem::take(&mut pending)).await? {
             let Some(leader) = leader else {
-                pending.extend(led);
+                pending.extend(leader_partitions);
                 continue;
             };
             if cluster.broker(leader).await.is_err_and(|error| error.is_retriable()) {
-                pending.extend(led);
+                pending.extend(leader_partitions);
                 continue;
             }
-            match list_offsets(cluster, &led, start).await {
+            match list_offsets(cluster, &leader_partitions, start).await {
                 Ok(found) => offsets.found.extend(found),
                 // `list_offsets` has retried already.
-                Err(error) if error.is_retriable() => offsets.unavailable.extend(led),
+                Err(error) if error.is_retriable() => offsets.unavailable.extend(leader_partitions),
                 Err(error) => return Err(error),
             }
         }
@@ -63,7 +63,7 @@ pub(crate) async fn offsets(
     Ok(offsets)
 }
 
-async fn by_leader(
+async fn group_by_leader(
     cluster: &Cluster,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Result<BTreeMap<Option<i32>, Vec<TopicPartition>>, ClientError> {
@@ -86,7 +86,7 @@ async fn by_leader(
 }
 
 /// Formats a message such as "partition t-1 is unavailable".
-pub(crate) fn unavailable(partitions: &BTreeSet<TopicPartition>) -> String {
+pub(crate) fn unavailable_message(partitions: &BTreeSet<TopicPartition>) -> String {
     let mut names: Vec<String> = partitions.iter().take(MAX_NAMES).map(ToString::to_string).collect();
     if partitions.len() > MAX_NAMES {
         names.push(format!("and {} more", partitions.len() - MAX_NAMES));
@@ -138,7 +138,7 @@ async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
             }
         }
         Some(Err(error)) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => {
-            groups.caveat = fenced_brokers(cluster).await;
+            groups.caveat = fenced_broker_caveat(cluster).await;
         }
         _ => {}
     }
@@ -158,7 +158,7 @@ async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
 }
 
 /// For a user who cannot see the offsets topic, a fenced broker is the only sign of a missing coordinator.
-async fn fenced_brokers(cluster: &Cluster) -> Option<String> {
+async fn fenced_broker_caveat(cluster: &Cluster) -> Option<String> {
     let request = protocol::messages::DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     let response = cluster.any().await.ok()?.send(&request).await.ok()?;
     let id = response.brokers.iter().find(|broker| broker.is_fenced)?.broker_id;

@@ -81,7 +81,7 @@ pub(crate) async fn describe(
         DescribeConfigsResource { resource_type: kind.to_wire(), resource_name: name.into(), configuration_keys: None };
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: true, include_documentation: false };
-    let response = connection(cluster, kind, name).await?.send(&request).await?;
+    let response = connection_for(cluster, kind, name).await?.send(&request).await?;
     let mut result = response.results.into_iter().next().unwrap_or_default();
     let label = kind.config_label(name);
     ClientError::check(label, result.error_code, result.error_message.take())?;
@@ -114,7 +114,7 @@ pub(crate) async fn alter(
         configs: changes.into_iter().map(change).collect(),
     };
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only };
-    let response = connection(cluster, kind, name).await?.send(&request).await?;
+    let response = connection_for(cluster, kind, name).await?.send(&request).await?;
     for result in response.responses {
         let label = kind.config_label(name);
         ClientError::check(label, result.error_code, result.error_message)?;
@@ -124,7 +124,7 @@ pub(crate) async fn alter(
 
 /// Requests for a broker's configs must go to that broker. A single-broker cluster falls back to the bootstrap
 /// connection, which is the only way to correct a wrong advertised address.
-async fn connection(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<Arc<Connection>, ClientError> {
+async fn connection_for(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<Arc<Connection>, ClientError> {
     match (kind, name.parse()) {
         (ResourceType::Broker | ResourceType::BrokerLogger, Ok(id)) => match cluster.broker(id).await {
             Err(_) if cluster.is_one_broker() => cluster.any().await,
@@ -140,6 +140,6 @@ pub(crate) async fn topic_overrides(
     name: &str,
 ) -> Result<BTreeMap<String, Option<String>>, ClientError> {
     let described = describe(cluster, ResourceType::Topic, name).await?;
-    let set = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
-    Ok(set.map(|config| (config.name, config.value)).collect())
+    let overrides = described.configs.into_iter().filter(|config| config.config_source == source::TOPIC);
+    Ok(overrides.map(|config| (config.name, config.value)).collect())
 }

@@ -10,8 +10,8 @@ use protocol::messages::describe_cluster::DescribeClusterResponse;
 use security::ClientSecurity;
 
 /// The endpoint type codes of DescribeCluster.
-const BROKERS: i8 = 1;
-const CONTROLLERS: i8 = 2;
+const BROKER_ENDPOINT_TYPE: i8 = 1;
+const CONTROLLER_ENDPOINT_TYPE: i8 = 2;
 
 /// A connection to a node that accepts cluster-level requests.
 pub(crate) struct Endpoint {
@@ -30,7 +30,7 @@ impl Endpoint {
         include_fenced_brokers: bool,
     ) -> Result<Endpoint, ClientError> {
         let connection = target.connect(client_id).await?.any().await?;
-        let cluster = describe(&connection, BROKERS, include_fenced_brokers).await?;
+        let cluster = describe(&connection, BROKER_ENDPOINT_TYPE, include_fenced_brokers).await?;
         Ok(Endpoint { connection, client_id: client_id.into(), security: Arc::clone(&target.security), cluster })
     }
 
@@ -41,7 +41,7 @@ impl Endpoint {
     pub(crate) async fn controller(target: &Target, client_id: &str) -> Result<Endpoint, ClientError> {
         let security = &target.security;
         let connection = connect_to_first(target, client_id).await?;
-        let cluster = describe(&connection, CONTROLLERS, false).await?;
+        let cluster = describe(&connection, CONTROLLER_ENDPOINT_TYPE, false).await?;
         let active = cluster.brokers.iter().find(|controller| controller.broker_id == cluster.controller_id);
         let connection = match active.map(|controller| format!("{}:{}", controller.host, controller.port)) {
             Some(address) if address != connection.address() => {
@@ -54,7 +54,7 @@ impl Endpoint {
     }
 
     pub(crate) fn is_controller(&self) -> bool {
-        self.cluster.endpoint_type == CONTROLLERS
+        self.cluster.endpoint_type == CONTROLLER_ENDPOINT_TYPE
     }
 
     /// Connects to the node with this ID.

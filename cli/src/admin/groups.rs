@@ -13,9 +13,9 @@ use protocol::messages::offset_commit::{OffsetCommitRequest, OffsetCommitRequest
 use protocol::messages::offset_delete::{OffsetDeleteRequest, OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
 
 /// The state reported for a nonexistent group by brokers that do not return an error for it.
-const DEAD: &str = "Dead";
+const DEAD_STATE: &str = "Dead";
 /// The protocol type of consumer groups.
-const CONSUMER: &str = "consumer";
+const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 /// The member type of a classic protocol member in a consumer protocol group.
 const CLASSIC_MEMBER: i8 = 0;
 /// The member type of a consumer protocol member. Any other value means that the type is unknown.
@@ -72,11 +72,11 @@ pub(crate) struct TargetAssignment {
 impl Member {
     /// Returns the member's assigned partitions, ordered by topic name.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
-        let of_topic = |(topic, partitions): (&'_ String, &'_ Vec<i32>)| {
+        let topic_partitions = |(topic, partitions): (&'_ String, &'_ Vec<i32>)| {
             let topic: std::sync::Arc<str> = topic.as_str().into();
             partitions.iter().map(|partition| TopicPartition::new(topic.clone(), *partition)).collect::<Vec<_>>()
         };
-        self.assigned.iter().flat_map(of_topic)
+        self.assigned.iter().flat_map(topic_partitions)
     }
 }
 
@@ -150,7 +150,7 @@ async fn describe_consumer(coordinator: &Connection, id: &str) -> Result<Group, 
     Ok(Group {
         id: group.group_id,
         state: group.group_state,
-        protocol_type: CONSUMER.into(),
+        protocol_type: CONSUMER_PROTOCOL_TYPE.into(),
         assignor: group.assignor_name,
         coordinator: coordinator.address().to_string(),
         members,
@@ -184,10 +184,10 @@ async fn describe_classic(coordinator: &Connection, id: &str) -> Result<Group, C
     let request = DescribeGroupsRequest { groups: vec![id.into()], ..Default::default() };
     let response = coordinator.send(&request).await?;
     let group = response.groups.into_iter().next().unwrap_or_default();
-    let what = || format!("group {id}");
-    ClientError::check(what(), group.error_code, group.error_message)?;
-    if group.group_state == DEAD {
-        ClientError::check(what(), ErrorCode::GROUP_ID_NOT_FOUND, None)?;
+    let subject = || format!("group {id}");
+    ClientError::check(subject(), group.error_code, group.error_message)?;
+    if group.group_state == DEAD_STATE {
+        ClientError::check(subject(), ErrorCode::GROUP_ID_NOT_FOUND, None)?;
     }
     let mut members = group.members.into_iter().map(classic_member).collect::<Result<Vec<_>, _>>()?;
     members.sort_by(|a, b| a.id.cmp(&b.id));
@@ -266,8 +266,8 @@ pub(crate) async fn commit(
         let version = coordinator.version_up_to::<OffsetCommitRequest>(LAST_NAME_VERSION)?;
         for topic in coordinator.send_version(&request, version).await?.topics {
             for partition in topic.partitions {
-                let what = format!("the offset of {}-{}", topic.name, partition.partition_index);
-                ClientError::check(what, partition.error_code, None)?;
+                let subject = format!("the offset of {}-{}", topic.name, partition.partition_index);
+                ClientError::check(subject, partition.error_code, None)?;
             }
         }
         Ok(())

@@ -19,7 +19,7 @@ pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterRespons
 }
 
 /// Returns the ID of a reachable broker and a connection to it. The broker at the address `preferred` is tried first.
-pub(crate) async fn reachable(cluster: &Cluster, preferred: &str) -> Option<(i32, Arc<Connection>)> {
+pub(crate) async fn connect_to_reachable_broker(cluster: &Cluster, preferred: &str) -> Option<(i32, Arc<Connection>)> {
     let mut ids = cluster.broker_ids();
     ids.sort_by_key(|id| cluster.address(*id).as_deref() != Some(preferred));
     for id in ids {
@@ -31,7 +31,7 @@ pub(crate) async fn reachable(cluster: &Cluster, preferred: &str) -> Option<(i32
 }
 
 /// Returns the API versions that a broker supports.
-pub(crate) async fn versions(cluster: &Cluster, broker: i32) -> Result<ApiVersionsResponse, ClientError> {
+pub(crate) async fn api_versions(cluster: &Cluster, broker: i32) -> Result<ApiVersionsResponse, ClientError> {
     let request = ApiVersionsRequest {
         client_software_name: "ottla".into(),
         client_software_version: env!("CARGO_PKG_VERSION").into(),

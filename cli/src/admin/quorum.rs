@@ -38,11 +38,11 @@ impl QuorumInfo {
 }
 
 pub(crate) async fn describe(endpoint: &Endpoint) -> Result<QuorumInfo, ClientError> {
-    describe_at(&endpoint.connection).await
+    describe_with_connection(&endpoint.connection).await
 }
 
 /// Describes the quorum over an existing connection.
-pub(crate) async fn describe_at(connection: &Connection) -> Result<QuorumInfo, ClientError> {
+pub(crate) async fn describe_with_connection(connection: &Connection) -> Result<QuorumInfo, ClientError> {
     let partitions = vec![RequestedPartitionData { partition_index: 0 }];
     let topic = RequestedTopicData { topic_name: METADATA_TOPIC.into(), partitions };
     let response = connection.send(&DescribeQuorumRequest { topics: vec![topic] }).await?;
@@ -56,7 +56,7 @@ pub(crate) async fn describe_at(connection: &Connection) -> Result<QuorumInfo, C
 /// Returns whether the broker reports that there is no active controller. Returns false if the broker does not report
 /// the quorum state.
 pub(crate) async fn lacks_controller(cluster: &Cluster) -> bool {
-    let request = async { describe_at(&*cluster.any().await?).await };
+    let request = async { describe_with_connection(&*cluster.any().await?).await };
     match timeout(PROBE_TIMEOUT, request).await {
         Ok(Ok(described)) => described.state.leader_id < 0,
         Ok(Err(error)) => error.code() == Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),

@@ -18,11 +18,11 @@ pub(crate) struct EntityQuotas {
     pub(crate) values: BTreeMap<String, f64>,
 }
 
-/// Describes the quotas of entities that have exactly the types in `wanted`. A name of `None` matches any name. An
-/// empty `wanted` matches all entities.
+/// Describes the quotas of entities that have exactly the types in `filter`. A name of `None` matches any name. An
+/// empty `filter` matches all entities.
 pub(crate) async fn describe(
     cluster: &Cluster,
-    wanted: &[(&'static str, Option<&str>)],
+    filter: &[(&'static str, Option<&str>)],
 ) -> Result<Vec<EntityQuotas>, ClientError> {
     let component = |(kind, name): &(&'static str, Option<&str>)| {
         let (match_type, name) = match name {
@@ -32,8 +32,8 @@ pub(crate) async fn describe(
         };
         ComponentData { entity_type: (*kind).into(), match_type, r#match: name }
     };
-    let components = wanted.iter().map(component).collect();
-    let request = DescribeClientQuotasRequest { components, strict: !wanted.is_empty() };
+    let components = filter.iter().map(component).collect();
+    let request = DescribeClientQuotasRequest { components, strict: !filter.is_empty() };
     let response = cluster.any().await?.send(&request).await?;
     ClientError::check("the quotas", response.error_code, response.error_message)?;
     let described = response.entries.unwrap_or_default().into_iter().map(|entry| EntityQuotas {

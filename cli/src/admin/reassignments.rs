@@ -17,11 +17,11 @@ use super::endpoint::Endpoint;
 /// Starts reassignments, or cancels them where the replicas are `None`. Returns a result per partition.
 pub(crate) async fn alter(
     endpoint: &Endpoint,
-    moves: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
+    reassignments: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     allow_replication_factor_change: bool,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ClientError>>, ClientError> {
     let mut topics: BTreeMap<String, Vec<ReassignablePartition>> = BTreeMap::new();
-    for (topic_partition, replicas) in moves {
+    for (topic_partition, replicas) in reassignments {
         let partition =
             ReassignablePartition { partition_index: topic_partition.partition, replicas: replicas.clone() };
         topics.entry(topic_partition.topic.to_string()).or_default().push(partition);
@@ -49,11 +49,11 @@ pub(crate) async fn list(
     endpoint: &Endpoint,
     partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {
-    list_from(&endpoint.connection, partitions).await
+    list_with_connection(&endpoint.connection, partitions).await
 }
 
 /// Like [`list`], but over an existing connection.
-pub(crate) async fn list_from(
+pub(crate) async fn list_with_connection(
     connection: &Connection,
     partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {
@@ -68,9 +68,9 @@ pub(crate) async fn list_from(
     let request = ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics };
     let response: ListPartitionReassignmentsResponse = connection.send(&request).await?;
     ClientError::check("the reassignments", response.error_code, response.error_message)?;
-    let moves = response.topics.into_iter().flat_map(|topic| {
+    let reassignments = response.topics.into_iter().flat_map(|topic| {
         let topic_partition = move |index: i32| TopicPartition::new(topic.name.as_str(), index);
         topic.partitions.into_iter().map(move |partition| (topic_partition(partition.partition_index), partition))
     });
-    Ok(moves.collect())
+    Ok(reassignments.collect())
 }

@@ -20,7 +20,7 @@ const SALT_BYTES: usize = 24;
 pub(crate) type Credentials = Vec<(Mechanism, i32)>;
 
 /// A credential to set.
-pub(crate) struct Password {
+pub(crate) struct NewCredential {
     pub(crate) mechanism: Mechanism,
     pub(crate) password: Secret,
     pub(crate) iterations: u32,
@@ -36,7 +36,7 @@ fn mechanism_code(mechanism: Mechanism) -> i8 {
 }
 
 /// Parses a SCRAM mechanism name such as `SCRAM-SHA-256`.
-pub(crate) fn mechanism(name: &str) -> Option<Mechanism> {
+pub(crate) fn parse_mechanism(name: &str) -> Option<Mechanism> {
     name.parse().ok().filter(|mechanism| mechanism_code(*mechanism) > 0)
 }
 
@@ -44,14 +44,14 @@ pub(crate) fn mechanism(name: &str) -> Option<Mechanism> {
 pub(crate) async fn alter(
     connection: &Connection,
     user: &str,
-    passwords: &[Password],
+    passwords: &[NewCredential],
     removed: &[Mechanism],
 ) -> Result<(), Failure> {
     let mut request = AlterUserScramCredentialsRequest::default();
     for mechanism in removed {
         request.deletions.push(ScramCredentialDeletion { name: user.into(), mechanism: mechanism_code(*mechanism) });
     }
-    for Password { mechanism, password, iterations } in passwords {
+    for NewCredential { mechanism, password, iterations } in passwords {
         let mut salt = [0; SALT_BYTES];
         getrandom::fill(&mut salt)
             .map_err(|error| Failure::Input(format!("cannot generate a random salt: {error}")))?;

@@ -30,7 +30,7 @@ pub(crate) struct Token {
     pub(crate) renewers: Vec<String>,
     pub(crate) issued_ms: i64,
     pub(crate) expires_ms: i64,
-    pub(crate) max_ms: i64,
+    pub(crate) max_timestamp_ms: i64,
 }
 
 /// The subject of error messages.
@@ -63,7 +63,7 @@ pub(crate) async fn create(
         renewers: renewers.iter().map(ToString::to_string).collect(),
         issued_ms: response.issue_timestamp_ms,
         expires_ms: response.expiry_timestamp_ms,
-        max_ms: response.max_timestamp_ms,
+        max_timestamp_ms: response.max_timestamp_ms,
     })
 }
 
@@ -107,7 +107,7 @@ pub(crate) async fn describe(
             .collect(),
         issued_ms: token.issue_timestamp,
         expires_ms: token.expiry_timestamp,
-        max_ms: token.max_timestamp,
+        max_timestamp_ms: token.max_timestamp,
     };
     Ok(response.tokens.into_iter().map(token).collect())
 }

@@ -32,13 +32,13 @@ pub(crate) struct TopicListing {
 
 /// Lists all topics, sorted by name.
 pub(crate) async fn list(cluster: &Cluster) -> Result<Vec<TopicListing>, ClientError> {
-    let mut names = Vec::new();
+    let mut listings = Vec::new();
     for topic in cluster.topics(None).await? {
         let topic = topic?;
-        names.push(TopicListing { name: topic.name.to_string(), id: topic.id, is_internal: topic.is_internal });
+        listings.push(TopicListing { name: topic.name.to_string(), id: topic.id, is_internal: topic.is_internal });
     }
-    names.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(names)
+    listings.sort_by(|a, b| a.name.cmp(&b.name));
+    Ok(listings)
 }
 
 /// Creates a topic. With `validate_only`, the broker only validates the request.
@@ -48,9 +48,9 @@ pub(crate) async fn create(
     validate_only: bool,
 ) -> Result<CreatableTopicResult, ClientError> {
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only };
-    let code =
+    let first_error_code =
         |response: &CreateTopicsResponse| response.topics.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
-    let response = cluster.admin(&request, code).await?;
+    let response = cluster.admin(&request, first_error_code).await?;
     let result = response.topics.into_iter().next().unwrap_or_default();
     ClientError::check(format!("topic {}", result.name), result.error_code, result.error_message.clone())?;
     Ok(result)
@@ -67,9 +67,9 @@ pub(crate) async fn delete(
         topic_names: names.to_vec(),
         timeout_ms: TIMEOUT_MS,
     };
-    let code =
+    let first_error_code =
         |response: &DeleteTopicsResponse| response.responses.first().map_or(ErrorCode::NONE, |topic| topic.error_code);
-    let response = cluster.admin(&request, code).await?;
+    let response = cluster.admin(&request, first_error_code).await?;
     let result = |topic: protocol::messages::delete_topics::DeletableTopicResult| {
         let name = topic.name.unwrap_or_default();
         let result = ClientError::check(format!("topic {name}"), topic.error_code, topic.error_message);
@@ -94,10 +94,10 @@ pub(crate) async fn add_partitions(
         assignments: replicas.map(|replicas| replicas.into_iter().map(assignment).collect()),
     };
     let request = CreatePartitionsRequest { topics: vec![topic], timeout_ms: TIMEOUT_MS, validate_only };
-    let code = |response: &CreatePartitionsResponse| {
+    let first_error_code = |response: &CreatePartitionsResponse| {
         response.results.first().map_or(ErrorCode::NONE, |topic| topic.error_code)
     };
-    for result in cluster.admin(&request, code).await?.results {
+    for result in cluster.admin(&request, first_error_code).await?.results {
         ClientError::check(format!("topic {}", result.name), result.error_code, result.error_message)?;
     }
     Ok(())
@@ -118,8 +118,8 @@ pub(crate) async fn describe(
         };
         let response = cluster.any().await?.send(&request).await?;
         for topic in response.topics {
-            let what = format!("topic {}", topic.name.as_deref().unwrap_or_default());
-            ClientError::check(what, topic.error_code, None)?;
+            let subject = format!("topic {}", topic.name.as_deref().unwrap_or_default());
+            ClientError::check(subject, topic.error_code, None)?;
             match topics.last_mut() {
                 // A page may end within a topic.
                 Some(last) if last.name == topic.name => last.partitions.extend(topic.partitions),

@@ -97,8 +97,8 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Transa
     loop {
         let coordinator = cluster.transaction_coordinator_id(id).await?;
         let response = cluster.broker(coordinator).await?.send(&request).await?;
-        let missing_entry_error = || missing_entry_error(format!("the response for transactional id {id}"));
-        let described = response.transaction_states.into_iter().next().ok_or_else(missing_entry_error)?;
+        let missing_entry = || missing_entry_error(format!("the response for transactional id {id}"));
+        let described = response.transaction_states.into_iter().next().ok_or_else(missing_entry)?;
         match ClientError::check(format!("transactional id {id}"), described.error_code, None) {
             Ok(()) => return Ok((coordinator, described)),
             // Retry if the coordinator is loading or has moved.
@@ -148,8 +148,8 @@ pub(crate) async fn producers(
         for topic in cluster.broker(broker_id).await?.send(&request).await?.topics {
             for partition in topic.partitions {
                 let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                let what = format!("the producers of {topic_partition}");
-                let checked = ClientError::check(what, partition.error_code, partition.error_message);
+                let subject = format!("the producers of {topic_partition}");
+                let checked = ClientError::check(subject, partition.error_code, partition.error_message);
                 found.insert(topic_partition, checked.map(|()| partition.active_producers));
             }
         }
@@ -206,6 +206,6 @@ pub(crate) async fn terminate(cluster: &Cluster, id: &str) -> Result<(), ClientE
 }
 
 /// Builds the error for a response that omits the requested entry.
-fn missing_entry_error(what: String) -> ClientError {
-    ClientError::Corrupt { what, reason: "the requested entry is missing".into() }
+fn missing_entry_error(subject: String) -> ClientError {
+    ClientError::Corrupt { what: subject, reason: "the requested entry is missing".into() }
 }

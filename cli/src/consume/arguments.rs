@@ -8,7 +8,7 @@ use readable::Filter;
 
 use crate::print::PrintArgs;
 use crate::schema::RegistryArgs;
-use crate::topic_pattern::Pattern;
+use crate::topic_pattern::TopicPattern;
 use crate::value_parsers::{duration_ms, timestamp_ms};
 
 #[derive(Debug, Args)]
@@ -109,7 +109,7 @@ pub(crate) struct ReadArgs {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReadSettings {
     /// Subscribes to all matching topics, including those created later.
-    pub(crate) include: Option<Pattern>,
+    pub(crate) include: Option<TopicPattern>,
     /// Whether `include` also matches internal topics.
     pub(crate) include_internal: bool,
     /// The metadata refresh interval.

@@ -31,7 +31,7 @@ const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The retry backoff while waiting for a broker.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How often a group member checks whether it has caught up.
-const END_POLL: Duration = Duration::from_millis(50);
+const CAUGHT_UP_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout for leaving the group.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -70,32 +70,32 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
     if args.is_bounded() && args.read.group.is_none() {
         return range::read(cluster, args, &mut write).await;
     }
-    let mut reading = args.read.clone();
-    reading.settings.isolation = args.isolation();
+    let mut read_args = args.read.clone();
+    read_args.settings.isolation = args.isolation();
     if args.exit_at_end {
         // A group member cannot skip a partition, so it does not join if one is unavailable.
-        let (_, partitions) = Subscription::open(cluster, &reading).await?;
+        let (_, partitions) = Subscription::open(cluster, &read_args).await?;
         range::require_all_available(
             &best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
         )?;
-        (reading.stops_at_end, reading.from_beginning) = (true, true);
+        (read_args.stops_at_end, read_args.from_beginning) = (true, true);
     }
-    read(cluster, &reading, &mut write).await.1
+    read(cluster, &read_args, &mut write).await.1
 }
 
 /// Decodes a coordinator record as JSON. Returns `None` if it cannot be decoded.
 fn decode_coordinator_record(coordinator: Coordinator, record: &FetchedRecord) -> Option<FetchedRecord> {
-    let read = coordinator.read(record.key.as_ref()?, record.value.as_ref(), true).ok()??;
-    let value = read.value.map(|(_, json)| json.into());
-    Some(FetchedRecord { key: Some(read.key.into()), value, ..record.clone() })
+    let decoded = coordinator.read(record.key.as_ref()?, record.value.as_ref(), true).ok()??;
+    let value = decoded.value.map(|(_, json)| json.into());
+    Some(FetchedRecord { key: Some(decoded.key.into()), value, ..record.clone() })
 }
 
 fn filter_input(record: &FetchedRecord) -> FilterInput<'_> {
-    let headers = record.headers.iter().map(|(name, value)| (name.into(), part(value))).collect();
-    FilterInput { key: part(&record.key), value: part(&record.value), headers }
+    let headers = record.headers.iter().map(|(name, value)| (name.into(), filter_part(value))).collect();
+    FilterInput { key: filter_part(&record.key), value: filter_part(&record.value), headers }
 }
 
-fn part(bytes: &Option<Bytes>) -> Option<Part<'_>> {
+fn filter_part(bytes: &Option<Bytes>) -> Option<Part<'_>> {
     bytes.as_deref().map(|bytes| Part::new(bytes, None))
 }
 
@@ -124,13 +124,13 @@ async fn read_counting(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_
 /// Opens the source. With `waits_for_cluster`, waits for unavailable brokers and topics, and returns `None` if the record
 /// timeout expires first.
 async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, ClientError> {
-    let end = args.timeout_ms.map(|timeout_ms| Instant::now() + Duration::from_millis(timeout_ms));
+    let deadline = args.timeout_ms.map(|timeout_ms| Instant::now() + Duration::from_millis(timeout_ms));
     loop {
         match Source::open(cluster, args).await {
             Err(error) if args.waits_for_cluster && error.is_retriable() => {
                 eprintln!("waiting: {error}");
                 tokio::time::sleep(RETRY_BACKOFF).await;
-                if end.is_some_and(|end| end <= Instant::now()) {
+                if deadline.is_some_and(|deadline| deadline <= Instant::now()) {
                     return Ok(None);
                 }
             }
@@ -142,24 +142,26 @@ async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, Clie
 /// Prints records until the record limit or the timeout is reached.
 async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
     let mut out = crate::output::data_writer();
-    let limit = args.timeout_ms.map(Duration::from_millis);
+    let idle_timeout = args.timeout_ms.map(Duration::from_millis);
     while args.max_messages.is_none_or(|max| *printed < max) {
         // As in Kafka's tool, the time spent joining a group counts toward the timeout.
-        let end = limit.filter(|_| args.waits_for_cluster).map(|limit| Instant::now() + limit);
-        let record = match with_deadline(end, source.next(Duration::ZERO)).await? {
+        let deadline =
+            idle_timeout.filter(|_| args.waits_for_cluster).map(|idle_timeout| Instant::now() + idle_timeout);
+        let record = match with_deadline(deadline, source.next(Duration::ZERO)).await? {
             Some(record) => record,
             // No record is ready. Stop at the end, or flush the output before waiting for more.
-            None if args.stops_at_end => match source.next_before_end(limit).await? {
+            None if args.stops_at_end => match source.next_before_end(idle_timeout).await? {
                 Some(record) => record,
                 None => break,
             },
             None => {
                 out.flush()?;
-                let wait = end
-                    .map_or(limit.unwrap_or(DEFAULT_POLL_TIMEOUT), |end| end.saturating_duration_since(Instant::now()));
-                match with_deadline(end, source.next(wait)).await? {
+                let wait = deadline.map_or(idle_timeout.unwrap_or(DEFAULT_POLL_TIMEOUT), |deadline| {
+                    deadline.saturating_duration_since(Instant::now())
+                });
+                match with_deadline(deadline, source.next(wait)).await? {
                     Some(record) => record,
-                    None if limit.is_some() => break,
+                    None if idle_timeout.is_some() => break,
                     None => continue,
                 }
             }
@@ -169,13 +171,13 @@ async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<
     Ok(out.flush()?)
 }
 
-/// Waits for `record` until the deadline `end`, so that an unreachable coordinator cannot block past the timeout.
+/// Waits for `record` until the deadline `deadline`, so that an unreachable coordinator cannot block past the timeout.
 async fn with_deadline(
-    end: Option<Instant>,
+    deadline: Option<Instant>,
     record: impl Future<Output = Result<Option<FetchedRecord>, ClientError>>,
 ) -> Result<Option<FetchedRecord>, ClientError> {
-    match end {
-        Some(end) => timeout_at(end, record).await.unwrap_or(Ok(None)),
+    match deadline {
+        Some(deadline) => timeout_at(deadline, record).await.unwrap_or(Ok(None)),
         None => record.await,
     }
 }
@@ -217,7 +219,7 @@ impl Source {
                         let offsets = partitions.iter().map(|partition| (partition.clone(), offset)).collect();
                         consumer.assign_at(offsets, args.waits_for_cluster.then_some(start));
                     }
-                    Some(offset) => consumer.assign_at(before_end(cluster, &partitions, offset).await?, None),
+                    Some(offset) => consumer.assign_at(offsets_from_end(cluster, &partitions, offset).await?, None),
                 }
                 Reader::Standalone(Box::new(consumer))
             }
@@ -257,10 +259,10 @@ impl Source {
     }
 
     /// Returns a group member's next record, or `None` once it has caught up.
-    async fn next_before_end(&mut self, limit: Option<Duration>) -> Result<Option<FetchedRecord>, Failure> {
-        let deadline = Instant::now() + limit.unwrap_or(DEFAULT_POLL_TIMEOUT);
+    async fn next_before_end(&mut self, idle_timeout: Option<Duration>) -> Result<Option<FetchedRecord>, Failure> {
+        let deadline = Instant::now() + idle_timeout.unwrap_or(DEFAULT_POLL_TIMEOUT);
         while !matches!(&self.reader, Reader::Group(consumer) if consumer.is_caught_up()) {
-            if let Some(record) = self.next(END_POLL).await? {
+            if let Some(record) = self.next(CAUGHT_UP_POLL_INTERVAL).await? {
                 return Ok(Some(record));
             }
             if Instant::now() >= deadline {
@@ -273,8 +275,8 @@ impl Source {
     /// Refreshes the subscription to pick up new topics and partitions. A group consumer handles new partitions
     /// itself.
     async fn refresh_subscription(&mut self) -> Result<(), ClientError> {
-        let fresh = match self.subscription.refresh(&self.cluster).await {
-            Ok(fresh) => fresh,
+        let new_partitions = match self.subscription.refresh(&self.cluster).await {
+            Ok(new_partitions) => new_partitions,
             Err(error) if error.is_retriable() => {
                 self.subscription.schedule_retry();
                 return Ok(());
@@ -282,7 +284,7 @@ impl Source {
             Err(error) => return Err(error),
         };
         match &mut self.reader {
-            Reader::Standalone(consumer) => consumer.add(&fresh, self.start).await?,
+            Reader::Standalone(consumer) => consumer.add(&new_partitions, self.start).await?,
             Reader::Group(consumer) => consumer.subscribe(&self.subscription.topics).await,
         }
         Ok(())
@@ -307,21 +309,21 @@ pub(crate) async fn leave(consumer: GroupConsumer) -> Outcome {
 
 async fn leave_with_timeout(limit: Duration, leaving: impl Future<Output = Result<(), ClientError>>) -> Outcome {
     match timeout(limit, leaving).await {
-        Ok(left) => Ok(left?),
+        Ok(result) => Ok(result?),
         Err(_) => Err(io::Error::other("timed out leaving the group: the coordinator did not respond").into()),
     }
 }
 
-/// Adds the negative `back` to each end offset, clamped to the log start offset.
-async fn before_end(
+/// Adds the negative `relative_offset` to each end offset, clamped to the log start offset.
+async fn offsets_from_end(
     cluster: &Cluster,
     partitions: &[TopicPartition],
-    back: i64,
+    relative_offset: i64,
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
     let first = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
     let mut offsets = list_offsets(cluster, partitions, StartOffset::Latest).await?;
     for (partition, offset) in &mut offsets {
-        *offset = offset.saturating_add(back).max(first.get(partition).copied().unwrap_or(0));
+        *offset = offset.saturating_add(relative_offset).max(first.get(partition).copied().unwrap_or(0));
     }
     Ok(offsets)
 }

@@ -1,6 +1,6 @@
 //! Reads a fixed range of each partition and exits: `--exit-at-end`, `--until-*` and `--newest`.
 //!
-//! A limited read of several partitions goes in rounds, a window of offsets per partition, and sorts each round by timestamp.
+//! With a record limit, each round reads a window of offsets from every partition and sorts the records by timestamp.
 //! The console's search does the same, so both select the same records.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,18 +18,18 @@ use crate::admin::best_effort;
 use crate::failure::{Failure, Outcome};
 
 /// The initial number of offsets per partition and round. The window grows while few records match.
-const WINDOW: i64 = 500;
+const INITIAL_WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
-/// A larger limit is not sorted, because a round is held in memory.
-const SORTED_MAX: usize = 10_000;
-const POLL: Duration = Duration::from_millis(20);
+/// The largest record limit for which output is sorted. Sorting holds a whole round in memory.
+const SORTED_RECORDS_MAX: usize = 10_000;
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A partition that makes no progress for this long before its end offset is treated as unavailable.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Output lines by timestamp, offset, partition and topic.
 type Lines = BTreeMap<(i64, i64, i32, Arc<str>), Vec<u8>>;
 
-struct Reader {
+struct RangeReader {
     consumer: Consumer,
     isolation: Isolation,
     stall_timeout: Duration,
@@ -43,7 +43,7 @@ pub(super) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteReco
     let (_, partitions) = Subscription::open(cluster, &args.read).await?;
     let ends = best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?;
     let isolation = args.isolation();
-    let mut reader = Reader {
+    let mut reader = RangeReader {
         consumer: Consumer::new(cluster).isolation(isolation),
         isolation,
         stall_timeout: args.read.timeout_ms.map_or(STALL_TIMEOUT, Duration::from_millis),
@@ -53,7 +53,7 @@ pub(super) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteReco
     let limit = args.read.max_messages.map_or(usize::MAX, |max| usize::try_from(max).unwrap_or(usize::MAX));
     match args.newest {
         Some(count) => reader.read_in_rounds(count.into(), Direction::Backward, write).await?,
-        None if limit <= SORTED_MAX && partitions.len() > 1 => {
+        None if limit <= SORTED_RECORDS_MAX && partitions.len() > 1 => {
             reader.read_in_rounds(limit, Direction::Forward, write).await?
         }
         None => reader.read_in_sequence(limit, write).await?,
@@ -65,7 +65,9 @@ pub(super) async fn read(cluster: &Cluster, args: &ConsumeArgs, write: WriteReco
 pub(super) fn require_all_available(unavailable: &BTreeSet<TopicPartition>) -> Outcome {
     match unavailable.is_empty() {
         true => Ok(()),
-        false => Err(Failure::incomplete(format!("records are missing: {}", best_effort::unavailable(unavailable)))),
+        false => {
+            Err(Failure::incomplete(format!("records are missing: {}", best_effort::unavailable_message(unavailable))))
+        }
     }
 }
 
@@ -113,73 +115,73 @@ impl Direction {
     }
 }
 
-impl Reader {
+impl RangeReader {
     /// Reads the partitions one after another, without sorting.
-    async fn read_in_sequence(&mut self, mut left: usize, write: WriteRecord<'_>) -> Outcome {
+    async fn read_in_sequence(&mut self, mut remaining: usize, write: WriteRecord<'_>) -> Outcome {
         let mut out = crate::output::data_writer();
         for (partition, range) in std::mem::take(&mut self.ranges) {
-            if left == 0 {
+            if remaining == 0 {
                 break;
             }
-            let mut take = |record: &FetchedRecord| {
-                left -= usize::from(write(&mut out, record)?);
-                Ok(left > 0)
+            let mut on_record = |record: &FetchedRecord| {
+                remaining -= usize::from(write(&mut out, record)?);
+                Ok(remaining > 0)
             };
-            self.scan(&partition, range, &mut take).await?;
+            self.scan(&partition, range, &mut on_record).await?;
             out.flush()?;
         }
         Ok(())
     }
 
-    async fn read_in_rounds(&mut self, mut left: usize, direction: Direction, write: WriteRecord<'_>) -> Outcome {
+    async fn read_in_rounds(&mut self, mut remaining: usize, direction: Direction, write: WriteRecord<'_>) -> Outcome {
         let mut ranges = std::mem::take(&mut self.ranges);
         // Within one partition, offsets give the order.
         let is_single_partition = ranges.len() == 1;
-        let mut width = WINDOW.min(i64::try_from(left).unwrap_or(WINDOW));
+        let mut width = INITIAL_WINDOW.min(i64::try_from(remaining).unwrap_or(INITIAL_WINDOW));
         let mut out = crate::output::data_writer();
-        while left > 0 && !ranges.is_empty() {
+        while remaining > 0 && !ranges.is_empty() {
             let mut found = Lines::new();
             for (partition, range) in &mut ranges {
-                let mut take = |record: &FetchedRecord| {
+                let mut on_record = |record: &FetchedRecord| {
                     let mut line = Vec::new();
                     if write(&mut line, record)? {
                         let time_ms = if is_single_partition { 0 } else { record.timestamp_ms };
                         found.insert((time_ms, record.offset, record.partition, Arc::clone(&record.topic)), line);
                     }
-                    if found.len() > left {
+                    if found.len() > remaining {
                         drop(if direction == Direction::Forward { found.pop_last() } else { found.pop_first() });
                     }
                     Ok(true)
                 };
-                self.scan(partition, direction.window(range, width), &mut take).await?;
+                self.scan(partition, direction.window(range, width), &mut on_record).await?;
             }
-            left -= found.len();
+            remaining -= found.len();
             match direction {
                 Direction::Forward => found.values().try_for_each(|line| out.write_all(line))?,
                 Direction::Backward => found.values().rev().try_for_each(|line| out.write_all(line))?,
             }
             out.flush()?;
             ranges.retain(|partition, range| !range.is_empty() && !self.unavailable.contains(partition));
-            if found.len() <= left / 4 {
+            if found.len() <= remaining / 4 {
                 width = (width * 4).min(WINDOW_MAX);
             }
         }
         Ok(())
     }
 
-    /// Passes the records in `range` to `take` until it returns false. Marks the partition unavailable if it fails or
+    /// Passes the records in `range` to `on_record` until it returns false. Marks the partition unavailable if it fails or
     /// stalls.
     async fn scan(
         &mut self,
         partition: &TopicPartition,
         range: Range<i64>,
-        take: &mut impl FnMut(&FetchedRecord) -> io::Result<bool>,
+        on_record: &mut impl FnMut(&FetchedRecord) -> io::Result<bool>,
     ) -> Outcome {
         self.consumer.assign_at(BTreeMap::from([(partition.clone(), range.start)]), Some(StartOffset::Earliest));
-        let (mut next, mut progressed) = (range.start, Instant::now());
+        let (mut next, mut last_progress) = (range.start, Instant::now());
         while next < range.end {
-            let position = match self.consumer.next(POLL).await {
-                Ok(Some(record)) if record.offset >= range.end || !take(&record)? => return Ok(()),
+            let position = match self.consumer.next(POLL_INTERVAL).await {
+                Ok(Some(record)) if record.offset >= range.end || !on_record(&record)? => return Ok(()),
                 Ok(Some(record)) => record.offset + 1,
                 // An open transaction hides everything after its first record.
                 Ok(None) if self.isolation == Isolation::ReadCommitted && self.consumer.is_caught_up() => return Ok(()),
@@ -189,8 +191,8 @@ impl Reader {
                 Err(error) => return Err(error.into()),
             };
             if position > next {
-                (next, progressed) = (position, Instant::now());
-            } else if progressed.elapsed() > self.stall_timeout {
+                (next, last_progress) = (position, Instant::now());
+            } else if last_progress.elapsed() > self.stall_timeout {
                 break;
             }
         }

@@ -20,7 +20,7 @@ pub(super) struct Subscription {
     args: ReadArgs,
     /// The subscribed topics, as of the last refresh.
     pub(super) topics: Vec<String>,
-    known: BTreeSet<TopicPartition>,
+    known_partitions: BTreeSet<TopicPartition>,
     next_refresh: Option<Instant>,
 }
 
@@ -37,7 +37,7 @@ impl Subscription {
                 false => cluster.topic(name).await?,
             };
             for wanted in &args.partition {
-                if !topic.partitions.iter().any(|known| known.index == *wanted) {
+                if !topic.partitions.iter().any(|partition| partition.index == *wanted) {
                     let code = ErrorCode::UNKNOWN_TOPIC_OR_PARTITION;
                     ClientError::check(format!("{name}-{wanted}"), code, None)?;
                 }
@@ -46,7 +46,7 @@ impl Subscription {
         let mut subscription = Subscription {
             args: args.clone(),
             topics: args.topics.clone(),
-            known: BTreeSet::new(),
+            known_partitions: BTreeSet::new(),
             next_refresh: None,
         };
         let found = subscription.refresh(cluster).await?;
@@ -79,18 +79,18 @@ impl Subscription {
             self.topics = listed.into_iter().filter(is_wanted).map(|topic| topic.name).collect();
         }
         let names: Vec<&str> = self.topics.iter().map(String::as_str).collect();
-        let mut fresh = Vec::new();
+        let mut new_partitions = Vec::new();
         if !names.is_empty() {
             // Skip topics with errors. The next refresh tries them again.
             for topic in cluster.topics(Some(&names)).await?.into_iter().flatten() {
                 let is_wanted = |index| self.args.partition.is_empty() || self.args.partition.contains(&index);
-                fresh.extend(topic.all_partitions().filter(|partition| is_wanted(partition.partition)));
+                new_partitions.extend(topic.all_partitions().filter(|partition| is_wanted(partition.partition)));
             }
         }
-        fresh.retain(|partition| self.known.insert(partition.clone()));
+        new_partitions.retain(|partition| self.known_partitions.insert(partition.clone()));
         let is_fixed = !self.args.partition.is_empty() || self.args.offset.is_some();
         let interval = self.args.settings.refresh_interval.unwrap_or(REFRESH_INTERVAL);
         self.next_refresh = (!is_fixed).then(|| Instant::now() + interval);
-        Ok(fresh)
+        Ok(new_partitions)
     }
 }

@@ -31,14 +31,14 @@ const DUPLICATE_ADDRESS_REMEDY: &str = "replication also uses this address, so i
      on each broker to its own host name, and add a second listener for local clients, as in docker/compose.yaml";
 
 /// Fetches the cluster's metadata from `address`.
-pub(super) async fn metadata(
+pub(super) async fn fetch_metadata(
     address: &str,
     security: &Arc<ClientSecurity>,
-    limit: Duration,
+    check_timeout: Duration,
 ) -> Result<MetadataResponse, Finding> {
     let request = MetadataRequest { topics: None, allow_auto_topic_creation: false, ..Default::default() };
     let send = async { Connection::connect_as(address, CLIENT_ID, security).await?.send(&request).await };
-    let message = match timeout(limit, send).await {
+    let message = match timeout(check_timeout, send).await {
         Ok(Ok(response)) if response.error_code == ErrorCode::NONE => return Ok(response),
         Ok(Ok(response)) => response.error_code.to_string(),
         Ok(Err(ClientError::NoAnswer { reason, .. })) => {
@@ -48,7 +48,7 @@ pub(super) async fn metadata(
             return Err(Finding::fail("metadata", message, remedy));
         }
         Ok(Err(error)) => error.to_string(),
-        Err(_) => format!("timed out after {} ms", limit.as_millis()),
+        Err(_) => format!("timed out after {} ms", check_timeout.as_millis()),
     };
     let remedy = "the broker may be starting or may have lost the controller; check its log";
     Err(Finding::fail("metadata", format!("{address}: {message}"), remedy))
@@ -65,14 +65,14 @@ pub(super) async fn connect_all(
     metadata: &MetadataResponse,
     bootstrap_ip: IpAddr,
     security: &Arc<ClientSecurity>,
-    limit: Duration,
+    check_timeout: Duration,
 ) -> (Vec<ConnectedBroker>, Vec<Finding>) {
     let (mut connected, mut findings) = (Vec::new(), Vec::new());
     let mut seen = BTreeSet::new();
     // Brokers that accept no connection, each with the index of its finding.
     let mut unreachable = Vec::new();
     for broker in metadata.brokers.iter().take(BROKERS_MAX) {
-        match connect_one(metadata, broker, bootstrap_ip, security, limit).await {
+        match connect_one(metadata, broker, bootstrap_ip, security, check_timeout).await {
             Ok(found) => {
                 let address = found.connection.address();
                 let mut message = format!("broker {} is reachable at {address}", broker.node_id);
@@ -94,7 +94,7 @@ pub(super) async fn connect_all(
     }
     if let Some(first) = connected.first() {
         let ids: Vec<i32> = unreachable.iter().map(|(id, ..)| *id).collect();
-        let down = brokers_down(&first.connection, &ids, limit).await;
+        let down = brokers_down(&first.connection, &ids, check_timeout).await;
         for (id, index, error) in unreachable.iter().filter(|(id, ..)| down.contains(id)) {
             let message = format!("broker {id} is unreachable: {}", error.message());
             findings[*index] =
@@ -115,25 +115,25 @@ pub(super) async fn connect_all(
 
 /// Returns the `unreachable` brokers that are down rather than misconfigured: either the controller has fenced them or
 /// the quorum is lost. Polls for a while, because failure detection takes time.
-async fn brokers_down(connection: &Connection, unreachable: &[i32], limit: Duration) -> Vec<i32> {
-    let mut brokers_down = Vec::new();
+async fn brokers_down(connection: &Connection, unreachable: &[i32], check_timeout: Duration) -> Vec<i32> {
+    let mut down_ids = Vec::new();
     if unreachable.is_empty() {
-        return brokers_down;
+        return down_ids;
     }
     let poll = async {
         while let Ok(members) = Membership::query(connection).await {
             let is_fenced =
                 |id: i32| members.cluster.brokers.iter().any(|broker| broker.broker_id == id && broker.is_fenced);
-            brokers_down =
+            down_ids =
                 unreachable.iter().copied().filter(|id| members.controller.is_none() || is_fenced(*id)).collect();
-            if brokers_down.len() == unreachable.len() {
+            if down_ids.len() == unreachable.len() {
                 break;
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
-    let _ = timeout(limit.min(RESIGN_TIME), poll).await;
-    brokers_down
+    let _ = timeout(check_timeout.min(RESIGN_TIME), poll).await;
+    down_ids
 }
 
 enum BrokerError {
@@ -158,7 +158,7 @@ async fn connect_one(
     broker: &MetadataResponseBroker,
     bootstrap_ip: IpAddr,
     security: &Arc<ClientSecurity>,
-    limit: Duration,
+    check_timeout: Duration,
 ) -> Result<ConnectedBroker, BrokerError> {
     let (address, advertised) = (advertised_address(broker), describe_advertised(broker));
     let fail = |reason: &str| {
@@ -167,7 +167,7 @@ async fn connect_one(
     if broker.host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified()) {
         return Err(fail("which is a wildcard address that clients cannot connect to"));
     }
-    let reached = connectivity::reach(&address, security, limit).await.map_err(BrokerError::Unreachable)?;
+    let reached = connectivity::reach(&address, security, check_timeout).await.map_err(BrokerError::Unreachable)?;
     if is_remote_loopback(&reached, bootstrap_ip) {
         return Err(fail("which is a loopback address that remote clients cannot use"));
     }
@@ -177,7 +177,7 @@ async fn connect_one(
         let cluster_id = connection.send(&request).await?.cluster_id;
         Ok::<_, ClientError>((connection, cluster_id))
     };
-    match timeout(limit, send).await {
+    match timeout(check_timeout, send).await {
         Ok(Ok((connection, cluster_id))) if cluster_id == metadata.cluster_id => {
             Ok(ConnectedBroker { node_id: broker.node_id, connection })
         }
@@ -187,7 +187,7 @@ async fn connect_one(
             Err(BrokerError::Misconfigured(Finding::fail("advertised", message, tls_sasl::remedy(&error))))
         }
         Ok(Err(error)) => Err(fail(&format!("but a request to it failed: {error}"))),
-        Err(_) => Err(fail(&format!("but a request to it timed out after {} ms", limit.as_millis()))),
+        Err(_) => Err(fail(&format!("but a request to it timed out after {} ms", check_timeout.as_millis()))),
     }
 }
 
@@ -198,7 +198,7 @@ fn is_remote_loopback(reached: &ReachedBroker, bootstrap_ip: IpAddr) -> bool {
 
 fn unreachable_finding(advertised: &str, error: &ConnectivityError) -> Finding {
     let remedy = match error {
-        ConnectivityError::Name { host, .. } if connectivity::is_internal_host(host) => format!(
+        ConnectivityError::Dns { host, .. } if connectivity::is_internal_host(host) => format!(
             "this name resolves only inside a Kubernetes cluster or a Compose network; run the client there, or \
              {ADVERTISE_REMEDY}"
         ),

@@ -25,7 +25,7 @@ pub(super) struct ReachedBroker {
     /// The addresses that were tried before `peer` and failed.
     pub(super) failed_addresses: Vec<SocketAddr>,
     /// The number of APIs that the broker supports; `None` on a TLS listener.
-    pub(super) apis: Option<usize>,
+    pub(super) api_count: Option<usize>,
 }
 
 /// The step at which reaching a broker failed.
@@ -33,68 +33,74 @@ pub(super) enum ConnectivityError {
     /// The address is malformed.
     Address { reason: String, remedy: String },
     /// The host name does not resolve.
-    Name { host: String, reason: String },
+    Dns { host: String, reason: String },
     /// No address accepts a TCP connection.
     Tcp { addresses: Vec<SocketAddr>, reason: String, kind: io::ErrorKind },
     /// The server is not a Kafka listener, or does not match the client's security protocol.
     Protocol { peer: SocketAddr, protocol: DetectedProtocol },
 }
 
-/// Resolves `address`, connects and detects the protocol. `limit` is the timeout of each step.
+/// Resolves `address`, connects and detects the protocol. `step_timeout` is the timeout of each step.
 pub(super) async fn reach(
     address: &str,
     security: &ClientSecurity,
-    limit: Duration,
+    step_timeout: Duration,
 ) -> Result<ReachedBroker, ConnectivityError> {
     let expects_tls = security.tls.is_some();
     let (host, port) = parse_address(address)?;
-    let unknown = |reason: String| ConnectivityError::Name { host: host.clone(), reason };
-    let found = match timeout(limit, lookup_host((host.as_str(), port))).await {
-        Ok(Ok(found)) => found.take(ADDRESSES_MAX).collect::<Vec<_>>(),
-        Ok(Err(error)) => return Err(unknown(error.to_string())),
-        Err(_) => return Err(unknown(format!("timed out after {} ms", limit.as_millis()))),
+    let dns_error = |reason: String| ConnectivityError::Dns { host: host.clone(), reason };
+    let resolved = match timeout(step_timeout, lookup_host((host.as_str(), port))).await {
+        Ok(Ok(resolved)) => resolved.take(ADDRESSES_MAX).collect::<Vec<_>>(),
+        Ok(Err(error)) => return Err(dns_error(error.to_string())),
+        Err(_) => return Err(dns_error(format!("timed out after {} ms", step_timeout.as_millis()))),
     };
-    if found.is_empty() {
-        return Err(unknown("the DNS lookup returned no addresses".into()));
+    if resolved.is_empty() {
+        return Err(dns_error("the DNS lookup returned no addresses".into()));
     }
     let mut failed_addresses = Vec::new();
-    let mut last = (String::new(), io::ErrorKind::Other);
-    for peer in &found {
-        let stream = match connect(*peer, limit).await {
+    let mut last_error = (String::new(), io::ErrorKind::Other);
+    for peer in &resolved {
+        let stream = match connect(*peer, step_timeout).await {
             Ok(stream) if expects_tls => {
                 // Brokers log the probe's minimal ClientHello as a failed handshake, so try the real settings first.
                 drop(stream);
-                if tls_works(address, security, limit).await {
-                    return Ok(ReachedBroker { host, peer: *peer, addresses: found, failed_addresses, apis: None });
+                if tls_works(address, security, step_timeout).await {
+                    return Ok(ReachedBroker {
+                        host,
+                        peer: *peer,
+                        addresses: resolved,
+                        failed_addresses,
+                        api_count: None,
+                    });
                 }
-                connect(*peer, limit).await
+                connect(*peer, step_timeout).await
             }
             other => other,
         };
         match stream {
             Ok(stream) => {
-                let apis = match detect_protocol::detect(stream, *peer, expects_tls, limit).await {
-                    DetectedProtocol::Kafka { apis } if !expects_tls => Some(apis),
+                let api_count = match detect_protocol::detect(stream, *peer, expects_tls, step_timeout).await {
+                    DetectedProtocol::Kafka { api_count } if !expects_tls => Some(api_count),
                     DetectedProtocol::Tls if expects_tls => None,
                     protocol => return Err(ConnectivityError::Protocol { peer: *peer, protocol }),
                 };
-                return Ok(ReachedBroker { host, peer: *peer, addresses: found, failed_addresses, apis });
+                return Ok(ReachedBroker { host, peer: *peer, addresses: resolved, failed_addresses, api_count });
             }
             Err(error) => {
                 failed_addresses.push(*peer);
-                last = (error.to_string(), error.kind());
+                last_error = (error.to_string(), error.kind());
             }
         }
     }
-    let (reason, kind) = last;
-    Err(ConnectivityError::Tcp { addresses: found, reason, kind })
+    let (reason, kind) = last_error;
+    Err(ConnectivityError::Tcp { addresses: resolved, reason, kind })
 }
 
 /// Whether a connection with the configured TLS settings succeeds. Skips SASL, which a later check covers, so that a
 /// wrong password does not cause an extra failed authentication.
-async fn tls_works(address: &str, security: &ClientSecurity, limit: Duration) -> bool {
+async fn tls_works(address: &str, security: &ClientSecurity, step_timeout: Duration) -> bool {
     let tls_only = Arc::new(ClientSecurity { tls: security.tls.clone(), sasl: None });
-    matches!(timeout(limit, Socket::open(address, CLIENT_ID, &tls_only)).await, Ok(Ok(_)))
+    matches!(timeout(step_timeout, Socket::open(address, CLIENT_ID, &tls_only)).await, Ok(Ok(_)))
 }
 
 /// Parses `host:port` or `[host]:port`.
@@ -126,9 +132,9 @@ fn parse_address(address: &str) -> Result<(String, u16), ConnectivityError> {
 
 impl ConnectivityError {
     /// Returns the name of the check that failed.
-    pub(super) fn check(&self) -> &'static str {
+    pub(super) fn check_name(&self) -> &'static str {
         match self {
-            ConnectivityError::Address { .. } | ConnectivityError::Name { .. } => "name",
+            ConnectivityError::Address { .. } | ConnectivityError::Dns { .. } => "name",
             ConnectivityError::Tcp { .. } => "tcp",
             ConnectivityError::Protocol { .. } => "protocol",
         }
@@ -137,7 +143,7 @@ impl ConnectivityError {
     pub(super) fn message(&self) -> String {
         match self {
             ConnectivityError::Address { reason, .. } => reason.clone(),
-            ConnectivityError::Name { host, reason } => format!("cannot resolve {host}: {reason}"),
+            ConnectivityError::Dns { host, reason } => format!("cannot resolve {host}: {reason}"),
             ConnectivityError::Tcp { addresses, reason, .. } => format!("{}: {reason}", format_addresses(addresses)),
             ConnectivityError::Protocol { peer, protocol } => format!("{peer} {protocol}"),
         }
@@ -147,13 +153,13 @@ impl ConnectivityError {
     pub(super) fn remedy(&self) -> String {
         match self {
             ConnectivityError::Address { remedy, .. } => remedy.clone(),
-            ConnectivityError::Name { host, .. } if is_internal_host(host) => {
+            ConnectivityError::Dns { host, .. } if is_internal_host(host) => {
                 "this kind of name resolves only inside a Kubernetes cluster or a Compose network; run the \
                  command there (kubectl exec, docker compose exec), or use an address that is reachable from this \
                  host"
                     .into()
             }
-            ConnectivityError::Name { .. } => "correct the name, or add it to DNS or /etc/hosts".into(),
+            ConnectivityError::Dns { .. } => "correct the name, or add it to DNS or /etc/hosts".into(),
             ConnectivityError::Tcp { kind: io::ErrorKind::ConnectionRefused, .. } => {
                 "nothing is listening on this port; start the broker, check its listeners setting, and publish \
                  the port if it runs in a container (-p 9092:9092, kubectl port-forward)"

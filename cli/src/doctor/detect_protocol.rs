@@ -26,7 +26,7 @@ const RESPONSE_MAX_BYTES: usize = 1 << 20;
 /// The number of bytes shown from an unrecognized response.
 const SHOWN_BYTES: usize = 24;
 /// The ApiVersions version that every Kafka release since 0.10 supports.
-const VERSION: i16 = 0;
+const API_VERSIONS_VERSION: i16 = 0;
 /// Echoed in the response, and unlikely to appear there by chance.
 const CORRELATION_ID: i32 = 0x0771_a001;
 
@@ -36,7 +36,7 @@ const HTTP_PROBE: &[u8] = b"GET / HTTP/1.0\r\n\r\n";
 /// The protocol detected on a port.
 pub(super) enum DetectedProtocol {
     Kafka {
-        apis: usize,
+        api_count: usize,
     },
     Tls,
     Http,
@@ -48,40 +48,40 @@ pub(super) enum DetectedProtocol {
     Other(Vec<u8>),
 }
 
-/// Detects the protocol using a few probes, each bounded by `limit`. If TLS is expected, it is probed first, because a
+/// Detects the protocol using a few probes, each bounded by `probe_timeout`. If TLS is expected, it is probed first, because a
 /// broker logs non-TLS traffic on a TLS listener.
 pub(super) async fn detect(
     mut stream: TcpStream,
     peer: SocketAddr,
     expects_tls: bool,
-    limit: Duration,
+    probe_timeout: Duration,
 ) -> DetectedProtocol {
     if expects_tls {
-        if let Ok(Ok(response)) = timeout(limit, exchange(stream, &tls_hello())).await
+        if let Ok(Ok(response)) = timeout(probe_timeout, exchange(stream, &tls_hello())).await
             && let DetectedProtocol::Tls = classify(&response)
         {
             return DetectedProtocol::Tls;
         }
-        match connect(peer, limit).await {
-            Ok(another) => stream = another,
+        match connect(peer, probe_timeout).await {
+            Ok(new_stream) => stream = new_stream,
             Err(_) => return DetectedProtocol::Closed,
         }
     }
-    let hello: Vec<u8> =
-        frame::encode_request(&ApiVersionsRequest::default(), VERSION, CORRELATION_ID, Some(CLIENT_ID))
+    let api_versions_request: Vec<u8> =
+        frame::encode_request(&ApiVersionsRequest::default(), API_VERSIONS_VERSION, CORRELATION_ID, Some(CLIENT_ID))
             .iter()
             .flat_map(|chunk| chunk.iter().copied())
             .collect();
-    let detected = match timeout(limit, exchange(stream, &hello)).await {
+    let detected = match timeout(probe_timeout, exchange(stream, &api_versions_request)).await {
         Ok(detected) => classify(&detected.unwrap_or_default()),
-        Err(_) => DetectedProtocol::Unresponsive(limit),
+        Err(_) => DetectedProtocol::Unresponsive(probe_timeout),
     };
     if !matches!(detected, DetectedProtocol::Closed | DetectedProtocol::Unresponsive(_)) {
         return detected;
     }
     for probe in [tls_hello(), HTTP_PROBE.to_vec()] {
-        let Ok(stream) = connect(peer, limit).await else { return detected };
-        let response = timeout(limit, exchange(stream, &probe)).await;
+        let Ok(stream) = connect(peer, probe_timeout).await else { return detected };
+        let response = timeout(probe_timeout, exchange(stream, &probe)).await;
         if let Ok(Ok(response)) = response
             && let protocol @ (DetectedProtocol::Tls | DetectedProtocol::Http) = classify(&response)
         {
@@ -91,17 +91,19 @@ pub(super) async fn detect(
     detected
 }
 
-/// Opens a TCP connection to probe, within `limit`.
-pub(super) async fn connect(peer: SocketAddr, limit: Duration) -> io::Result<TcpStream> {
-    match timeout(limit, TcpStream::connect(peer)).await {
+/// Opens a TCP connection to probe, within `probe_timeout`.
+pub(super) async fn connect(peer: SocketAddr, probe_timeout: Duration) -> io::Result<TcpStream> {
+    match timeout(probe_timeout, TcpStream::connect(peer)).await {
         Ok(result) => result,
-        Err(_) => Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} ms", limit.as_millis()))),
+        Err(_) => {
+            Err(io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {} ms", probe_timeout.as_millis())))
+        }
     }
 }
 
-/// Sends `hello` and reads the response: the whole frame if it looks like a Kafka frame, otherwise the first bytes.
-async fn exchange(mut stream: TcpStream, hello: &[u8]) -> io::Result<Vec<u8>> {
-    stream.write_all(hello).await?;
+/// Sends `probe` and reads the response: the whole frame if it looks like a Kafka frame, otherwise the first bytes.
+async fn exchange(mut stream: TcpStream, probe: &[u8]) -> io::Result<Vec<u8>> {
+    stream.write_all(probe).await?;
     let mut received = Vec::new();
     loop {
         let is_enough = match frame_size(&received) {
@@ -137,7 +139,7 @@ fn classify(received: &[u8]) -> DetectedProtocol {
         return DetectedProtocol::Http;
     }
     match decode_api_versions(received) {
-        Some(response) => DetectedProtocol::Kafka { apis: response.api_keys.len() },
+        Some(response) => DetectedProtocol::Kafka { api_count: response.api_keys.len() },
         None => DetectedProtocol::Other(received.iter().take(SHOWN_BYTES).copied().collect()),
     }
 }
@@ -149,8 +151,8 @@ fn decode_api_versions(received: &[u8]) -> Option<ApiVersionsResponse> {
         return None;
     }
     let mut decoder = Decoder::new(Bytes::copy_from_slice(body));
-    frame::skip_response_header(ApiVersionsRequest::KEY, VERSION, &mut decoder).ok()?;
-    ApiVersionsResponse::decode(&mut decoder, VERSION).ok()
+    frame::skip_response_header(ApiVersionsRequest::KEY, API_VERSIONS_VERSION, &mut decoder).ok()?;
+    ApiVersionsResponse::decode(&mut decoder, API_VERSIONS_VERSION).ok()
 }
 
 /// Matches the header of a TLS handshake or alert record.
@@ -207,14 +209,14 @@ impl DetectedProtocol {
 impl fmt::Display for DetectedProtocol {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            DetectedProtocol::Kafka { apis } => {
+            DetectedProtocol::Kafka { api_count: apis } => {
                 write!(f, "is a plaintext Kafka listener ({apis} APIs), but the client is configured for TLS")
             }
             DetectedProtocol::Tls => f.write_str("requires TLS, but the client is not configured for it"),
             DetectedProtocol::Http => f.write_str("is an HTTP server, not a Kafka listener"),
             DetectedProtocol::Closed => f.write_str("accepted the connection and closed it without a response"),
-            DetectedProtocol::Unresponsive(limit) => {
-                write!(f, "accepted the connection but did not respond within {} ms", limit.as_millis())
+            DetectedProtocol::Unresponsive(probe_timeout) => {
+                write!(f, "accepted the connection but did not respond within {} ms", probe_timeout.as_millis())
             }
             DetectedProtocol::Other(bytes) => {
                 write!(f, "uses an unknown protocol; its response starts with \"{}\"", bytes.escape_ascii())
@@ -240,6 +242,6 @@ mod tests {
         let mut matching_id = vec![0, 0, 0, 16];
         matching_id.extend(CORRELATION_ID.to_be_bytes());
         matching_id.extend([0, 0, 0, 0, 0, 1, 0, 18, 0, 0, 0, 4]);
-        assert!(matches!(classify(&matching_id), DetectedProtocol::Kafka { apis: 1 }));
+        assert!(matches!(classify(&matching_id), DetectedProtocol::Kafka { api_count: 1 }));
     }
 }

@@ -18,19 +18,19 @@ use crate::health::{Membership, listed_controllers, min_isrs};
 /// The maximum number of groups to check for lag. Each takes several requests.
 const GROUPS_MAX: usize = 200;
 
-const CLUSTER: &str = "cluster";
+const CLUSTER_CHECK: &str = "cluster";
 
 /// Reports the active controller and any missing nodes, and returns the membership too.
-pub(super) async fn members(connection: &Connection, limit: Duration) -> (Vec<Finding>, Option<Membership>) {
-    let warn = |message: String| vec![Finding::warn(CLUSTER, message, "check the broker log")];
-    match timeout(limit, Membership::query(connection)).await {
+pub(super) async fn members(connection: &Connection, check_timeout: Duration) -> (Vec<Finding>, Option<Membership>) {
+    let warn = |message: String| vec![Finding::warn(CLUSTER_CHECK, message, "check the broker log")];
+    match timeout(check_timeout, Membership::query(connection)).await {
         Ok(Ok(members)) => {
             (health::members(&members.cluster.brokers, members.controller, &members.ms_since_contact), Some(members))
         }
         // The broker is too old to support DescribeCluster.
         Ok(Err(ClientError::Unsupported { .. })) => Default::default(),
         Ok(Err(error)) => (warn(error.to_string()), None),
-        Err(_) => (warn(format!("timed out after {} ms", limit.as_millis())), None),
+        Err(_) => (warn(format!("timed out after {} ms", check_timeout.as_millis())), None),
     }
 }
 
@@ -58,16 +58,19 @@ pub(super) async fn fault_tolerance(
 }
 
 /// Checks consumer lag, and warns about groups with a lag of at least `lag_threshold` records.
-pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, limit: Duration) -> Vec<Finding> {
+pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, check_timeout: Duration) -> Vec<Finding> {
     const CHECK: &str = "groups";
-    let advice = "the group coordinator may still be loading; check its broker's log";
-    match timeout(limit, lags(cluster)).await {
-        Err(_) => vec![Finding::warn(CHECK, format!("timed out after {} ms", limit.as_millis()), advice)],
-        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), advice)],
+    let coordinator_remedy = "the group coordinator may still be loading; check its broker's log";
+    match timeout(check_timeout, lags(cluster)).await {
+        Err(_) => {
+            vec![Finding::warn(CHECK, format!("timed out after {} ms", check_timeout.as_millis()), coordinator_remedy)]
+        }
+        Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), coordinator_remedy)],
         Ok(Ok((groups, gaps))) => {
-            let behind =
-                |(name, group): (&String, &Lag)| (group.records >= lag_threshold).then(|| warning(name, group));
-            let mut findings: Vec<Finding> = groups.iter().filter_map(behind).collect();
+            let warn_if_lagging = |(name, group): (&String, &GroupLag)| {
+                (group.records >= lag_threshold).then(|| lag_warning(name, group))
+            };
+            let mut findings: Vec<Finding> = groups.iter().filter_map(warn_if_lagging).collect();
             let remedy = "restore the unavailable brokers, then run `ottla doctor` again";
             findings.extend(gaps.into_iter().map(|gap| Finding::warn(CHECK, gap, remedy)));
             if findings.is_empty() {
@@ -87,15 +90,15 @@ pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, limit: Duratio
     }
 }
 
-struct Lag {
+struct GroupLag {
     state: String,
     records: i64,
 }
 
-fn warning(name: &str, group: &Lag) -> Finding {
+fn lag_warning(name: &str, group: &GroupLag) -> Finding {
     let message = format!("group {name} ({}) has a lag of {} records", group.state, group.records);
     let name = ShellOperand(name);
-    let advice = if group.state == "Empty" {
+    let remedy = if group.state == "Empty" {
         format!(
             "the group has no active members; start its consumers, or delete the group if it is unused (`ottla \
              group describe {name}`)"
@@ -106,17 +109,17 @@ fn warning(name: &str, group: &Lag) -> Finding {
              consider adding consumers"
         )
     };
-    Finding::warn("groups", message, advice)
+    Finding::warn("groups", message, remedy)
 }
 
 /// The lag of each group, and descriptions of what could not be measured.
-async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, Lag>, Vec<String>), ClientError> {
+async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<String>), ClientError> {
     let best_effort::PartialGroups { found, gaps, caveat } = best_effort::groups(cluster).await?;
     let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
     let mut unavailable = BTreeSet::new();
     let listed = found.into_iter().take(GROUPS_MAX);
-    let zero_lag = |group: ListedGroup| (group.group_id, Lag { state: group.group_state, records: 0 });
-    let mut groups: BTreeMap<String, Lag> = listed.map(zero_lag).collect();
+    let zero_lag = |group: ListedGroup| (group.group_id, GroupLag { state: group.group_state, records: 0 });
+    let mut groups: BTreeMap<String, GroupLag> = listed.map(zero_lag).collect();
     for (name, lag) in &mut groups {
         let committed = fetch_committed(cluster, name, None).await?;
         let partitions: Vec<TopicPartition> =
@@ -124,12 +127,13 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, Lag>, Vec<String>),
         let offsets = best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?;
         unavailable.extend(offsets.unavailable);
         let ends = offsets.found;
-        let behind =
-            committed.iter().filter_map(|(partition, done)| ends.get(partition).map(|end| (end - done.offset).max(0)));
-        lag.records = behind.sum();
+        let partition_lags = committed.iter().filter_map(|(partition, committed_offset)| {
+            ends.get(partition).map(|end| (end - committed_offset.offset).max(0))
+        });
+        lag.records = partition_lags.sum();
     }
     if !unavailable.is_empty() {
-        gaps.push(format!("consumer lag is partly unknown: {}", best_effort::unavailable(&unavailable)));
+        gaps.push(format!("consumer lag is partly unknown: {}", best_effort::unavailable_message(&unavailable)));
     }
     Ok((groups, gaps))
 }

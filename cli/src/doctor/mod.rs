@@ -65,10 +65,10 @@ pub(crate) async fn run(target: &Target, args: &DoctorArgs) -> Outcome {
 }
 
 async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> Outcome {
-    let limit = Duration::from_millis(args.timeout_ms);
+    let check_timeout = Duration::from_millis(args.timeout_ms);
     let security = &target.security;
-    let Some((address, bootstrap)) = check_bootstrap(target, limit, report).await? else { return Ok(()) };
-    let (findings, is_connected) = tls_sasl::check(&address, security, limit).await;
+    let Some((address, bootstrap)) = check_bootstrap(target, check_timeout, report).await? else { return Ok(()) };
+    let (findings, is_connected) = tls_sasl::check(&address, security, check_timeout).await;
     report.add_all(findings)?;
     if !is_connected {
         return Ok(());
@@ -76,26 +76,26 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
     if bootstrap.peer.ip().is_loopback() {
         report.add(resources::memory(Path::new("/")))?;
     }
-    let metadata = match advertised::metadata(&address, security, limit).await {
+    let metadata = match advertised::fetch_metadata(&address, security, check_timeout).await {
         Ok(metadata) => metadata,
         Err(finding) => return report.add(finding),
     };
-    let (connected, findings) = advertised::connect_all(&metadata, bootstrap.peer.ip(), security, limit).await;
+    let (connected, findings) = advertised::connect_all(&metadata, bootstrap.peer.ip(), security, check_timeout).await;
     report.add_all(findings)?;
     for broker in &connected {
-        report.add_all(resources::disk(broker, limit).await)?;
+        report.add_all(resources::disk(broker, check_timeout).await)?;
     }
-    check_cluster(connected.first(), &metadata, limit, report).await?;
+    check_cluster(connected.first(), &metadata, check_timeout, report).await?;
     report.add_all(node_authentication::check(&connected).await)?;
     if connected.len() < metadata.brokers.len() {
         // The remaining checks need every broker, so they would only time out on the same problem.
         return Ok(());
     }
-    match timeout(limit, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
+    match timeout(check_timeout, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
         Ok(Ok(cluster)) => {
-            report.add_all(health::groups(&cluster, args.lag, limit * LONG_TIMEOUT_FACTOR).await)?;
+            report.add_all(health::groups(&cluster, args.lag, check_timeout * LONG_TIMEOUT_FACTOR).await)?;
             if !args.read_only {
-                report.add_all(round_trip::check(&cluster, limit * LONG_TIMEOUT_FACTOR).await)?;
+                report.add_all(round_trip::check(&cluster, check_timeout * LONG_TIMEOUT_FACTOR).await)?;
             }
             Ok(())
         }
@@ -108,26 +108,26 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
 async fn check_cluster(
     broker: Option<&advertised::ConnectedBroker>,
     metadata: &MetadataResponse,
-    limit: Duration,
+    check_timeout: Duration,
     report: &mut Report,
 ) -> Outcome {
     let (findings, members) = match broker {
-        Some(broker) => health::members(&broker.connection, limit).await,
+        Some(broker) => health::members(&broker.connection, check_timeout).await,
         None => Default::default(),
     };
     report.add_all(findings)?;
     let ms_since_contact = members.as_ref().map(|members| members.ms_since_contact.clone()).unwrap_or_default();
     let risks = partition_risks(broker.map(|broker| &broker.connection), metadata, &ms_since_contact).await;
-    let all = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
+    let partition_count = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
     if members.as_ref().is_some_and(|members| members.controller.is_none()) {
         // Leaders and ISRs may be stale. Report known problems, but do not report the partitions as healthy.
         if !risks.is_empty() {
-            report.add_all(partitions(risks, metadata.topics.len(), all))?;
+            report.add_all(partitions(risks, metadata.topics.len(), partition_count))?;
         }
         let message = "partition health is unknown: leaders and ISRs are not updated without an active controller";
         return report.add(Finding::warn("partitions", message, "restore the controller quorum first"));
     }
-    report.add_all(partitions(risks, metadata.topics.len(), all))?;
+    report.add_all(partitions(risks, metadata.topics.len(), partition_count))?;
     match broker.zip(members) {
         Some((broker, members)) => report.add_all(health::fault_tolerance(broker, &members, metadata).await),
         None => Ok(()),
@@ -137,17 +137,17 @@ async fn check_cluster(
 /// Checks every bootstrap address and returns the first that reaches a broker.
 async fn check_bootstrap(
     target: &Target,
-    limit: Duration,
+    check_timeout: Duration,
     report: &mut Report,
 ) -> Result<Option<(String, ReachedBroker)>, crate::failure::Failure> {
     let mut bootstrap = None;
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
-        match connectivity::reach(address, &target.security, limit).await {
+        match connectivity::reach(address, &target.security, check_timeout).await {
             Ok(reached) => {
                 report.add_all(connectivity_findings(&reached))?;
                 bootstrap.get_or_insert((address.to_string(), reached));
             }
-            Err(error) => report.add(Finding::fail(error.check(), error.message(), error.remedy()))?,
+            Err(error) => report.add(Finding::fail(error.check_name(), error.message(), error.remedy()))?,
         }
     }
     Ok(bootstrap)
@@ -166,7 +166,7 @@ fn connectivity_findings(reached: &ReachedBroker) -> Vec<Finding> {
         let remedy = format!("clients that try only the first address will fail; use {} instead", reached.peer);
         Finding::warn("tcp", message, remedy)
     };
-    let message = match reached.apis {
+    let message = match reached.api_count {
         Some(apis) => format!("{} is a plaintext Kafka listener ({apis} APIs); clients must not use TLS", reached.peer),
         None => format!("{} is a TLS listener; clients must use TLS", reached.peer),
     };

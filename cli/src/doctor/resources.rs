@@ -20,7 +20,7 @@ const UNLIMITED: u64 = 1 << 60;
 pub(super) fn memory(root: &Path) -> Finding {
     const CHECK: &str = "memory";
     let groups = control_groups(root);
-    let limit = groups.iter().filter_map(|group| read_number(&group.directory.join(group.limit))).min();
+    let limit = groups.iter().filter_map(|group| read_number(&group.directory.join(group.limit_file))).min();
     let limit = limit.filter(|limit| *limit < UNLIMITED);
     let killed: u64 = groups.iter().filter_map(|group| oom_kills(&group.directory)).max().unwrap_or(0);
     let message = match limit {
@@ -37,7 +37,7 @@ pub(super) fn memory(root: &Path) -> Finding {
 
 struct ControlGroup {
     directory: PathBuf,
-    limit: &'static str,
+    limit_file: &'static str,
 }
 
 /// Returns the visible v1 and v2 cgroups of this process, including their ancestors.
@@ -48,14 +48,14 @@ fn control_groups(root: &Path) -> Vec<ControlGroup> {
     for line in membership.lines() {
         let mut parts = line.splitn(3, ':').skip(1);
         let (Some(controllers), Some(path)) = (parts.next(), parts.next()) else { continue };
-        let (mount, limit) = match controllers {
+        let (mount, limit_file) = match controllers {
             "" => (mount.clone(), "memory.max"),
             "memory" => (mount.join("memory"), "memory.limit_in_bytes"),
             _ => continue,
         };
         let leaf = mount.join(path.trim_start_matches('/'));
         let ancestors = leaf.ancestors().take_while(|directory| directory.starts_with(&mount));
-        groups.extend(ancestors.map(|directory| ControlGroup { directory: directory.into(), limit }));
+        groups.extend(ancestors.map(|directory| ControlGroup { directory: directory.into(), limit_file }));
     }
     groups
 }
@@ -70,23 +70,25 @@ fn oom_kills(directory: &Path) -> Option<u64> {
 }
 
 /// Checks that a broker's log directories are online and how full their volumes are.
-pub(super) async fn disk(broker: &ConnectedBroker, limit: Duration) -> Vec<Finding> {
+pub(super) async fn disk(broker: &ConnectedBroker, check_timeout: Duration) -> Vec<Finding> {
     let request = DescribeLogDirsRequest { topics: Some(Vec::new()) };
     let broker_name = format!("broker {}", broker.node_id);
-    match timeout(limit, broker.connection.send(&request)).await {
+    match timeout(check_timeout, broker.connection.send(&request)).await {
         Ok(Ok(response)) if response.error_code == ErrorCode::NONE => {
             response.results.iter().map(|directory| health::log_dir(broker.node_id, directory)).collect()
         }
-        Ok(Ok(response)) => vec![unknown(&broker_name, &response.error_code.to_string())],
+        Ok(Ok(response)) => vec![unknown_usage_warning(&broker_name, &response.error_code.to_string())],
         Ok(Err(ClientError::Unsupported { .. })) => {
-            vec![unknown(&broker_name, "the broker does not support DescribeLogDirs")]
+            vec![unknown_usage_warning(&broker_name, "the broker does not support DescribeLogDirs")]
         }
-        Ok(Err(error)) => vec![unknown(&broker_name, &error.to_string())],
-        Err(_) => vec![unknown(&broker_name, &format!("timed out after {} ms", limit.as_millis()))],
+        Ok(Err(error)) => vec![unknown_usage_warning(&broker_name, &error.to_string())],
+        Err(_) => {
+            vec![unknown_usage_warning(&broker_name, &format!("timed out after {} ms", check_timeout.as_millis()))]
+        }
     }
 }
 
-fn unknown(broker_name: &str, reason: &str) -> Finding {
+fn unknown_usage_warning(broker_name: &str, reason: &str) -> Finding {
     let remedy = "run `df -h` on the broker's host";
     Finding::warn("disk", format!("{broker_name}: disk usage is unknown: {reason}"), remedy)
 }

@@ -29,37 +29,39 @@ struct RoundTrip {
 }
 
 /// Creates a topic, then produces and consumes a record. Deletes the topic even after a failure or Ctrl-C.
-pub(super) async fn check(cluster: &Cluster, limit: Duration) -> Vec<Finding> {
+pub(super) async fn check(cluster: &Cluster, check_timeout: Duration) -> Vec<Finding> {
     const CHECK: &str = "roundtrip";
     let topic = format!("{TOPIC_PREFIX}-{}-{}", now_ms(), std::process::id());
     let mut create_denied = false;
     let round_trip = async {
         let started = Instant::now();
-        create(cluster, &topic).await.inspect_err(|error| create_denied = is_denied(error))?;
+        create_topic(cluster, &topic).await.inspect_err(|error| create_denied = is_denied(error))?;
         produce_and_consume(cluster, &topic, started).await
     };
     let outcome = tokio::select! {
-        outcome = timeout(limit, round_trip) => outcome,
+        outcome = timeout(check_timeout, round_trip) => outcome,
         _ = tokio::signal::ctrl_c() => Ok(Err(ClientError::NoAnswer { address: topic.clone(), reason: "interrupted" })),
     };
     let mut findings = match outcome {
         Ok(Ok(trip)) => {
             let message =
                 format!("created a topic, then produced and consumed a record in {} ms", trip.elapsed.as_millis());
-            let clock = trip.clock_ahead_ms.map(clock);
-            std::iter::once(Finding::ok(CHECK, message)).chain(clock).collect()
+            let clock_finding = trip.clock_ahead_ms.map(clock_finding);
+            std::iter::once(Finding::ok(CHECK, message)).chain(clock_finding).collect()
         }
         Ok(Err(error)) => vec![Finding::fail(CHECK, error.to_string(), remedy(&error))],
         Err(_) => {
             let remedy = "the disk may be slow or replicas may be offline; check the broker log";
-            vec![Finding::fail(CHECK, format!("timed out after {} ms", limit.as_millis()), remedy)]
+            vec![Finding::fail(CHECK, format!("timed out after {} ms", check_timeout.as_millis()), remedy)]
         }
     };
     // After any other failure, such as a timeout, the topic may exist.
     if create_denied {
         return findings;
     }
-    if let Err(reason) = timeout(limit, remove(cluster, &topic)).await.unwrap_or(Err("the request timed out".into())) {
+    if let Err(reason) =
+        timeout(check_timeout, delete_topic(cluster, &topic)).await.unwrap_or(Err("the request timed out".into()))
+    {
         let message = format!("cannot delete the temporary topic {topic}: {reason}");
         findings.push(Finding::warn(CHECK, message, format!("run `ottla topic delete {topic}`")));
     }
@@ -100,7 +102,7 @@ fn ahead_ms(broker_ms: i64, before_ms: i64, after_ms: i64) -> i64 {
     if broker_ms < before_ms { broker_ms - before_ms } else { (broker_ms - after_ms).max(0) }
 }
 
-async fn create(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
+async fn create_topic(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
     let config = |name: &str, value: &str| CreatableTopicConfig { name: name.into(), value: Some(value.into()) };
     let topic = CreatableTopic {
         name: name.into(),
@@ -112,7 +114,7 @@ async fn create(cluster: &Cluster, name: &str) -> Result<(), ClientError> {
     topics::create(cluster, topic, false).await.map(|_| ())
 }
 
-async fn remove(cluster: &Cluster, name: &str) -> Result<(), String> {
+async fn delete_topic(cluster: &Cluster, name: &str) -> Result<(), String> {
     let removed = topics::delete(cluster, &[name.into()]).await.map_err(|error| error.to_string())?;
     match removed.into_iter().find_map(|(_, result)| result.err()) {
         // The topic was never created.
@@ -122,7 +124,7 @@ async fn remove(cluster: &Cluster, name: &str) -> Result<(), String> {
     }
 }
 
-fn clock(ahead_ms: i64) -> Finding {
+fn clock_finding(ahead_ms: i64) -> Finding {
     const CHECK: &str = "clock";
     let remedy = "synchronize the clocks with chrony or systemd-timesyncd; in WSL2, run `sudo hwclock -s` after sleep";
     let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
@@ -164,8 +166,8 @@ mod tests {
     fn clock_skew_is_the_distance_from_the_local_interval() {
         assert_eq!([5, 10, 20].map(|broker| ahead_ms(broker, 5, 20)), [0, 0, 0]);
         assert_eq!([2, 25].map(|broker| ahead_ms(broker, 5, 20)), [-3, 5]);
-        let levels = [0, -1999, 2000, -3_599_999, 3_600_000].map(|ahead| clock(ahead).level);
+        let levels = [0, -1999, 2000, -3_599_999, 3_600_000].map(|ahead| clock_finding(ahead).level);
         assert_eq!(levels, [Level::Ok, Level::Ok, Level::Warn, Level::Warn, Level::Fail]);
-        assert!(clock(-5000).what.contains("5000 ms behind"));
+        assert!(clock_finding(-5000).what.contains("5000 ms behind"));
     }
 }

@@ -13,27 +13,33 @@ use crate::CLIENT_ID;
 use crate::clock::now_ms;
 use crate::failure::authentication_remedy;
 
-const TLS: &str = "tls";
-const SASL: &str = "login";
+const TLS_CHECK: &str = "tls";
+const SASL_CHECK: &str = "login";
 
 /// Connects to `address` and returns the findings and whether the connection succeeded. There are no findings if
 /// neither TLS nor SASL is configured.
-pub(super) async fn check(address: &str, security: &Arc<ClientSecurity>, limit: Duration) -> (Vec<Finding>, bool) {
+pub(super) async fn check(
+    address: &str,
+    security: &Arc<ClientSecurity>,
+    check_timeout: Duration,
+) -> (Vec<Finding>, bool) {
     if security.tls.is_none() && security.sasl.is_none() {
         return (Vec::new(), true);
     }
     let timed_out = ClientError::NoAnswer { address: address.into(), reason: "the request timed out" };
-    let result = timeout(limit, Socket::open(address, CLIENT_ID, security)).await.unwrap_or(Err(timed_out));
+    let result = timeout(check_timeout, Socket::open(address, CLIENT_ID, security)).await.unwrap_or(Err(timed_out));
     let authenticated = security
         .sasl
         .as_ref()
-        .map(|login| Finding::ok(SASL, format!("authenticated to {address} with {}", login.mechanism())));
+        .map(|sasl| Finding::ok(SASL_CHECK, format!("authenticated to {address} with {}", sasl.mechanism())));
     match result {
         Ok((socket, _)) => {
             let presented = socket.peer_certificate().and_then(|presented| CertificateInfo::read(presented).ok());
             (
                 presented
-                    .map(|facts| certificate(&format!("{address} is trusted"), &facts, now_ms() / 1000))
+                    .map(|certificate_info| {
+                        certificate(&format!("{address} is trusted"), &certificate_info, now_ms() / 1000)
+                    })
                     .into_iter()
                     .chain(authenticated)
                     .collect(),
@@ -41,18 +47,25 @@ pub(super) async fn check(address: &str, security: &Arc<ClientSecurity>, limit: 
             )
         }
         Err(error @ ClientError::Tls { .. }) => {
-            let presented = fetch_server_certificates(address, limit).await;
-            let facts = presented.first().and_then(|presented| CertificateInfo::read(presented).ok());
-            let presented =
-                facts.map(|facts| format!("; {}", describe_certificate(&facts, now_ms() / 1000))).unwrap_or_default();
+            let presented = fetch_server_certificates(address, check_timeout).await;
+            let certificate_info = presented.first().and_then(|presented| CertificateInfo::read(presented).ok());
+            let presented = certificate_info
+                .map(|certificate_info| format!("; {}", describe_certificate(&certificate_info, now_ms() / 1000)))
+                .unwrap_or_default();
             (
-                vec![Finding::fail(TLS, format!("the TLS handshake with {address} failed{presented}"), remedy(&error))],
+                vec![Finding::fail(
+                    TLS_CHECK,
+                    format!("the TLS handshake with {address} failed{presented}"),
+                    remedy(&error),
+                )],
                 false,
             )
         }
-        Err(error @ ClientError::Login { .. }) => (vec![Finding::fail(SASL, error.to_string(), remedy(&error))], false),
+        Err(error @ ClientError::Login { .. }) => {
+            (vec![Finding::fail(SASL_CHECK, error.to_string(), remedy(&error))], false)
+        }
         Err(error) => {
-            let check_name = if security.sasl.is_some() { SASL } else { TLS };
+            let check_name = if security.sasl.is_some() { SASL_CHECK } else { TLS_CHECK };
             (vec![Finding::fail(check_name, error.to_string(), "check the broker log")], false)
         }
     }

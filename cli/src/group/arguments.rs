@@ -39,8 +39,8 @@ pub(crate) struct GroupResetArgs {
     pub(crate) group: String,
     /// New offset: earliest, latest, an offset, a shift such as +100 or -100, or a UTC time such as 2026-01-31T12:00;
     /// a target outside the log is moved to its start or end, with a warning
-    #[arg(long, value_name = "TARGET", required = true, allow_hyphen_values = true, value_parser = target)]
-    pub(crate) to: Target,
+    #[arg(long, value_name = "TARGET", required = true, allow_hyphen_values = true, value_parser = parse_reset_target)]
+    pub(crate) to: ResetTarget,
     /// Reset only this topic or these partitions (repeatable) [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "TOPIC[:0,1]")]
     pub(crate) topics: Vec<String>,
@@ -69,23 +69,23 @@ pub(crate) struct GroupDeleteOffsetsArgs {
 
 /// The target of an offset reset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Target {
-    Start(StartOffset),
+pub(crate) enum ResetTarget {
+    Absolute(StartOffset),
     /// A shift by this many records, forward or backward.
     Shift(i64),
 }
 
-fn target(text: &str) -> Result<Target, String> {
+fn parse_reset_target(text: &str) -> Result<ResetTarget, String> {
     let number = text.parse::<i64>();
     Ok(match text {
-        "earliest" => Target::Start(StartOffset::Earliest),
-        "latest" => Target::Start(StartOffset::Latest),
+        "earliest" => ResetTarget::Absolute(StartOffset::Earliest),
+        "latest" => ResetTarget::Absolute(StartOffset::Latest),
         _ if text.starts_with(['+', '-']) => {
-            Target::Shift(number.map_err(|_| "expected a number of records after the sign, such as -100")?)
+            ResetTarget::Shift(number.map_err(|_| "expected a number of records after the sign, such as -100")?)
         }
         _ => match (number, parse_timestamp_ms(text)) {
-            (Ok(offset), _) => Target::Start(StartOffset::At(offset)),
-            (_, Some(timestamp_ms)) => Target::Start(StartOffset::Time(timestamp_ms.max(0))),
+            (Ok(offset), _) => ResetTarget::Absolute(StartOffset::At(offset)),
+            (_, Some(timestamp_ms)) => ResetTarget::Absolute(StartOffset::Time(timestamp_ms.max(0))),
             _ => {
                 return Err("expected earliest, latest, an offset, a shift such as +100 or -100, or a time such as \
                  2026-01-31T12:00"
@@ -101,12 +101,18 @@ mod tests {
 
     #[test]
     fn reset_target_is_a_keyword_offset_shift_or_time() {
-        assert_eq!(target("earliest"), Ok(Target::Start(StartOffset::Earliest)));
-        assert_eq!(target("7"), Ok(Target::Start(StartOffset::At(7))));
-        assert_eq!([target("+7"), target("-7")], [Ok(Target::Shift(7)), Ok(Target::Shift(-7))]);
-        assert_eq!(target("2000-02-29T12:30:15Z"), Ok(Target::Start(StartOffset::Time(951_827_415_000))));
+        assert_eq!(parse_reset_target("earliest"), Ok(ResetTarget::Absolute(StartOffset::Earliest)));
+        assert_eq!(parse_reset_target("7"), Ok(ResetTarget::Absolute(StartOffset::At(7))));
+        assert_eq!(
+            [parse_reset_target("+7"), parse_reset_target("-7")],
+            [Ok(ResetTarget::Shift(7)), Ok(ResetTarget::Shift(-7))]
+        );
+        assert_eq!(
+            parse_reset_target("2000-02-29T12:30:15Z"),
+            Ok(ResetTarget::Absolute(StartOffset::Time(951_827_415_000)))
+        );
         for wrong in ["", "now", "+", "-x", "7.5", "2000-02-29"] {
-            assert!(target(wrong).is_err(), "{wrong}");
+            assert!(parse_reset_target(wrong).is_err(), "{wrong}");
         }
     }
 }

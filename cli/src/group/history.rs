@@ -18,7 +18,7 @@ use crate::table::Table;
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const MINUTE_MS: i64 = 60_000;
 /// The sample times, in minutes ago.
-const MINUTES: [i64; 13] = [60, 55, 50, 45, 40, 35, 30, 25, 20, 15, 10, 5, 0];
+const SAMPLE_MINUTES_AGO: [i64; 13] = [60, 55, 50, 45, 40, 35, 30, 25, 20, 15, 10, 5, 0];
 /// The poll interval while checking whether the consumer has caught up.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time to wait for the next record.
@@ -38,12 +38,12 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
         return Err(Failure::Input(format!("group {} has no committed offsets", args.group)));
     }
     let partitions: Vec<TopicPartition> = committed.keys().cloned().collect();
-    let now = committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect();
+    let current_offsets = committed.into_iter().map(|(partition, committed)| (partition, committed.offset)).collect();
     let now_ms = now_ms();
-    let sample_times_ms: Vec<i64> = MINUTES.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
-    let mut past = CommitHistory::new(&args.group, now, sample_times_ms.clone());
+    let sample_times_ms: Vec<i64> = SAMPLE_MINUTES_AGO.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
+    let mut history = CommitHistory::new(&args.group, current_offsets, sample_times_ms.clone());
     // The position at the first sample comes from an earlier commit.
-    read_commits(cluster, &args.group, sample_times_ms[0] - 5 * MINUTE_MS, &mut past).await?;
+    read_commits(cluster, &args.group, sample_times_ms[0] - 5 * MINUTE_MS, &mut history).await?;
     let mut ends = Vec::with_capacity(sample_times_ms.len());
     for sample_ms in &sample_times_ms {
         // The end offset at a past time is that of the first later record. The present uses the actual end offset,
@@ -51,9 +51,9 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
         let start = if *sample_ms == now_ms { StartOffset::Latest } else { StartOffset::Time(*sample_ms) };
         ends.push(list_offsets(cluster, &partitions, start).await?);
     }
-    let lags = past.lags(|sample, partition| ends[sample].get(partition).copied());
+    let lags = history.lags(|sample, partition| ends[sample].get(partition).copied());
     let sample = |((time_ms, minutes_ago), lag)| LagSample { time_ms, minutes_ago, lag };
-    let samples: Vec<LagSample> = sample_times_ms.into_iter().zip(MINUTES).zip(lags).map(sample).collect();
+    let samples: Vec<LagSample> = sample_times_ms.into_iter().zip(SAMPLE_MINUTES_AGO).zip(lags).map(sample).collect();
     print_as(args.output, &samples, |samples| {
         let mut table = Table::new(&["MINUTES-AGO", "LAG"]);
         samples.iter().for_each(|sample| table.row([sample.minutes_ago.to_string(), or_empty(sample.lag)]));
@@ -62,7 +62,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
 }
 
 /// Reads the group's partition of `__consumer_offsets`, starting at `since_ms`.
-async fn read_commits(cluster: &Cluster, group: &str, since_ms: i64, past: &mut CommitHistory) -> Outcome {
+async fn read_commits(cluster: &Cluster, group: &str, since_ms: i64, history: &mut CommitHistory) -> Outcome {
     let partitions = cluster.topic(OFFSETS_TOPIC).await?.partition_count();
     let partition = TopicPartition::new(OFFSETS_TOPIC, partition_for_id(group, partitions));
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
@@ -78,7 +78,7 @@ async fn read_commits(cluster: &Cluster, group: &str, since_ms: i64, past: &mut 
         };
         last_record_at = Instant::now();
         if let (Some(key), Some(value)) = (&record.key, &record.value) {
-            past.apply_record(record.timestamp_ms, key, value);
+            history.apply_record(record.timestamp_ms, key, value);
         }
     }
     Ok(())

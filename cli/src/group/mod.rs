@@ -75,7 +75,7 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
 }
 
 #[derive(Serialize)]
-struct Description {
+struct GroupDescription {
     group: String,
     state: String,
     /// The group protocol: `classic` (a member assigns the partitions) or `consumer` (the coordinator does, KIP-848).
@@ -116,7 +116,8 @@ struct Position {
     /// The number of records that the group has not consumed yet.
     lag: Option<i64>,
     /// The age of the oldest unconsumed record.
-    behind_ms: Option<i64>,
+    #[serde(rename = "behind_ms")]
+    time_lag_ms: Option<i64>,
     member_id: Option<String>,
     available: bool,
 }
@@ -140,7 +141,7 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         .filter(|position| !position.available)
         .map(|position| TopicPartition::new(position.topic.as_str(), position.partition))
         .collect();
-    let description = Description {
+    let description = GroupDescription {
         complete: unavailable.is_empty(),
         group: id,
         state,
@@ -153,10 +154,12 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         members,
         positions,
     };
-    print_as(args.output, &description, show)?;
+    print_as(args.output, &description, format_description)?;
     match description.complete {
         true => Ok(()),
-        false => Err(Failure::incomplete(format!("the lag is unknown: {}", best_effort::unavailable(&unavailable)))),
+        false => {
+            Err(Failure::incomplete(format!("the lag is unknown: {}", best_effort::unavailable_message(&unavailable))))
+        }
     }
 }
 
@@ -181,7 +184,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
         .keys()
         .filter(|topic_partition| lag(topic_partition).is_some_and(|lag| lag > 0))
         .take(TIME_LAG_PARTITIONS_MAX);
-    let written_ms = fetch_timestamps(cluster, &next_records(cluster, lagging, &committed).await?).await?;
+    let written_ms = fetch_timestamps(cluster, &next_offsets(cluster, lagging, &committed).await?).await?;
     let now_ms = now_ms();
     let position = |(topic_partition, owner): (&TopicPartition, &Option<&str>)| {
         let committed = committed.get(topic_partition).map(|committed| committed.offset);
@@ -192,7 +195,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
             committed,
             end,
             lag: lag(topic_partition),
-            behind_ms: match lag(topic_partition) {
+            time_lag_ms: match lag(topic_partition) {
                 Some(0) => Some(0),
                 _ => written_ms.get(topic_partition).map(|written_ms| (now_ms - written_ms).max(0)),
             },
@@ -205,7 +208,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
 
 /// Returns the next offset to consume in each partition. It is past the committed offset if retention has deleted
 /// unconsumed records.
-async fn next_records<'a>(
+async fn next_offsets<'a>(
     cluster: &Cluster,
     topic_partitions: impl Iterator<Item = &'a TopicPartition>,
     committed: &BTreeMap<TopicPartition, CommittedOffset>,
@@ -219,14 +222,14 @@ async fn next_records<'a>(
 }
 
 /// Formats a duration in its largest whole unit, without spaces so that it forms one table column.
-fn duration(ms: i64) -> String {
+fn format_duration(ms: i64) -> String {
     let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "m")];
     let unit = units.into_iter().find(|(unit_ms, _)| ms >= *unit_ms);
     let (unit_ms, name) = unit.unwrap_or((1000, "s"));
     format!("{}{name}", ms / unit_ms)
 }
 
-fn show(group: &Description) -> String {
+fn format_description(group: &GroupDescription) -> String {
     let mut text = format!("group {}  {}", escape::line(&group.group), group.state);
     if !group.assignor.is_empty() {
         text.push_str(&format!("  assignor {}", escape::line(&group.assignor)));
@@ -243,14 +246,14 @@ fn show(group: &Description) -> String {
     };
     for position in &group.positions {
         let [member, client, host] = member_columns(position.member_id.as_deref());
-        let known = |value| if position.available { or_empty(value) } else { "unknown".to_owned() };
+        let or_unknown = |value| if position.available { or_empty(value) } else { "unknown".to_owned() };
         table.row([
             position.topic.clone(),
             position.partition.to_string(),
             or_empty(position.committed),
-            known(position.end),
-            known(position.lag),
-            or_empty(position.behind_ms.map(duration)),
+            or_unknown(position.end),
+            or_unknown(position.lag),
+            or_empty(position.time_lag_ms.map(format_duration)),
             member,
             client,
             host,

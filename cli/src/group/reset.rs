@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use security::escape;
 use serde::Serialize;
 
-use super::arguments::{GroupResetArgs, Target};
+use super::arguments::{GroupResetArgs, ResetTarget};
 use crate::admin::{groups, partition_args};
 use crate::failure::{Failure, Outcome};
 use crate::output::{or_empty, print_as};
@@ -31,13 +31,13 @@ struct OffsetChange {
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, dry_run, output } = args;
-    let members = match groups::describe(cluster, group).await {
+    let member_count = match groups::describe(cluster, group).await {
         Ok(found) => found.members.len(),
         // With explicit topics, the starting offsets of a group that does not exist yet can be set.
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && !topics.is_empty() => 0,
         Err(error) => return Err(error.into()),
     };
-    if members > 0 && !dry_run {
+    if member_count > 0 && !dry_run {
         ClientError::check(format!("group {group}"), ErrorCode::NON_EMPTY_GROUP, None)?;
     }
     let committed = fetch_committed(cluster, group, None).await?;
@@ -60,15 +60,15 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
             .collect();
         groups::commit(cluster, group, &offsets).await?;
     }
-    print_as(*output, &changes, |changes| show(changes))?;
+    print_as(*output, &changes, |changes| format_changes(changes))?;
     for OffsetChange { topic, partition, warning, .. } in &changes {
         if let Some(warning) = warning {
             eprintln!("warning: {topic}-{partition}: {warning}");
         }
     }
     if *dry_run {
-        let first = if members > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
-        eprintln!("dry run: nothing was changed{first}");
+        let hint = if member_count > 0 { "; stop the group's consumers before you reset its offsets" } else { "" };
+        eprintln!("dry run: nothing was changed{hint}");
     } else {
         let plural = if changes.len() == 1 { "" } else { "s" };
         eprintln!("reset the offsets of group {} for {} partition{plural}", escape::line(group), changes.len());
@@ -78,44 +78,44 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
 
 async fn plan(
     cluster: &Cluster,
-    to: Target,
+    to: ResetTarget,
     partitions: &[TopicPartition],
     committed: &BTreeMap<TopicPartition, i64>,
 ) -> Result<Vec<OffsetChange>, ClientError> {
-    let first = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
+    let log_start = list_offsets(cluster, partitions, StartOffset::Earliest).await?;
     let end = list_offsets(cluster, partitions, StartOffset::Latest).await?;
     let wanted = match to {
-        Target::Start(start) => list_offsets(cluster, partitions, start).await?,
-        Target::Shift(count) => committed
+        ResetTarget::Absolute(start) => list_offsets(cluster, partitions, start).await?,
+        ResetTarget::Shift(count) => committed
             .iter()
             .map(|(topic_partition, offset)| (topic_partition.clone(), offset.saturating_add(count)))
             .collect(),
     };
     let change_for = |topic_partition: &TopicPartition| {
-        let (first, end) = (*first.get(topic_partition)?, *end.get(topic_partition)?);
-        let clamp = |offset: i64| offset.min(end).max(first);
+        let (log_start, end) = (*log_start.get(topic_partition)?, *end.get(topic_partition)?);
+        let clamp = |offset: i64| offset.min(end).max(log_start);
         let requested = *wanted.get(topic_partition)?;
-        let warning = out_of_range_warning(to, requested, first, end);
+        let warning = out_of_range_warning(to, requested, log_start, end);
         let (from, to) = (committed.get(topic_partition).copied(), clamp(requested));
-        let forward = from.map(|from| to - clamp(from));
+        let shift = from.map(|from| to - clamp(from));
         Some(OffsetChange {
             topic: topic_partition.topic.to_string(),
             partition: topic_partition.partition,
             from,
             to,
-            replayed: forward.map(|count| (-count).max(0)),
-            skipped: forward.map(|count| count.max(0)),
+            replayed: shift.map(|count| (-count).max(0)),
+            skipped: shift.map(|count| count.max(0)),
             warning,
         })
     };
     Ok(partitions.iter().filter_map(change_for).collect())
 }
 
-fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) -> Option<String> {
+fn out_of_range_warning(target: ResetTarget, requested: i64, start: i64, end: i64) -> Option<String> {
     match target {
         // These targets are always valid, even if the log has changed between two lookups.
-        Target::Start(StartOffset::Earliest | StartOffset::Latest) => None,
-        Target::Start(StartOffset::Time(_)) => {
+        ResetTarget::Absolute(StartOffset::Earliest | StartOffset::Latest) => None,
+        ResetTarget::Absolute(StartOffset::Time(_)) => {
             (requested >= end).then(|| format!("no record at or after that time; using the log end offset {end}"))
         }
         _ if requested > end => Some(format!("offset {requested} is out of range; using the log end offset {end}")),
@@ -126,7 +126,7 @@ fn out_of_range_warning(target: Target, requested: i64, start: i64, end: i64) ->
     }
 }
 
-fn show(changes: &[OffsetChange]) -> String {
+fn format_changes(changes: &[OffsetChange]) -> String {
     let mut table = Table::new(&["TOPIC", "PARTITION", "FROM", "TO", "REPLAYED", "SKIPPED"]);
     for OffsetChange { topic, partition, from, to, replayed, skipped, .. } in changes {
         let (replayed, skipped) = (or_empty(*replayed), or_empty(*skipped));

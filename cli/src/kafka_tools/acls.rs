@@ -49,7 +49,7 @@ pub(crate) const FLAGS: &[Flag] = &[
 type RequestedAcls = BTreeMap<ResourcePattern, BTreeSet<AccessControlEntry>>;
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    check(parsed)?;
+    validate_options(parsed)?;
     match execute(parsed).await {
         // Kafka's tool writes these errors to standard output.
         Err(failure @ (Failure::Client(_) | Failure::Exception(_) | Failure::Input(_))) => {
@@ -61,7 +61,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             eprint!("{}", failure.remedy_line());
             Err(Failure::AlreadyReported)
         }
-        done => done,
+        result => result,
     }
 }
 
@@ -82,7 +82,7 @@ async fn execute(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Validates the combination of options.
-fn check(parsed: &ParsedArgs) -> Outcome {
+fn validate_options(parsed: &ParsedArgs) -> Outcome {
     let usage = |text: &str| Err(Failure::Usage(text.into()));
     match (parsed.has("bootstrap-server"), parsed.has("bootstrap-controller")) {
         (true, true) => return usage("Only one of --bootstrap-server or --bootstrap-controller must be specified"),
@@ -106,8 +106,9 @@ fn check(parsed: &ParsedArgs) -> Outcome {
     if parsed.has("idempotent") && !parsed.has("producer") {
         return usage("The --idempotent option is only available if --producer is set");
     }
-    let has_more = !parsed.has("producer") && (parsed.has("cluster") || parsed.has("transactional-id"));
-    if parsed.has("consumer") && (!parsed.has("topic") || !parsed.has("group") || has_more) {
+    let has_producer_only_resources =
+        !parsed.has("producer") && (parsed.has("cluster") || parsed.has("transactional-id"));
+    if parsed.has("consumer") && (!parsed.has("topic") || !parsed.has("group") || has_producer_only_resources) {
         return usage(
             "With --consumer you must specify a --topic and a --group and no --cluster or --transactional-id option \
              should be specified.",
@@ -134,19 +135,19 @@ fn resource_patterns(parsed: &ParsedArgs) -> Result<BTreeSet<ResourcePattern>, F
         ("user-principal", Resource::USER),
     ] {
         resource_patterns.extend(parsed.values(flag).map(|name| ResourcePattern {
-            resource,
+            resource_type: resource,
             name: name.trim().into(),
-            pattern,
+            pattern_type: pattern,
         }));
     }
     if pattern == Pattern::LITERAL && (parsed.has("cluster") || parsed.has("idempotent")) {
-        resource_patterns.insert(cluster());
+        resource_patterns.insert(cluster_pattern());
     }
     Ok(resource_patterns)
 }
 
-fn cluster() -> ResourcePattern {
-    ResourcePattern { resource: Resource::CLUSTER, name: CLUSTER_NAME.into(), pattern: Pattern::LITERAL }
+fn cluster_pattern() -> ResourcePattern {
+    ResourcePattern { resource_type: Resource::CLUSTER, name: CLUSTER_NAME.into(), pattern_type: Pattern::LITERAL }
 }
 
 fn requested_acls(parsed: &ParsedArgs) -> Result<RequestedAcls, Failure> {
@@ -184,13 +185,13 @@ fn requested_acls(parsed: &ParsedArgs) -> Result<RequestedAcls, Failure> {
     for (_, resource, operations) in roles.into_iter().filter(|(role, ..)| parsed.has(role)) {
         let entries = entries(parsed, operations)?;
         for resource_pattern in
-            resource_patterns.iter().filter(|resource_pattern| resource_pattern.resource == resource)
+            resource_patterns.iter().filter(|resource_pattern| resource_pattern.resource_type == resource)
         {
             requested_acls.entry(resource_pattern.clone()).or_default().extend(entries.iter().cloned());
         }
     }
     if parsed.has("idempotent") {
-        requested_acls.insert(cluster(), entries(parsed, &[O::IDEMPOTENT_WRITE])?);
+        requested_acls.insert(cluster_pattern(), entries(parsed, &[O::IDEMPOTENT_WRITE])?);
     }
     Ok(requested_acls)
 }
@@ -198,12 +199,12 @@ fn requested_acls(parsed: &ParsedArgs) -> Result<RequestedAcls, Failure> {
 /// Rejects operations that are invalid for their resource type.
 fn validate_operations(requested_acls: RequestedAcls) -> Result<RequestedAcls, Failure> {
     for (resource_pattern, entries) in &requested_acls {
-        let known = resource_pattern.resource.operations();
-        if entries.iter().any(|entry| entry.operation != Operation::ALL && !known.contains(&entry.operation)) {
+        let valid = resource_pattern.resource_type.operations();
+        if entries.iter().any(|entry| entry.operation != Operation::ALL && !valid.contains(&entry.operation)) {
             return Err(Failure::Usage(format!(
                 "ResourceType {} only supports operations [{}]",
-                resource_pattern.resource,
-                joined(known.iter().chain([&Operation::ALL]), ", ")
+                resource_pattern.resource_type,
+                joined(valid.iter().chain([&Operation::ALL]), ", ")
             )));
         }
     }
@@ -235,22 +236,23 @@ fn entries(parsed: &ParsedArgs, operations: &[Operation]) -> Result<BTreeSet<Acc
 }
 
 fn principals(parsed: &ParsedArgs, flag: &str) -> Result<BTreeSet<String>, Failure> {
-    parsed.values(flag).map(|text| super::principal(text).map(|principal| principal.to_string())).collect()
+    parsed.values(flag).map(|text| super::parse_principal(text).map(|principal| principal.to_string())).collect()
 }
 
 async fn add(connection: &Connection, requested_acls: RequestedAcls) -> Outcome {
     for (resource_pattern, entries) in requested_acls {
         let existing =
             acls::describe(connection, &AclFilter { pattern: Some(resource_pattern.clone()), entry: None }).await?;
-        let rules = entries.into_iter().map(|entry| AclBinding { pattern: resource_pattern.clone(), entry });
-        let (known, new): (Vec<AclBinding>, Vec<AclBinding>) = rules.partition(|rule| existing.contains(rule));
-        for AclBinding { pattern, entry } in known {
+        let bindings = entries.into_iter().map(|entry| AclBinding { pattern: resource_pattern.clone(), entry });
+        let (duplicates, new): (Vec<AclBinding>, Vec<AclBinding>) =
+            bindings.partition(|binding| existing.contains(binding));
+        for AclBinding { pattern, entry } in duplicates {
             print_text(&format!("Acl (pattern={pattern}, entry={entry}) already exists.\n"))?;
         }
         if !new.is_empty() {
             print_text(&format!(
                 "Adding ACLs for resource `{resource_pattern}`: \n {}\n\n",
-                lines(new.iter().map(|rule| &rule.entry))
+                format_entries(new.iter().map(|binding| &binding.entry))
             ))?;
             acls::create(connection, &new).await?;
         }
@@ -267,7 +269,7 @@ async fn remove(parsed: &ParsedArgs, requested_acls: RequestedAcls) -> Outcome {
             }
             false => format!(
                 "Are you sure you want to remove ACLs: \n {}\n from resource filter `{resource_pattern}`? (y/n)\n",
-                lines(entries.iter())
+                format_entries(entries.iter())
             ),
         };
         if !parsed.has("force") && !confirm(&prompt)? {
@@ -295,34 +297,37 @@ async fn list(
     resource_patterns: BTreeSet<ResourcePattern>,
     principals: &BTreeSet<String>,
 ) -> Outcome {
-    let mut rules = BTreeSet::new();
+    let mut bindings = BTreeSet::new();
     if resource_patterns.is_empty() {
-        rules.extend(acls::describe(connection, &AclFilter::default()).await?);
+        bindings.extend(acls::describe(connection, &AclFilter::default()).await?);
     }
     for resource_pattern in resource_patterns {
-        rules.extend(acls::describe(connection, &AclFilter { pattern: Some(resource_pattern), entry: None }).await?);
+        bindings.extend(acls::describe(connection, &AclFilter { pattern: Some(resource_pattern), entry: None }).await?);
     }
     if principals.is_empty() {
-        return print(rules.iter());
+        return print_acls(bindings.iter());
     }
     for principal in principals {
         print_text(&format!("ACLs for principal `{principal}`\n"))?;
-        print(rules.iter().filter(|rule| rule.entry.principal == *principal))?;
+        print_acls(bindings.iter().filter(|binding| binding.entry.principal == *principal))?;
     }
     Ok(())
 }
 
-fn print<'a>(rules: impl Iterator<Item = &'a AclBinding>) -> Outcome {
+fn print_acls<'a>(bindings: impl Iterator<Item = &'a AclBinding>) -> Outcome {
     let mut by_pattern: BTreeMap<&ResourcePattern, Vec<&AccessControlEntry>> = BTreeMap::new();
-    for AclBinding { pattern, entry } in rules {
+    for AclBinding { pattern, entry } in bindings {
         by_pattern.entry(pattern).or_default().push(entry);
     }
     by_pattern.into_iter().try_for_each(|(resource_pattern, entries)| {
-        print_text(&format!("Current ACLs for resource `{resource_pattern}`:\n{}\n\n", lines(entries.into_iter())))
+        print_text(&format!(
+            "Current ACLs for resource `{resource_pattern}`:\n{}\n\n",
+            format_entries(entries.into_iter())
+        ))
     })
 }
 
-fn lines<'a>(entries: impl Iterator<Item = &'a AccessControlEntry>) -> String {
+fn format_entries<'a>(entries: impl Iterator<Item = &'a AccessControlEntry>) -> String {
     joined(entries.map(|entry| format!("\t{entry}")), "\n")
 }
 
@@ -341,7 +346,7 @@ mod tests {
             let requested_acls = requested_acls(&parse(args)).unwrap();
             let format_entry = |(resource_pattern, entries): (ResourcePattern, BTreeSet<AccessControlEntry>)| {
                 let operations = joined(entries.into_iter().map(|entry| entry.operation), ",");
-                format!("{} {}: {operations}", resource_pattern.resource, resource_pattern.name)
+                format!("{} {}: {operations}", resource_pattern.resource_type, resource_pattern.name)
             };
             requested_acls.into_iter().map(format_entry).collect::<Vec<_>>()
         };
@@ -350,8 +355,8 @@ mod tests {
             summarize(both),
             ["TOPIC t: READ,WRITE,CREATE,DESCRIBE", "GROUP g: READ", "CLUSTER kafka-cluster: IDEMPOTENT_WRITE"]
         );
-        let writes = "--add --allow-principal User:a --producer --topic t --transactional-id x";
-        assert_eq!(summarize(writes), ["TOPIC t: WRITE,CREATE,DESCRIBE", "TRANSACTIONAL_ID x: WRITE,DESCRIBE"]);
+        let producer_only = "--add --allow-principal User:a --producer --topic t --transactional-id x";
+        assert_eq!(summarize(producer_only), ["TOPIC t: WRITE,CREATE,DESCRIBE", "TRANSACTIONAL_ID x: WRITE,DESCRIBE"]);
         assert_eq!(summarize("--add --allow-principal User:a --cluster"), ["CLUSTER kafka-cluster: ALL"]);
     }
 

@@ -17,14 +17,14 @@ pub(crate) const FLAGS: &[Flag] = &[BOOTSTRAP_SERVER, COMMAND_CONFIG];
 /// The inter-node APIs of Kafka 4.3, which are shown only if a broker supports them.
 const INTER_BROKER_APIS: [i16; 16] = [4, 5, 6, 7, 52, 53, 54, 56, 58, 59, 62, 63, 67, 70, 73, 82];
 /// The highest API key in Kafka 4.3.
-const LAST_API: i16 = 92;
+const LAST_API_KEY: i16 = 92;
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let cluster = connect_without_retries(parsed).await?;
     for broker in nodes::describe(&cluster).await?.brokers {
         let rack = broker.rack.as_deref().unwrap_or("null");
-        let details = match nodes::versions(&cluster, broker.broker_id).await {
-            Ok(versions) => list(&versions),
+        let details = match nodes::api_versions(&cluster, broker.broker_id).await {
+            Ok(versions) => format_versions(&versions),
             Err(error) => format!("ERROR: {}", error.kafka_message()),
         };
         let (host, port, id, fenced) = (&broker.host, broker.port, broker.broker_id, broker.is_fenced);
@@ -33,16 +33,16 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     Ok(())
 }
 
-fn list(versions: &ApiVersionsResponse) -> String {
-    let served: BTreeMap<i16, (i16, i16)> =
+fn format_versions(versions: &ApiVersionsResponse) -> String {
+    let supported: BTreeMap<i16, (i16, i16)> =
         versions.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
-    let is_shown = |key: &i16| served.contains_key(key) || !INTER_BROKER_APIS.contains(key);
-    let last = served.keys().next_back().copied().unwrap_or_default().max(LAST_API);
+    let is_shown = |key: &i16| supported.contains_key(key) || !INTER_BROKER_APIS.contains(key);
+    let last = supported.keys().next_back().copied().unwrap_or_default().max(LAST_API_KEY);
     let mut lines = Vec::new();
     for key in (0..=last).filter(is_shown) {
         let mut line = format!("\t{}({key}): ", api_name(key));
         // Writing to a string cannot fail.
-        let _ = match served.get(&key) {
+        let _ = match supported.get(&key) {
             None => write!(line, "UNSUPPORTED"),
             Some((min, max)) if min == max => write!(line, "{min} [usable: {max}]"),
             Some((min, max)) => write!(line, "{min} to {max} [usable: {max}]"),

@@ -7,9 +7,9 @@ use super::{
     server_start, storage, topics, transactions, verifiable_consumer, verifiable_producer,
 };
 
-/// Declares a stub for an unimplemented tool. The stub fails and prints `instead`, which names the alternative.
-const fn stub(name: &'static str, instead: &'static str) -> KafkaTool {
-    KafkaTool { name, purpose: instead, flags: &[], runner: Runner::Unimplemented(instead) }
+/// Declares a stub for an unimplemented tool. The stub fails and prints `alternative`, which names the alternative.
+const fn stub(name: &'static str, alternative: &'static str) -> KafkaTool {
+    KafkaTool { name, purpose: alternative, flags: &[], runner: Runner::Unimplemented(alternative) }
 }
 
 /// Declares a no-op tool that exists because scripts call it.

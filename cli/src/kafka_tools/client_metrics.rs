@@ -5,7 +5,7 @@ use client::Cluster;
 use super::errors::message;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::storage::random_uuid;
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::configs::{self, Change, ResourceType};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
@@ -30,8 +30,11 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let action =
-        one_action(parsed, &["alter", "delete", "describe", "list"], "--alter, --delete, --describe or --list.")?;
+    let action = require_one_action(
+        parsed,
+        &["alter", "delete", "describe", "list"],
+        "--alter, --delete, --describe or --list.",
+    )?;
     if !parsed.has("bootstrap-server") {
         return Err(Failure::Input("--bootstrap-server must be specified.".into()));
     }
@@ -52,21 +55,21 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     }
     let changes = changes(parsed)?;
     let cluster = connect(parsed).await?;
-    let done = match (action, name) {
+    let result = match (action, name) {
         ("alter", name) => alter(&cluster, name, changes).await,
         ("delete", Some(name)) => delete(&cluster, name).await,
         ("describe", Some(name)) => describe_one(&cluster, name).await,
         ("describe", None) => describe_all(&cluster).await,
         _ => list(&cluster).await,
     };
-    match done {
+    match result {
         // Kafka's tool writes this error to standard output.
         Err(failure @ Failure::Client(_)) => {
             print_text(&format!("Error while executing client metrics command : {}\n", message(&failure)))?;
             eprint!("{}", failure.remedy_line());
             Err(Failure::AlreadyReported)
         }
-        done => done,
+        result => result,
     }
 }
 

@@ -46,11 +46,11 @@ async fn list_endpoints(parsed: &ParsedArgs) -> Outcome {
         let text = "The option --include-fenced-brokers is only supported with --bootstrap-server option";
         return Err(Failure::Input(text.into()));
     }
-    print_text(&endpoints(&cluster_endpoint(parsed).await?))
+    print_text(&format_endpoints(&cluster_endpoint(parsed).await?))
 }
 
 /// Formats one line per node. Controllers have no STATE column, because only brokers can be fenced.
-fn endpoints(endpoint: &Endpoint) -> String {
+fn format_endpoints(endpoint: &Endpoint) -> String {
     let nodes = &endpoint.cluster.brokers;
     let width = nodes.iter().map(|node| node.host.len()).max().unwrap_or(0);
     let line = |id: &str, host: &str, port: &str, rack: &str, state: &str, kind: &str| {

@@ -31,12 +31,12 @@ impl ConnectRetry {
         bootstrap: &str,
         connect: impl AsyncFn() -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let end = Instant::now() + self.0;
+        let deadline = Instant::now() + self.0;
         let mut is_waiting = false;
         loop {
             match connect().await {
                 Err(ref error @ ClientError::NoBroker { ref reason })
-                    if Instant::now() < end && (is_waiting || any_address_resolves(bootstrap).await) =>
+                    if Instant::now() < deadline && (is_waiting || any_address_resolves(bootstrap).await) =>
                 {
                     if !is_waiting {
                         let hint = if error.is_connection_closed() { CONNECTION_CLOSED_HINT } else { "" };
@@ -45,7 +45,7 @@ impl ConnectRetry {
                     is_waiting = true;
                     sleep(BACKOFF).await;
                 }
-                done => return done,
+                result => return result,
             }
         }
     }
@@ -70,19 +70,23 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn connection_is_retried_until_the_timeout() {
-        let tries = Cell::new(0);
+        let attempts = Cell::new(0);
         let succeeds_on_attempt = |wanted: i32| {
-            let tries = &tries;
+            let attempts = &attempts;
             async move || {
-                tries.set(tries.get() + 1);
-                if tries.get() >= wanted { Ok(()) } else { Err(ClientError::NoBroker { reason: "nobody".to_owned() }) }
+                attempts.set(attempts.get() + 1);
+                if attempts.get() >= wanted {
+                    Ok(())
+                } else {
+                    Err(ClientError::NoBroker { reason: "nobody".to_owned() })
+                }
             }
         };
         let retry = ConnectRetry(Duration::from_secs(1));
         assert!(retry.run("127.0.0.1:1", succeeds_on_attempt(3)).await.is_ok());
         assert!(retry.run("127.0.0.1:1", succeeds_on_attempt(1_000)).await.is_err());
-        tries.set(0);
+        attempts.set(0);
         assert!(ConnectRetry(Duration::ZERO).run("127.0.0.1:1", succeeds_on_attempt(2)).await.is_err());
-        assert_eq!(tries.get(), 1);
+        assert_eq!(attempts.get(), 1);
     }
 }

@@ -13,7 +13,7 @@ use crate::consume::{self, ReadArgs, ReadSettings};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::properties::Properties;
-use crate::topic_pattern::Pattern;
+use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
@@ -48,21 +48,21 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    print(parsed, "DefaultMessageFormatter").await
+    consume_and_print(parsed, "DefaultMessageFormatter").await
 }
 
 /// Runs Confluent's Avro, JSON Schema and Protobuf consumers. One formatter serves all three, because each schema
 /// declares its own type.
 pub(crate) async fn run_with_schemas(parsed: &ParsedArgs) -> Outcome {
-    print(parsed, "AvroMessageFormatter").await
+    consume_and_print(parsed, "AvroMessageFormatter").await
 }
 
-async fn print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
+async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
     let file = Properties::load(parsed.value("command-config")?)?;
-    let written_group = file.get("group.id").map(|id| id.trim().to_owned());
+    let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
     let mut settings = file.add(parsed.values("command-property"))?.resolve()?;
     // A config provider reference is resolved before it is compared with `--group`.
-    let from_file = written_group
+    let from_file = raw_group_id
         .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
     check_single_group([from_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;
     let mut args = read_args(parsed, &mut settings)?;
@@ -70,9 +70,9 @@ async fn print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
     let formatter = Formatter::new(parsed, formatter)?;
     let cluster = connect_with(parsed.required("bootstrap-server")?, &mut settings).await?;
     settings.warn_unused("kafka-console-consumer");
-    let skips = parsed.has("skip-message-on-error");
+    let skip_on_error = parsed.has("skip-message-on-error");
     let mut write = |out: &mut dyn Write, record: &FetchedRecord| match formatter.write(out, record) {
-        Err(error) if skips && error.kind() == std::io::ErrorKind::InvalidData => {
+        Err(error) if skip_on_error && error.kind() == std::io::ErrorKind::InvalidData => {
             eprintln!("Error processing message, skipping this message: {error}");
             Ok(true)
         }
@@ -87,8 +87,8 @@ async fn print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
 }
 
 /// Fails if the file, the properties and `--group` specify different group IDs.
-fn check_single_group(named: [Option<&str>; 3]) -> Outcome {
-    let groups: BTreeSet<&str> = named.into_iter().flatten().collect();
+fn check_single_group(group_ids: [Option<&str>; 3]) -> Outcome {
+    let groups: BTreeSet<&str> = group_ids.into_iter().flatten().collect();
     if groups.len() < 2 {
         return Ok(());
     }
@@ -118,7 +118,7 @@ fn read_settings(parsed: &ParsedArgs, settings: &mut Properties) -> Result<ReadS
         age.parse().map(Duration::from_millis).map_err(invalid)
     });
     Ok(ReadSettings {
-        include: parsed.value("include")?.map(Pattern::new).transpose()?,
+        include: parsed.value("include")?.map(TopicPattern::new).transpose()?,
         include_internal: settings.take_flag("exclude.internal.topics") == Some(false),
         refresh_interval: refresh_interval.transpose()?,
         isolation,

@@ -10,7 +10,7 @@ use super::flags::{Flag, ParsedArgs, java_only, switch, value};
 use super::schema_reader::SchemaReader;
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::failure::{Failure, Outcome};
-use crate::produce::{Line, ProduceSettings, split, write};
+use crate::produce::{Line, ProduceSettings, produce_stdin, split};
 use crate::properties::Properties;
 use crate::schema::Encoder;
 
@@ -67,7 +67,7 @@ async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     let bootstrap = parsed.required("bootstrap-server")?;
     let mut settings =
         Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
-    let reader = Reader::new(parsed, reader)?;
+    let reader = LineReader::new(parsed, reader)?;
     let codec = match parsed.value("compression-codec")? {
         Some(codec) => Some(codec.to_string()),
         None if parsed.has("compression-codec") => Some("gzip".into()),
@@ -87,7 +87,7 @@ async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     if is_idempotent && acks != Acks::All {
         return Err(Failure::Input("Must set acks to all in order to use the idempotent producer.".into()));
     }
-    let writing = ProduceSettings {
+    let produce_settings = ProduceSettings {
         topic,
         acks,
         compression,
@@ -98,11 +98,11 @@ async fn produce(parsed: &ParsedArgs, reader: &str) -> Outcome {
     };
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.warn_unused("kafka-console-producer");
-    write(&cluster, &writing, &|line, number| reader.read(&line, number)).await
+    produce_stdin(&cluster, &produce_settings, &|line, number| reader.read(&line, number)).await
 }
 
 /// Parses an input line into headers, key and value.
-struct Reader {
+struct LineReader {
     parses_key: bool,
     parses_headers: bool,
     ignores_errors: bool,
@@ -114,8 +114,8 @@ struct Reader {
     schemas: Option<SchemaReader>,
 }
 
-impl Reader {
-    fn new(parsed: &ParsedArgs, default_class: &str) -> Result<Reader, Failure> {
+impl LineReader {
+    fn new(parsed: &ParsedArgs, default_class: &str) -> Result<LineReader, Failure> {
         let class = parsed.value("line-reader")?.unwrap_or(default_class);
         let given = parsed.values("reader-property");
         let mut settings = Properties::load(parsed.value("reader-config")?)?.add(given)?;
@@ -132,7 +132,7 @@ impl Reader {
             })?),
         };
         let mut text = |key: &str, default: &str| settings.take(key).unwrap_or_else(|| default.into());
-        let reader = Reader {
+        let reader = LineReader {
             parses_key,
             parses_headers,
             ignores_errors,
@@ -144,20 +144,20 @@ impl Reader {
             schemas,
         };
         settings.warn_unused("kafka-console-producer");
-        reader.check()?;
+        reader.check_separators()?;
         Ok(reader)
     }
 
     /// Rejects equal separators or markers, which would make a line ambiguous.
-    fn check(&self) -> Outcome {
-        let named = [
+    fn check_separators(&self) -> Outcome {
+        let separators = [
             ("headers.delimiter", Some(&self.headers_delimiter)),
             ("headers.separator", Some(&self.headers_separator)),
             ("headers.key.separator", Some(&self.headers_key_separator)),
             ("null.marker", self.null_marker.as_ref()),
         ];
-        for (index, (first, text)) in named.iter().enumerate() {
-            let same = named[index + 1..].iter().find(|(_, other)| text.is_some() && other == text);
+        for (index, (first, text)) in separators.iter().enumerate() {
+            let same = separators[index + 1..].iter().find(|(_, other)| text.is_some() && other == text);
             if let Some((other, _)) = same {
                 return Err(Failure::Input(format!("{first} and {other} may not be equal")));
             }
@@ -189,11 +189,13 @@ impl Reader {
         let headers = part(self.parses_headers, &self.headers_delimiter, "headers delimiter")?;
         let key = part(self.parses_key, &self.key_separator, "key separator")?;
         let headers = match headers.and_then(|headers| self.not_null(headers)) {
-            Some(headers) => self.headers(&headers, number)?,
+            Some(headers) => self.parse_headers(&headers, number)?,
             None => Vec::new(),
         };
         let (key, value) = (key.and_then(|key| self.not_null(key)), self.not_null(rest));
-        let Some(SchemaReader { keys, values }) = &self.schemas else { return Ok(Line { key, value, headers }) };
+        let Some(SchemaReader { key_encoder: keys, value_encoder: values }) = &self.schemas else {
+            return Ok(Line { key, value, headers });
+        };
         let encoded = |encoder: &Encoder, json: Option<Bytes>| {
             let encoded = json.map(|json| encoder.encode(&json)).transpose();
             encoded.map_err(|reason| Failure::Input(format!("line {number}: {reason}")))
@@ -207,7 +209,7 @@ impl Reader {
         (!is_null).then_some(text)
     }
 
-    fn headers(&self, text: &Bytes, number: usize) -> Result<Vec<(String, Option<Bytes>)>, Failure> {
+    fn parse_headers(&self, text: &Bytes, number: usize) -> Result<Vec<(String, Option<Bytes>)>, Failure> {
         let (mut headers, mut rest) = (Vec::new(), Some(text.clone()));
         while let Some(pairs) = rest {
             let (pair, after) = match split(&pairs, &self.headers_separator) {
@@ -241,16 +243,16 @@ impl Reader {
 mod tests {
     use super::*;
 
-    fn reader(args: &str) -> Result<Reader, String> {
+    fn reader(args: &str) -> Result<LineReader, String> {
         let args: Vec<String> =
             args.split_whitespace().flat_map(|word| ["--property".to_string(), word.to_string()]).collect();
         let flags: Vec<&Flag> = FLAGS.iter().collect();
-        Reader::new(&ParsedArgs::parse(&flags, &args).unwrap(), "LineMessageReader")
+        LineReader::new(&ParsedArgs::parse(&flags, &args).unwrap(), "LineMessageReader")
             .map_err(|failure| failure.to_string())
     }
 
     #[test]
-    fn a_line_has_headers_key_and_value() {
+    fn line_is_parsed_into_headers_key_and_value() {
         let reader = reader("parse.key=true parse.headers=true null.marker=NULL").unwrap();
         let line = reader.read(&"a:1,b:NULL\tk\tv\tw".into(), 1).unwrap();
         let headers = vec![("a".to_string(), Some(Bytes::from("1"))), ("b".to_string(), None)];

@@ -15,7 +15,7 @@ use crate::consume::leave;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::properties::Properties;
-use crate::topic_pattern::Pattern;
+use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
@@ -67,27 +67,27 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     if interval.is_zero() {
         return Err(Failure::Usage("Reporting interval must be greater than 0.".into()));
     }
-    let details = parsed.has("show-detailed-stats").then_some((&format, interval));
+    let detailed_stats = parsed.has("show-detailed-stats").then_some((&format, interval));
     if parsed.has("topic") == parsed.has("include") {
         return Err(Failure::Usage("Exactly one of the following arguments is required: [topic], [include]".into()));
     }
     let mut settings =
         Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
     let count = count(parsed)?;
-    let wait = Duration::from_millis(parsed.number("timeout")?.unwrap_or(DEFAULT_TIMEOUT_MS));
+    let record_timeout = Duration::from_millis(parsed.number("timeout")?.unwrap_or(DEFAULT_TIMEOUT_MS));
     let protocol = group_protocol(settings.take("group.protocol").as_deref())?;
     let cluster = connect_with(parsed.required("bootstrap-server")?, &mut settings).await?;
     settings.warn_unused("kafka-consumer-perf-test");
     let names: Vec<String> = match parsed.value("include")? {
         None => parsed.values("topic").map(str::to_owned).collect(),
         Some(text) => {
-            let pattern = Pattern::new(text)?;
+            let pattern = TopicPattern::new(text)?;
             let all = topics::list(&cluster).await?.into_iter().map(|topic| topic.name);
             all.filter(|name| pattern.matches(name)).collect()
         }
     };
     if !parsed.has("hide-header") {
-        print_text(if details.is_some() { DETAILED_HEADINGS } else { HEADINGS })?;
+        print_text(if detailed_stats.is_some() { DETAILED_HEADINGS } else { HEADINGS })?;
     }
     let start = if parsed.has("from-latest") { StartOffset::Latest } else { StartOffset::Earliest };
     let measured = match parsed.value("group")? {
@@ -95,7 +95,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             let config = GroupConfig { start, protocol, ..GroupConfig::new(group, &names) };
             let mut source = Source::Group(Box::new(GroupConsumer::new(&cluster, config)));
-            let measured = measure(&mut source, count, wait, details).await?;
+            let measured = measure(&mut source, count, record_timeout, detailed_stats).await?;
             if let Source::Group(consumer) = source {
                 leave(*consumer).await?;
             }
@@ -108,17 +108,17 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             }
             let mut consumer = Consumer::new(&cluster);
             consumer.assign(&partitions, start).await?;
-            measure(&mut Source::Standalone(Box::new(consumer)), count, wait, details).await?
+            measure(&mut Source::Standalone(Box::new(consumer)), count, record_timeout, detailed_stats).await?
         }
     };
     if measured.records < count {
         print_text(&format!(
             "WARNING: Exiting before consuming the expected number of records: timeout ({} ms) exceeded. You can use \
              the --timeout option to increase the timeout.\n",
-            wait.as_millis()
+            record_timeout.as_millis()
         ))?;
     }
-    match details {
+    match detailed_stats {
         Some(_) => Ok(()),
         None => print_text(&measured.line(&format)),
     }
@@ -143,44 +143,44 @@ struct Measurement {
 async fn measure(
     source: &mut Source,
     count: u64,
-    wait: Duration,
-    details: Details<'_>,
+    record_timeout: Duration,
+    detailed_stats: DetailedStats<'_>,
 ) -> Result<Measurement, Failure> {
     let (started, start_ms) = (Instant::now(), now_ms());
-    let (mut bytes, mut records, mut first, mut last) = (0, 0, None, started);
-    let mut reported = LastReport { at: started, bytes: 0, records: 0 };
+    let (mut bytes, mut records, mut first_record_at, mut last_record_at) = (0, 0, None, started);
+    let mut last_report = LastReport { at: started, bytes: 0, records: 0 };
     while records < count {
         let record = match source {
-            Source::Standalone(consumer) => consumer.next(wait).await?,
-            Source::Group(consumer) => consumer.next(wait).await?,
+            Source::Standalone(consumer) => consumer.next(record_timeout).await?,
+            Source::Group(consumer) => consumer.next(record_timeout).await?,
         };
         let Some(record) = record else { break };
-        last = Instant::now();
+        last_record_at = Instant::now();
         let join_time = match source {
-            Source::Group(_) if first.is_none() => last - started,
+            Source::Group(_) if first_record_at.is_none() => last_record_at - started,
             _ => Duration::ZERO,
         };
-        first.get_or_insert(last);
+        first_record_at.get_or_insert(last_record_at);
         records += 1;
         bytes += [&record.key, &record.value].into_iter().flatten().map(|part| part.len() as u64).sum::<u64>();
-        if let Some((format, interval)) = details
-            && last - reported.at >= interval
+        if let Some((format, interval)) = detailed_stats
+            && last_record_at - last_report.at >= interval
         {
-            let line = reported.line(bytes, records, last - reported.at, join_time);
-            print_text(&format!("{}, 0, {line}\n", format.write(now_ms())))?;
-            reported = LastReport { at: last, bytes, records };
+            let line = last_report.line(bytes, records, last_record_at - last_report.at, join_time);
+            print_text(&format!("{}, 0, {line}\n", format.format(now_ms())))?;
+            last_report = LastReport { at: last_record_at, bytes, records };
         }
     }
-    let elapsed = last - started;
+    let elapsed = last_record_at - started;
     let join_time = match source {
         Source::Standalone(_) => Duration::ZERO,
-        Source::Group(_) => first.map_or(elapsed, |first| first - started),
+        Source::Group(_) => first_record_at.map_or(elapsed, |first_record_at| first_record_at - started),
     };
     Ok(Measurement { start_ms, end_ms: start_ms + elapsed.as_millis() as i64, join_time, elapsed, bytes, records })
 }
 
 /// The date format and reporting interval for `--show-detailed-stats`.
-type Details<'a> = Option<(&'a DateFormat, Duration)>;
+type DetailedStats<'a> = Option<(&'a DateFormat, Duration)>;
 
 /// The totals at the time of the last report.
 struct LastReport {
@@ -195,14 +195,14 @@ impl LastReport {
         let megabytes = bytes as f64 / f64::from(1 << 20);
         let new_megabytes = (bytes - self.bytes) as f64 / f64::from(1 << 20);
         let new_records = (records - self.records) as f64;
-        let fetching = elapsed.saturating_sub(join_time);
-        let [seconds, fetch_seconds] = [elapsed, fetching].map(|time| time.as_secs_f64().max(0.001));
+        let fetch_time = elapsed.saturating_sub(join_time);
+        let [seconds, fetch_seconds] = [elapsed, fetch_time].map(|time| time.as_secs_f64().max(0.001));
         format!(
             "{megabytes:.4}, {:.4}, {records}, {:.4}, {}, {}, {:.4}, {:.4}",
             new_megabytes / seconds,
             new_records / seconds,
             join_time.as_millis(),
-            fetching.as_millis(),
+            fetch_time.as_millis(),
             new_megabytes / fetch_seconds,
             new_records / fetch_seconds
         )
@@ -213,18 +213,18 @@ impl Measurement {
     fn line(&self, format: &DateFormat) -> String {
         let megabytes = self.bytes as f64 / f64::from(1 << 20);
         let seconds = self.elapsed.as_secs_f64().max(0.001);
-        let fetching = self.elapsed.saturating_sub(self.join_time);
-        let fetch_seconds = fetching.as_secs_f64().max(0.001);
+        let fetch_time = self.elapsed.saturating_sub(self.join_time);
+        let fetch_seconds = fetch_time.as_secs_f64().max(0.001);
         let records = self.records as f64;
         format!(
             "{}, {}, {megabytes:.4}, {:.4}, {}, {:.4}, {}, {}, {:.4}, {:.4}\n",
-            format.write(self.start_ms),
-            format.write(self.end_ms),
+            format.format(self.start_ms),
+            format.format(self.end_ms),
             megabytes / seconds,
             self.records,
             records / seconds,
             self.join_time.as_millis(),
-            fetching.as_millis(),
+            fetch_time.as_millis(),
             megabytes / fetch_seconds,
             records / fetch_seconds
         )

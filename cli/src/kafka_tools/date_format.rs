@@ -34,7 +34,7 @@ impl DateFormat {
                         width += 1;
                     }
                     if character == 'M' && width > 2 {
-                        return Err(unknown(pattern, "MMM"));
+                        return Err(unsupported_letter_error(pattern, "MMM"));
                     }
                     if width > WIDTH_MAX {
                         return Err(Failure::Input(format!(
@@ -43,7 +43,9 @@ impl DateFormat {
                     }
                     parts.push(Part::Field(character, width));
                 }
-                letter if letter.is_ascii_alphabetic() => return Err(unknown(pattern, &letter.to_string())),
+                letter if letter.is_ascii_alphabetic() => {
+                    return Err(unsupported_letter_error(pattern, &letter.to_string()));
+                }
                 other => parts.push(Part::Text(other.into())),
             }
         }
@@ -51,7 +53,7 @@ impl DateFormat {
     }
 
     /// Formats a timestamp given in epoch milliseconds.
-    pub(super) fn write(&self, timestamp_ms: i64) -> String {
+    pub(super) fn format(&self, timestamp_ms: i64) -> String {
         let (year, month, day) = date(timestamp_ms.div_euclid(86_400_000));
         let time_of_day_ms = timestamp_ms.rem_euclid(86_400_000);
         let seconds = time_of_day_ms / 1000;
@@ -79,7 +81,7 @@ impl DateFormat {
     }
 }
 
-fn unknown(pattern: &str, letter: &str) -> Failure {
+fn unsupported_letter_error(pattern: &str, letter: &str) -> Failure {
     Failure::Input(format!("--date-format {pattern}: {letter} is not supported; use y, M, MM, d, H, m, s and S"))
 }
 
@@ -96,7 +98,7 @@ mod tests {
     use super::*;
 
     fn formatted(pattern: &str, timestamp_ms: i64) -> String {
-        DateFormat::new(pattern).unwrap().write(timestamp_ms)
+        DateFormat::new(pattern).unwrap().format(timestamp_ms)
     }
 
     #[test]

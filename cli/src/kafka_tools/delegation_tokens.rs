@@ -5,7 +5,7 @@ use security::base64;
 
 use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, joined, one_action, principal};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, joined, parse_principal, require_one_action};
 use crate::admin::tokens::{self, Principal, Token};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
@@ -31,12 +31,12 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 /// The date format of Kafka's tool.
-const DATE: &str = "yyyy-MM-dd'T'HH:mm";
+const DATE_PATTERN: &str = "yyyy-MM-dd'T'HH:mm";
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let actions = ["create", "renew", "expire", "describe"];
-    let action = one_action(parsed, &actions, "--create, --renew, --expire or --describe")?;
-    check(parsed, action)?;
+    let action = require_one_action(parsed, &actions, "--create, --renew, --expire or --describe")?;
+    validate_options(parsed, action)?;
     execute(parsed, action).await.map_err(|failure| match failure {
         // Kafka's tool prints the exception with its class name.
         Failure::Client(error) if error.code().is_some() => Failure::Exception(error),
@@ -45,7 +45,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Validates the combination of options.
-fn check(parsed: &ParsedArgs, action: &str) -> Outcome {
+fn validate_options(parsed: &ParsedArgs, action: &str) -> Outcome {
     let (needed, excluded): (&[&str], &[&str]) = match action {
         "create" => (&["max-life-time-period"], &["hmac", "renew-time-period", "expiry-time-period"]),
         "renew" => (
@@ -64,7 +64,7 @@ fn check(parsed: &ParsedArgs, action: &str) -> Outcome {
 }
 
 async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
-    let date = DateFormat::new(DATE)?;
+    let date_format = DateFormat::new(DATE_PATTERN)?;
     let owners = principals(parsed, "owner-principal")?;
     let hmac = || {
         let text = parsed.required("hmac")?;
@@ -80,74 +80,74 @@ async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
     match action {
         "create" => {
             let (renewers, lifetime_ms) = (principals(parsed, "renewer-principal")?, period("max-life-time-period")?);
-            let named = list(renewers.iter().map(ToString::to_string));
+            let renewer_list = format_java_list(renewers.iter().map(ToString::to_string));
             print_text(&format!(
-                "Calling create token operation with renewers :{named} , max-life-time-period :{lifetime_ms}\n"
+                "Calling create token operation with renewers :{renewer_list} , max-life-time-period :{lifetime_ms}\n"
             ))?;
             let token = tokens::create(&*connect().await?, owners.first().copied(), &renewers, lifetime_ms).await?;
             let id = token.id.clone();
-            print_text(&format!("Created delegation token with tokenId : {id}\n{}", table(&[token], &date)))
+            print_text(&format!("Created delegation token with tokenId : {id}\n{}", table(&[token], &date_format)))
         }
         "renew" => {
             let ((text, hmac), period) = (hmac()?, period("renew-time-period")?);
             print_text(&format!("Calling renew token operation with hmac :{text} , renew-time-period :{period}\n"))?;
-            let end = tokens::renew(&*connect().await?, hmac, period).await?;
-            print_text(&format!("Completed renew operation. New expiry date : {}", date.write(end)))
+            let expiry_ms = tokens::renew(&*connect().await?, hmac, period).await?;
+            print_text(&format!("Completed renew operation. New expiry date : {}", date_format.format(expiry_ms)))
         }
         "expire" => {
             let ((text, hmac), period) = (hmac()?, period("expiry-time-period")?);
             print_text(&format!("Calling expire token operation with hmac :{text} , expire-time-period :{period}\n"))?;
-            let end = tokens::expire(&*connect().await?, hmac, period).await?;
-            print_text(&format!("Completed expire operation. New expiry date : {}", date.write(end)))
+            let expiry_ms = tokens::expire(&*connect().await?, hmac, period).await?;
+            print_text(&format!("Completed expire operation. New expiry date : {}", date_format.format(expiry_ms)))
         }
-        _ => describe(&*connect().await?, &owners, &date).await,
+        _ => describe(&*connect().await?, &owners, &date_format).await,
     }
 }
 
-async fn describe(connection: &Connection, owners: &[Principal<'_>], date: &DateFormat) -> Outcome {
+async fn describe(connection: &Connection, owners: &[Principal<'_>], date_format: &DateFormat) -> Outcome {
     match owners {
         [] => print_text("Calling describe token operation for current user.\n")?,
         _ => print_text(&format!(
             "Calling describe token operation for owners: {}\n",
-            list(owners.iter().map(ToString::to_string))
+            format_java_list(owners.iter().map(ToString::to_string))
         ))?,
     }
     // Without an owner, Kafka's tool sends an empty owner list and finds nothing, contrary to its own help. This tool
     // lists all visible tokens instead.
     let found = tokens::describe(connection, (!owners.is_empty()).then_some(owners)).await?;
-    print_text(&format!("Total number of tokens : {}{}", found.len(), table(&found, date)))
+    print_text(&format!("Total number of tokens : {}{}", found.len(), table(&found, date_format)))
 }
 
 fn principals<'a>(parsed: &'a ParsedArgs, flag: &'a str) -> Result<Vec<Principal<'a>>, Failure> {
-    parsed.values(flag).map(principal).collect()
+    parsed.values(flag).map(parse_principal).collect()
 }
 
 /// Formats a list like Java's `List.toString`.
-fn list(items: impl Iterator<Item = String>) -> String {
+fn format_java_list(items: impl Iterator<Item = String>) -> String {
     format!("[{}]", joined(items, ", "))
 }
 
-fn table(tokens: &[Token], date: &DateFormat) -> String {
+fn table(tokens: &[Token], date_format: &DateFormat) -> String {
     let row = |cells: [&str; 8]| {
         let [id, hmac, owner, requester, renewers, issued, expires, max] = cells.map(security::escape::line);
         format!(
             "\n{id:<15} {hmac:<30} {owner:<15} {requester:<15} {renewers:<25} {issued:<15} {expires:<15} {max:<15}\n"
         )
     };
-    let head = row(["TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE"]);
+    let header = row(["TOKENID", "HMAC", "OWNER", "REQUESTER", "RENEWERS", "ISSUEDATE", "EXPIRYDATE", "MAXDATE"]);
     let rows = tokens.iter().map(|token| {
         row([
             &token.id,
             &base64::encode(&token.hmac),
             &token.owner,
             &token.requester,
-            &list(token.renewers.iter().cloned()),
-            &date.write(token.issued_ms),
-            &date.write(token.expires_ms),
-            &date.write(token.max_ms),
+            &format_java_list(token.renewers.iter().cloned()),
+            &date_format.format(token.issued_ms),
+            &date_format.format(token.expires_ms),
+            &date_format.format(token.max_timestamp_ms),
         ])
     });
-    std::iter::once(head).chain(rows).collect()
+    std::iter::once(header).chain(rows).collect()
 }
 
 #[cfg(test)]
@@ -164,9 +164,9 @@ mod tests {
             renewers: vec!["User:c".into(), "User:d".into()],
             issued_ms: 0,
             expires_ms: 60_000,
-            max_ms: 86_400_000,
+            max_timestamp_ms: 86_400_000,
         };
-        let text = table(&[token], &DateFormat::new(DATE).unwrap());
+        let text = table(&[token], &DateFormat::new(DATE_PATTERN).unwrap());
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!((lines.len(), lines[0], lines[2]), (4, "", ""));
         assert_eq!(

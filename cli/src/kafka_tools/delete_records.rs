@@ -25,14 +25,14 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 #[derive(Deserialize)]
-struct Offsets {
+struct OffsetFile {
     #[serde(default = "first_version")]
     version: i32,
-    partitions: Vec<Offset>,
+    partitions: Vec<PartitionOffset>,
 }
 
 #[derive(Deserialize)]
-struct Offset {
+struct PartitionOffset {
     topic: String,
     partition: i32,
     offset: i64,
@@ -44,29 +44,29 @@ fn first_version() -> i32 {
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     parsed.required("bootstrap-server")?;
-    let before = read(&read_text(parsed.required("offset-json-file")?)?)?;
+    let before = parse_offset_file(&read_text(parsed.required("offset-json-file")?)?)?;
     let cluster = connect(parsed).await?;
     print_text("Executing records delete operation\n")?;
     let results = records::delete(&cluster, &before).await?;
     print_text("Records delete operation completed:\n")?;
     for (topic_partition, result) in results {
         print_text(&match result {
-            Ok(first) => format!("partition: {topic_partition}\tlow_watermark: {first}\n"),
+            Ok(low_watermark) => format!("partition: {topic_partition}\tlow_watermark: {low_watermark}\n"),
             Err(error) => format!("partition: {topic_partition}\terror: {}\n", exception(&error)),
         })?;
     }
     Ok(())
 }
 
-fn read(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
+fn parse_offset_file(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
     json_file::check_keys(text, "partitions", &["topic", "partition", "offset"])?;
-    let offsets: Offsets = serde_json::from_str(text)
+    let offsets: OffsetFile = serde_json::from_str(text)
         .map_err(|error| Failure::Input(format!("The input string is not a valid JSON: {error}")))?;
     if offsets.version != 1 {
         return Err(Failure::Input(format!("Not supported version field value {}", offsets.version)));
     }
     let (mut before, mut duplicates) = (BTreeMap::new(), Vec::new());
-    for Offset { topic, partition, offset } in offsets.partitions {
+    for PartitionOffset { topic, partition, offset } in offsets.partitions {
         let topic_partition = TopicPartition::new(topic, partition);
         if before.insert(topic_partition.clone(), offset).is_some() {
             duplicates.push(topic_partition.to_string());
@@ -88,9 +88,12 @@ mod tests {
     #[test]
     fn duplicate_partitions_and_invalid_files_are_rejected() {
         let one = r#"{"topic":"t","partition":0,"offset":5}"#;
-        assert_eq!(read(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap()[&TopicPartition::new("t", 0)], 5);
-        assert!(read(&format!(r#"{{"partitions":[{one},{one}]}}"#)).is_err());
-        assert!(read(&format!(r#"{{"partitions":[{one}],"version":2}}"#)).is_err());
-        assert!(read("{").is_err());
+        assert_eq!(
+            parse_offset_file(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap()[&TopicPartition::new("t", 0)],
+            5
+        );
+        assert!(parse_offset_file(&format!(r#"{{"partitions":[{one},{one}]}}"#)).is_err());
+        assert!(parse_offset_file(&format!(r#"{{"partitions":[{one}],"version":2}}"#)).is_err());
+        assert!(parse_offset_file("{").is_err());
     }
 }

@@ -31,7 +31,7 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 /// The required options. Older scripts pass them as positional arguments in this order.
-const REQUIRED: [&str; 5] = ["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
+const REQUIRED_FLAGS: [&str; 5] = ["bootstrap-server", "topic", "num-records", "producer-acks", "record-size"];
 /// A record that does not arrive within this time is considered lost.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(60);
 /// The latency of every Nth record is printed immediately.
@@ -43,23 +43,23 @@ struct Options<'a> {
     topic: &'a str,
     count: usize,
     acks: Acks,
-    file: Option<&'a str>,
+    config_file: Option<&'a str>,
     shape: RecordShape,
 }
 
 /// The sizes of a record's parts in bytes, and its header count. A negative size means null.
 struct RecordShape {
-    key: i64,
-    value: i64,
-    headers: i64,
-    header_name: i64,
-    header: i64,
+    key_bytes: i64,
+    value_bytes: i64,
+    header_count: i64,
+    header_key_bytes: i64,
+    header_value_bytes: i64,
 }
 
 impl Options<'_> {
     fn read(parsed: &ParsedArgs) -> Result<Options<'_>, Failure> {
         let positional = &parsed.positional;
-        let is_positional = !positional.is_empty() && REQUIRED.iter().all(|flag| !parsed.has(flag));
+        let is_positional = !positional.is_empty() && REQUIRED_FLAGS.iter().all(|flag| !parsed.has(flag));
         if is_positional && !(5..=6).contains(&positional.len()) {
             return Err(Failure::Input(format!(
                 "Invalid number of arguments. Expected 5 or 6 positional arguments, but got {}. Usage: bootstrap-server \
@@ -68,7 +68,7 @@ impl Options<'_> {
             )));
         }
         if is_positional {
-            let flags = REQUIRED.map(|flag| format!("--{flag}")).join(", ");
+            let flags = REQUIRED_FLAGS.map(|flag| format!("--{flag}")).join(", ");
             print_text(&format!(
                 "WARNING: Positional argument usage is deprecated and will be removed in Apache Kafka 5.0. Please use \
                  named arguments instead: {flags}, --command-config\n"
@@ -76,25 +76,29 @@ impl Options<'_> {
         }
         let required = |index: usize| match is_positional {
             true => Ok(positional[index].as_str()),
-            false => parsed.required(REQUIRED[index]),
+            false => parsed.required(REQUIRED_FLAGS[index]),
         };
         let optional = |flag: &'static str, min| size(parsed.value(flag)?.unwrap_or("0"), flag, min);
         let acks_text = required(3)?;
         let acks = acks(acks_text).ok().filter(|_| ["1", "all"].contains(&acks_text));
-        let wrong_acks = "Invalid value for --producer-acks. Latency testing requires synchronous acknowledgement. Please \
+        let invalid_acks_message = "Invalid value for --producer-acks. Latency testing requires synchronous acknowledgement. Please \
                           use '1' or 'all'.";
         Ok(Options {
             bootstrap: required(0)?,
             topic: required(1)?,
-            count: usize::try_from(size(required(2)?, REQUIRED[2], 1)?).unwrap_or(usize::MAX),
-            acks: acks.ok_or_else(|| Failure::Usage(wrong_acks.into()))?,
-            file: if is_positional { positional.get(5).map(String::as_str) } else { parsed.value("command-config")? },
+            count: usize::try_from(size(required(2)?, REQUIRED_FLAGS[2], 1)?).unwrap_or(usize::MAX),
+            acks: acks.ok_or_else(|| Failure::Usage(invalid_acks_message.into()))?,
+            config_file: if is_positional {
+                positional.get(5).map(String::as_str)
+            } else {
+                parsed.value("command-config")?
+            },
             shape: RecordShape {
-                key: optional("record-key-size", 0)?,
-                value: size(required(4)?, REQUIRED[4], 0)?,
-                headers: optional("num-headers", 0)?,
-                header_name: optional("record-header-key-size", 0)?,
-                header: optional("record-header-size", -1)?,
+                key_bytes: optional("record-key-size", 0)?,
+                value_bytes: size(required(4)?, REQUIRED_FLAGS[4], 0)?,
+                header_count: optional("num-headers", 0)?,
+                header_key_bytes: optional("record-header-key-size", 0)?,
+                header_value_bytes: optional("record-header-size", -1)?,
             },
         })
     }
@@ -105,19 +109,19 @@ impl RecordShape {
     fn record(&self, number: usize) -> OutgoingRecord {
         let letters =
             |size: i64| usize::try_from(size).ok().map(|size| Bytes::from(vec![b'A' + (number % 26) as u8; size]));
-        let name = String::from_utf8_lossy(&letters(self.header_name).unwrap_or_default()).into_owned();
+        let name = String::from_utf8_lossy(&letters(self.header_key_bytes).unwrap_or_default()).into_owned();
         OutgoingRecord {
-            key: letters(self.key).filter(|key| !key.is_empty()),
-            value: letters(self.value),
-            headers: (0..self.headers).map(|_| (name.clone(), letters(self.header))).collect(),
+            key: letters(self.key_bytes).filter(|key| !key.is_empty()),
+            value: letters(self.value_bytes),
+            headers: (0..self.header_count).map(|_| (name.clone(), letters(self.header_value_bytes))).collect(),
             timestamp_ms: now_ms(),
         }
     }
 }
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let Options { bootstrap, topic, count, acks, file, shape } = Options::read(parsed)?;
-    let mut settings = Properties::load_client(file)?;
+    let Options { bootstrap, topic, count, acks, config_file, shape } = Options::read(parsed)?;
+    let mut settings = Properties::load_client(config_file)?;
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.warn_unused("kafka-e2e-latency");
     let partitions = ensure_topic(&cluster, topic).await?;
@@ -182,7 +186,7 @@ fn summary(mut latencies: Vec<Duration>) -> String {
     let mean = latencies.iter().sum::<Duration>().as_secs_f64() * 1000.0 / latencies.len() as f64;
     latencies.sort_unstable();
     let [p50, p99, p999] =
-        [0.5, 0.99, 0.999].map(|share| latencies[(latencies.len() as f64 * share) as usize].as_millis());
+        [0.5, 0.99, 0.999].map(|quantile| latencies[(latencies.len() as f64 * quantile) as usize].as_millis());
     format!("Avg latency: {mean:.4} ms\nPercentiles: 50th = {p50}, 99th = {p99}, 99.9th = {p999}\n")
 }
 

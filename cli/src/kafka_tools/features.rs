@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::release_features::{self, FEATURES, METADATA_VERSION, NEWEST_LEVEL};
+use super::release_features::{self, FEATURES, HIGHEST_KNOWN_LEVEL, METADATA_VERSION};
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
 use crate::admin::features::{self, UpgradeType};
 use crate::failure::{Failure, Outcome};
@@ -31,7 +31,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         "version-mapping" => release_features::print_mapping(parsed),
         "feature-dependencies" => release_features::print_dependencies(parsed),
         "describe" => describe(parsed).await,
-        change => update(parsed, change).await,
+        command => update(parsed, command).await,
     }
 }
 
@@ -66,15 +66,15 @@ async fn describe(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Updates the feature levels and prints the result for each feature.
-async fn update(parsed: &ParsedArgs, change: &str) -> Outcome {
-    let upgrade_type = match change {
+async fn update(parsed: &ParsedArgs, command: &str) -> Outcome {
+    let upgrade_type = match command {
         "upgrade" => UpgradeType::Upgrade,
         _ if parsed.has("unsafe") => UpgradeType::UnsafeDowngrade,
         _ => UpgradeType::SafeDowngrade,
     };
-    let mut levels = if change == "disable" { disabled(parsed)? } else { levels(parsed, upgrade_type)? };
+    let mut levels = if command == "disable" { levels_to_disable(parsed)? } else { levels(parsed, upgrade_type)? };
     if levels.is_empty() {
-        return Err(Failure::Input(format!("You must specify at least one feature to {change}")));
+        return Err(Failure::Input(format!("You must specify at least one feature to {command}")));
     }
     if let Some((_, level)) = levels.iter().find(|(_, level)| upgrade_type == UpgradeType::Upgrade && *level < 1) {
         return Err(Failure::Input(format!(
@@ -91,12 +91,12 @@ async fn update(parsed: &ParsedArgs, change: &str) -> Outcome {
         None => Failure::Client(error).with_remedy(),
     });
     for (name, level) in &levels {
-        let to = if change == "disable" { String::new() } else { format!(" to {level}") };
+        let to = if command == "disable" { String::new() } else { format!(" to {level}") };
         print_text(&match (&updated, dry_run) {
-            (Ok(()), true) => format!("{name} can be {change}d{to}.\n"),
-            (Ok(()), false) => format!("{name} was {change}d{to}.\n"),
-            (Err(message), true) => format!("Can not {change} {name}{to}. {message}\n"),
-            (Err(message), false) => format!("Could not {change} {name}{to}. {message}\n"),
+            (Ok(()), true) => format!("{name} can be {command}d{to}.\n"),
+            (Ok(()), false) => format!("{name} was {command}d{to}.\n"),
+            (Err(message), true) => format!("Can not {command} {name}{to}. {message}\n"),
+            (Err(message), false) => format!("Could not {command} {name}{to}. {message}\n"),
         })?;
     }
     match updated {
@@ -105,9 +105,9 @@ async fn update(parsed: &ParsedArgs, change: &str) -> Outcome {
     }
 }
 
-fn disabled(parsed: &ParsedArgs) -> Result<Vec<(String, i16)>, Failure> {
+fn levels_to_disable(parsed: &ParsedArgs) -> Result<Vec<(String, i16)>, Failure> {
     let mut levels = Vec::new();
-    parsed.values("feature").try_for_each(|name| add(&mut levels, name.into(), 0))?;
+    parsed.values("feature").try_for_each(|name| add_level(&mut levels, name.into(), 0))?;
     Ok(levels)
 }
 
@@ -117,7 +117,7 @@ fn levels(parsed: &ParsedArgs, upgrade_type: UpgradeType) -> Result<Vec<(String,
         if parsed.has("metadata") || parsed.has("feature") {
             return Err(Failure::Input("Can not specify `release-version` with other feature flags.".into()));
         }
-        let metadata = release_features::metadata_level(release, NEWEST_LEVEL)?;
+        let metadata = release_features::metadata_level(release, HIGHEST_KNOWN_LEVEL)?;
         levels.push((METADATA_VERSION.to_string(), metadata));
         let all = FEATURES.iter().map(|feature| (feature.name.to_string(), feature.default_level(metadata)));
         // There is no upgrade to level 0.
@@ -126,16 +126,16 @@ fn levels(parsed: &ParsedArgs, upgrade_type: UpgradeType) -> Result<Vec<(String,
     }
     if let Some(release) = parsed.value("metadata")? {
         print_text(" `metadata` flag is deprecated and may be removed in a future release.\n")?;
-        levels.push((METADATA_VERSION.to_string(), release_features::metadata_level(release, NEWEST_LEVEL)?));
+        levels.push((METADATA_VERSION.to_string(), release_features::metadata_level(release, HIGHEST_KNOWN_LEVEL)?));
     }
     for feature in parsed.values("feature") {
-        let (name, level) = release_features::name_and_level(feature)?;
-        add(&mut levels, name, level)?;
+        let (name, level) = release_features::parse_name_and_level(feature)?;
+        add_level(&mut levels, name, level)?;
     }
     Ok(levels)
 }
 
-fn add(levels: &mut Vec<(String, i16)>, name: String, level: i16) -> Outcome {
+fn add_level(levels: &mut Vec<(String, i16)>, name: String, level: i16) -> Outcome {
     if levels.iter().any(|(known, _)| *known == name) {
         return Err(Failure::Input(format!("Feature {name} was specified more than once.")));
     }

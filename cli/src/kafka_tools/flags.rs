@@ -83,7 +83,7 @@ impl Flag {
 #[derive(Debug)]
 pub(crate) struct ParsedArgs {
     /// The flags under their canonical names, in command-line order.
-    found: Vec<(&'static str, Option<String>)>,
+    occurrences: Vec<(&'static str, Option<String>)>,
     /// The positional arguments.
     pub(crate) positional: Vec<String>,
 }
@@ -91,20 +91,20 @@ pub(crate) struct ParsedArgs {
 impl ParsedArgs {
     /// Parses the arguments. Errors use Kafka's wording, because scripts match on it.
     pub(crate) fn parse(flags: &[&Flag], arguments: &[String]) -> Result<ParsedArgs, Failure> {
-        let mut parsed = ParsedArgs { found: Vec::new(), positional: Vec::new() };
+        let mut parsed = ParsedArgs { occurrences: Vec::new(), positional: Vec::new() };
         let mut rest = arguments.iter().map(String::as_str).peekable();
         while let Some(argument) = rest.next() {
-            let Some(written) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')) else {
+            let Some(stripped) = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-')) else {
                 parsed.positional.push(argument.into());
                 continue;
             };
-            if written.is_empty() {
+            if stripped.is_empty() {
                 parsed.positional.extend(rest.map(str::to_owned));
                 break;
             }
-            let (name, attached) = match written.split_once('=') {
+            let (name, attached) = match stripped.split_once('=') {
                 Some((name, attached)) => (name, Some(attached.to_string())),
-                None => (written, None),
+                None => (stripped, None),
             };
             let flag = find(flags, name)?;
             let is_value = |next: &&str| !next.starts_with('-') || next.parse::<f64>().is_ok();
@@ -112,7 +112,7 @@ impl ParsedArgs {
                 Arity::NoValue if attached.is_some() => {
                     return Err(Failure::Usage(format!("Option {name} does not take an argument")));
                 }
-                Arity::NoValue => parsed.found.push((flag.name, None)),
+                Arity::NoValue => parsed.occurrences.push((flag.name, None)),
                 Arity::Value(_) | Arity::Number(_) => {
                     let value = attached.or_else(|| rest.next().map(str::to_owned));
                     let missing = || Failure::Usage(format!("Option {name} requires an argument"));
@@ -120,16 +120,16 @@ impl ParsedArgs {
                     if matches!(flag.arity, Arity::Number(_)) && value.parse::<i64>().is_err() {
                         return Err(invalid_number(&value, flag.name));
                     }
-                    parsed.found.push((flag.name, Some(value)));
+                    parsed.occurrences.push((flag.name, Some(value)));
                 }
                 Arity::Optional(_) => {
                     let value = attached.or_else(|| rest.next_if(is_value).map(str::to_owned));
-                    parsed.found.push((flag.name, value));
+                    parsed.occurrences.push((flag.name, value));
                 }
                 Arity::Several(_) => {
-                    parsed.found.extend(attached.map(|value| (flag.name, Some(value))));
+                    parsed.occurrences.extend(attached.map(|value| (flag.name, Some(value))));
                     while let Some(value) = rest.next_if(is_value) {
-                        parsed.found.push((flag.name, Some(value.into())));
+                        parsed.occurrences.push((flag.name, Some(value.into())));
                     }
                 }
             }
@@ -139,12 +139,12 @@ impl ParsedArgs {
 
     /// Whether a flag was given.
     pub(crate) fn has(&self, name: &str) -> bool {
-        self.found.iter().any(|(found, _)| *found == name)
+        self.occurrences.iter().any(|(flag, _)| *flag == name)
     }
 
     /// Returns the first flag that is not in `known`. Used by tools whose subcommands have their own flags.
     pub(crate) fn first_unknown(&self, known: &[&str]) -> Option<&'static str> {
-        self.found.iter().map(|(found, _)| *found).find(|found| !known.contains(found))
+        self.occurrences.iter().map(|(flag, _)| *flag).find(|flag| !known.contains(flag))
     }
 
     /// Returns the value of a flag. Fails if the flag has more than one value.
@@ -161,12 +161,12 @@ impl ParsedArgs {
 
     /// All values of a flag.
     pub(crate) fn values<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
-        self.found.iter().filter(move |(found, _)| *found == name).filter_map(|(_, value)| value.as_deref())
+        self.occurrences.iter().filter(move |(flag, _)| *flag == name).filter_map(|(_, value)| value.as_deref())
     }
 
     /// Returns the values of several flags in command-line order, with `None` for a flag without a value.
     pub(crate) fn values_in_order<'a>(&'a self, names: &'a [&str]) -> impl Iterator<Item = Option<&'a str>> {
-        self.found.iter().filter(|(found, _)| names.contains(found)).map(|(_, value)| value.as_deref())
+        self.occurrences.iter().filter(|(flag, _)| names.contains(flag)).map(|(_, value)| value.as_deref())
     }
 
     /// Fails if a flag is missing. As in Kafka's tools, duplicates are detected later.
@@ -198,7 +198,7 @@ fn invalid_number(text: &str, name: &str) -> Failure {
 }
 
 /// Splits a comma-separated list like Java's `String.split`, which drops trailing empty strings.
-pub(crate) fn split(list: &str) -> Vec<&str> {
+pub(crate) fn java_split(list: &str) -> Vec<&str> {
     let mut items: Vec<&str> = list.split(',').collect();
     while items.last().is_some_and(|item| item.is_empty()) {
         items.pop();
@@ -224,8 +224,8 @@ fn find<'a>(flags: &[&'a Flag], name: &str) -> Result<&'a Flag, Failure> {
 }
 
 /// Formats the flags for `--help`.
-pub(crate) fn describe(flags: &[&Flag]) -> String {
-    let written = |flag: &&Flag| {
+pub(crate) fn format_help(flags: &[&Flag]) -> String {
+    let usage = |flag: &&Flag| {
         let hyphens = |name: &str| if name.len() == 1 { format!("-{name}") } else { format!("--{name}") };
         let names: Vec<String> = flag.names().map(hyphens).collect();
         let value = match flag.arity {
@@ -239,7 +239,7 @@ pub(crate) fn describe(flags: &[&Flag]) -> String {
     let mut text = String::new();
     for flag in flags {
         // Writing to a string cannot fail.
-        let _ = writeln!(text, "  {}\n        {}", written(flag), flag.help);
+        let _ = writeln!(text, "  {}\n        {}", usage(flag), flag.help);
     }
     text
 }
@@ -284,7 +284,7 @@ mod tests {
 
     #[test]
     fn split_drops_trailing_empty_items_like_java() {
-        assert_eq!(["a,b", "a,", ",a,,", ",", ""].map(|list| split(list).len()), [2, 1, 2, 0, 0]);
+        assert_eq!(["a,b", "a,", ",a,,", ",", ""].map(|list| java_split(list).len()), [2, 1, 2, 0, 0]);
     }
 
     #[test]

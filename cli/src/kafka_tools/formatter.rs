@@ -99,21 +99,21 @@ impl Formatter {
 fn write_coordinator_record(
     out: &mut dyn Write,
     record: &FetchedRecord,
-    kind: Coordinator,
+    coordinator: Coordinator,
     wants_groups: bool,
 ) -> io::Result<()> {
     let Some(key) = &record.key else { return Ok(()) };
-    let read = kind.read(key, record.value.as_ref(), false).map_err(|reason| {
+    let read = coordinator.read(key, record.value.as_ref(), false).map_err(|reason| {
         let text = format!("Could not read record at offset {} due to: {reason}", record.offset);
         io::Error::new(io::ErrorKind::InvalidData, text)
     })?;
-    let is_wanted = |printed: &DecodedRecord| match (kind, wants_groups) {
+    let is_wanted = |decoded: &DecodedRecord| match (coordinator, wants_groups) {
         (Coordinator::Transaction, _) => true,
-        (Coordinator::Group, true) => printed.is_group(),
-        (Coordinator::Group, false) => printed.is_offset(),
+        (Coordinator::Group, true) => decoded.is_group(),
+        (Coordinator::Group, false) => decoded.is_offset(),
     };
     match read.filter(is_wanted) {
-        Some(printed) => out.write_all(printed.formatted().as_bytes()),
+        Some(decoded) => out.write_all(decoded.formatted().as_bytes()),
         None => Ok(()),
     }
 }

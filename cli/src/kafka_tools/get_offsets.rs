@@ -5,13 +5,13 @@ use std::fmt::Write;
 use client::TopicPartition;
 
 use super::errors::exception;
-use super::flags::{Flag, ParsedArgs, split, switch, value};
+use super::flags::{Flag, ParsedArgs, java_split, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::offsets::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP};
 use crate::admin::{offsets, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
-use crate::topic_pattern::Pattern;
+use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
@@ -30,7 +30,7 @@ pub(crate) const FLAGS: &[Flag] = &[
 
 /// Selects the partitions to query.
 struct Filter {
-    topics: Pattern,
+    topics: TopicPattern,
     partitions: Partitions,
 }
 
@@ -43,12 +43,12 @@ enum Partitions {
 
 impl Filter {
     fn matches(&self, topic_partition: &TopicPartition) -> bool {
-        let partition = match &self.partitions {
+        let partition_matches = match &self.partitions {
             Partitions::All => true,
             Partitions::List(list) => list.contains(&topic_partition.partition),
             Partitions::Range(from, to) => (*from..*to).contains(&topic_partition.partition),
         };
-        partition && self.topics.matches(&topic_partition.topic)
+        partition_matches && self.topics.matches(&topic_partition.topic)
     }
 }
 
@@ -123,12 +123,12 @@ fn filters(parsed: &ParsedArgs) -> Result<Vec<Filter>, Failure> {
         if parsed.has("topic") || parsed.has("partitions") {
             return Err(Failure::Input("--topic-partitions cannot be used with --topic or --partitions".into()));
         }
-        return list.split(',').map(rule).collect();
+        return list.split(',').map(parse_filter).collect();
     }
     let partitions = match parsed.value("partitions")?.filter(|list| !list.is_empty()) {
         None => Partitions::All,
         Some(list) => {
-            let numbers: Result<Vec<i32>, _> = split(list).into_iter().map(str::parse).collect();
+            let numbers: Result<Vec<i32>, _> = java_split(list).into_iter().map(str::parse).collect();
             Partitions::List(numbers.map_err(|_| {
                 Failure::Input(format!(
                     "--partitions expects a comma separated list of numeric partition ids, but received: {list}"
@@ -136,11 +136,11 @@ fn filters(parsed: &ParsedArgs) -> Result<Vec<Filter>, Failure> {
             })?)
         }
     };
-    Ok(vec![Filter { topics: Pattern::new(parsed.value("topic")?.unwrap_or(".*"))?, partitions }])
+    Ok(vec![Filter { topics: TopicPattern::new(parsed.value("topic")?.unwrap_or(".*"))?, partitions }])
 }
 
 /// Parses `topic`, `topic:5`, `topic:5-`, `topic:5-7` (excluding 7) or `topic:-7`. The topic is optional.
-fn rule(text: &str) -> Result<Filter, Failure> {
+fn parse_filter(text: &str) -> Result<Filter, Failure> {
     let invalid = || Failure::Input(format!("Invalid rule specification: {text}"));
     let (topic, range) = text.split_once(':').unwrap_or((text, ""));
     let number = |text: &str, default| match text {
@@ -152,7 +152,7 @@ fn rule(text: &str) -> Result<Filter, Failure> {
         None => Partitions::List(vec![number(range, 0)?]),
         Some((from, to)) => Partitions::Range(number(from, 0)?, number(to, i32::MAX)?),
     };
-    Ok(Filter { topics: Pattern::new(if topic.is_empty() { ".*" } else { topic })?, partitions })
+    Ok(Filter { topics: TopicPattern::new(if topic.is_empty() { ".*" } else { topic })?, partitions })
 }
 
 #[cfg(test)]
@@ -160,9 +160,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_choose_partitions() {
+    fn topic_partitions_syntax_selects_partitions() {
         let chosen = |text: &str| {
-            let filter = rule(text).unwrap();
+            let filter = parse_filter(text).unwrap();
             (0..5).filter(|partition| filter.matches(&TopicPartition::new("t", *partition))).collect::<Vec<_>>()
         };
         assert_eq!(chosen("t"), [0, 1, 2, 3, 4]);
@@ -171,6 +171,6 @@ mod tests {
         assert_eq!(chosen("t:3-"), [3, 4]);
         assert_eq!(chosen(":-2"), [0, 1]);
         assert!(chosen("u").is_empty());
-        assert!(rule("t:x").is_err());
+        assert!(parse_filter("t:x").is_err());
     }
 }

@@ -29,18 +29,18 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     if !parsed.has("list") {
         return Err(Failure::Usage("Command must include exactly one action: --list.".into()));
     }
-    let wanted = parsed.value("group-type")?.map(str::to_lowercase);
-    if wanted.as_deref().is_some_and(|wanted| !TYPES.contains(&wanted)) {
+    let group_type = parsed.value("group-type")?.map(str::to_lowercase);
+    if group_type.as_deref().is_some_and(|group_type| !TYPES.contains(&group_type)) {
         return Err(Failure::Usage("--group-type must be a valid group type.".into()));
     }
-    for only in ["consumer", "share", "streams"] {
+    for type_flag in ["consumer", "share", "streams"] {
         let others = ["consumer", "group-type", "protocol", "share", "streams"];
-        parsed.excludes(only, &others.into_iter().filter(|other| *other != only).collect::<Vec<_>>())?;
+        parsed.excludes(type_flag, &others.into_iter().filter(|other| *other != type_flag).collect::<Vec<_>>())?;
     }
     let protocol = parsed.value("protocol")?;
     let mut found = groups::list(&connect(parsed).await?).await?;
     found.retain(|group| {
-        wanted.as_ref().is_none_or(|wanted| group.group_type.to_lowercase() == *wanted)
+        group_type.as_ref().is_none_or(|group_type| group.group_type.to_lowercase() == *group_type)
             && protocol.is_none_or(|protocol| group.protocol_type == protocol)
             && (!parsed.has("consumer") || groups::is_consumer_group(group))
             && (!parsed.has("share") || group.group_type.eq_ignore_ascii_case("share"))

@@ -44,19 +44,19 @@ fn parse_duration(text: &str) -> Option<i64> {
         return None;
     }
     let day_ms = i128::from(DAY_MS);
-    let (days_ms, rest) = part(days, 'D', day_ms)?;
-    let (hours_ms, time) = part(time.unwrap_or_default(), 'H', 3_600_000)?;
-    let (minutes_ms, time) = part(time, 'M', 60_000)?;
+    let (days_ms, rest) = parse_component(days, 'D', day_ms)?;
+    let (hours_ms, time) = parse_component(time.unwrap_or_default(), 'H', 3_600_000)?;
+    let (minutes_ms, time) = parse_component(time, 'M', 60_000)?;
     let (seconds_ms, trailing) = match time.find(['.', ',']) {
         // Only the seconds may have a fraction.
         Some(index) => {
             let fraction = time[index + 1..].strip_suffix('S')?;
             let is_fraction = fraction.len() <= 9 && fraction.bytes().all(|digit| digit.is_ascii_digit());
-            let (whole_ms, _) = part(&format!("{}S", &time[..index]), 'S', 1000)?;
-            let part_ms: i128 = format!("{fraction:0<3}").get(..3)?.parse().ok().filter(|_| is_fraction)?;
-            (whole_ms + if time.starts_with('-') { -part_ms } else { part_ms }, "")
+            let (whole_ms, _) = parse_component(&format!("{}S", &time[..index]), 'S', 1000)?;
+            let fraction_ms: i128 = format!("{fraction:0<3}").get(..3)?.parse().ok().filter(|_| is_fraction)?;
+            (whole_ms + if time.starts_with('-') { -fraction_ms } else { fraction_ms }, "")
         }
-        None => part(time, 'S', 1000)?,
+        None => parse_component(time, 'S', 1000)?,
     };
     let longest_ms = i128::from(DURATION_DAYS_MAX) * day_ms;
     let total_ms = i128::from(sign) * (days_ms + hours_ms + minutes_ms + seconds_ms);
@@ -65,7 +65,7 @@ fn parse_duration(text: &str) -> Option<i64> {
 
 /// Parses the number before `unit` into milliseconds and returns it with the remaining text. Returns 0 and all of
 /// `text` if the unit is absent.
-fn part(text: &str, unit: char, unit_ms: i128) -> Option<(i128, &str)> {
+fn parse_component(text: &str, unit: char, unit_ms: i128) -> Option<(i128, &str)> {
     let Some((number, rest)) = text.split_once(unit) else { return Some((0, text)) };
     let (sign, digits) = sign(number);
     let is_number = !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());

@@ -34,9 +34,9 @@ pub(crate) const FLAGS: &[Flag] = &[
 ];
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let kind = check(parsed)?;
+    let kind = validate_options(parsed)?;
     let partitions = match (parsed.value("path-to-json-file")?, parsed.value("topic")?, parsed.number("partition")?) {
-        (Some(path), ..) => Some(read(&read_text(path)?)?),
+        (Some(path), ..) => Some(parse_election_file(&read_text(path)?)?),
         (None, Some(topic), Some(partition)) => Some(vec![TopicPartition::new(topic, partition)]),
         _ => None,
     };
@@ -78,16 +78,19 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Validates the combination of options and returns the election type.
-fn check(parsed: &ParsedArgs) -> Result<ElectionType, Failure> {
+fn validate_options(parsed: &ParsedArgs) -> Result<ElectionType, Failure> {
     let invalid = |text: String| Err(Failure::Input(text));
     let missing: Vec<&str> =
         ["bootstrap-server", "election-type"].into_iter().filter(|flag| !parsed.has(flag)).collect();
     if !missing.is_empty() {
         return invalid(format!("Missing required option(s): {}", missing.join(", ")));
     }
-    let which = ["topic", "all-topic-partitions", "path-to-json-file"];
-    if which.iter().filter(|flag| parsed.has(flag)).count() != 1 {
-        return invalid(format!("One and only one of the following options is required: {}", which.join(", ")));
+    let selection_flags = ["topic", "all-topic-partitions", "path-to-json-file"];
+    if selection_flags.iter().filter(|flag| parsed.has(flag)).count() != 1 {
+        return invalid(format!(
+            "One and only one of the following options is required: {}",
+            selection_flags.join(", ")
+        ));
     }
     match (parsed.has("topic"), parsed.has("partition")) {
         (true, false) => return invalid("Missing required option(s): partition".into()),
@@ -102,7 +105,7 @@ fn check(parsed: &ParsedArgs) -> Result<ElectionType, Failure> {
 }
 
 #[derive(Deserialize)]
-struct Election {
+struct ElectionFile {
     partitions: Option<Vec<Partition>>,
 }
 
@@ -112,10 +115,10 @@ struct Partition {
     partition: i32,
 }
 
-fn read(text: &str) -> Result<Vec<TopicPartition>, Failure> {
+fn parse_election_file(text: &str) -> Result<Vec<TopicPartition>, Failure> {
     let invalid = |text: &str| Failure::Input(text.into());
     json_file::check_keys(text, "partitions", &["topic", "partition"])?;
-    let election: Election = serde_json::from_str(text).map_err(|error| match text.contains('{') {
+    let election: ElectionFile = serde_json::from_str(text).map_err(|error| match text.contains('{') {
         true => invalid(&format!("Replica election data is not valid: {error}")),
         false => invalid("Replica election data is empty"),
     })?;
@@ -143,11 +146,14 @@ mod tests {
     #[test]
     fn json_file_is_parsed_and_duplicate_partitions_are_rejected() {
         let one = r#"{"topic":"t","partition":0}"#;
-        assert_eq!(read(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap(), [TopicPartition::new("t", 0)]);
+        assert_eq!(
+            parse_election_file(&format!(r#"{{"partitions":[{one}]}}"#)).unwrap(),
+            [TopicPartition::new("t", 0)]
+        );
         for bad in ["x", "{}", r#"{"partitions":[{"topic":"t"}]}"#, r#"{"partitions":[],"partitions":[]}"#] {
-            assert!(read(bad).is_err(), "{bad}");
+            assert!(parse_election_file(bad).is_err(), "{bad}");
         }
-        let duplicates = read(&format!(r#"{{"partitions":[{one},{one}]}}"#)).unwrap_err().to_string();
+        let duplicates = parse_election_file(&format!(r#"{{"partitions":[{one},{one}]}}"#)).unwrap_err().to_string();
         assert_eq!(duplicates, "Replica election data contains duplicate partitions: [t-0]");
     }
 }

@@ -45,19 +45,19 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             Err(Failure::Input("The option --human-readable is only supported along with --replication".into()))
         }
         ("describe", true, false) => print_text(&status(parsed).await?),
-        ("describe", false, true) => print_text(&replication(parsed).await?),
+        ("describe", false, true) => print_text(&format_replication(parsed).await?),
         ("describe", false, false) => {
             let text = "One of --status or --replication must be specified with describe sub-command";
             Err(Failure::Input(text.into()))
         }
-        (change, ..) => Err(unsupported_change_error(parsed, change)),
+        (command, ..) => Err(unsupported_change_error(parsed, command)),
     }
 }
 
 /// Returns the error for `add-controller` and `remove-controller`, which are unsupported because quorum membership
 /// comes from the node configuration.
-fn unsupported_change_error(parsed: &ParsedArgs, change: &str) -> Failure {
-    if change == "remove-controller" {
+fn unsupported_change_error(parsed: &ParsedArgs, command: &str) -> Failure {
+    if command == "remove-controller" {
         for flag in ["controller-id", "controller-directory-id"] {
             if !parsed.has(flag) {
                 return Failure::Usage(format!("error: argument --{flag} is required"));
@@ -67,7 +67,7 @@ fn unsupported_change_error(parsed: &ParsedArgs, change: &str) -> Failure {
         let text = "You must supply the configuration file of the controller you are adding when using add-controller.";
         return Failure::Input(text.into());
     }
-    let api = if change == "remove-controller" { "REMOVE_RAFT_VOTER" } else { "ADD_RAFT_VOTER" };
+    let api = if command == "remove-controller" { "REMOVE_RAFT_VOTER" } else { "ADD_RAFT_VOTER" };
     Failure::Input(format!(
         "org.apache.kafka.common.errors.UnsupportedVersionException: The node does not support {api}"
     ))
@@ -78,9 +78,10 @@ async fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
     let quorum = quorum::describe(&endpoint).await.map_err(to_java_failure)?;
     let leader = leader(&quorum)?;
     let state = &quorum.state;
-    let last = state.current_voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
-    let (leader_caught_up_ms, follower_caught_up_ms) = (leader.last_caught_up_timestamp, last.last_caught_up_timestamp);
-    let lag_ms = if leader == last {
+    let slowest_voter = state.current_voters.iter().min_by_key(|voter| voter.log_end_offset).unwrap_or(leader);
+    let (leader_caught_up_ms, follower_caught_up_ms) =
+        (leader.last_caught_up_timestamp, slowest_voter.last_caught_up_timestamp);
+    let lag_ms = if leader == slowest_voter {
         0
     } else if leader_caught_up_ms < 0 || follower_caught_up_ms < 0 {
         -1
@@ -95,9 +96,9 @@ async fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
         state.leader_id,
         state.leader_epoch,
         state.high_watermark,
-        leader.log_end_offset - last.log_end_offset,
-        members(&quorum, &state.current_voters),
-        members(&quorum, &state.observers),
+        leader.log_end_offset - slowest_voter.log_end_offset,
+        format_members(&quorum, &state.current_voters),
+        format_members(&quorum, &state.observers),
     ))
 }
 
@@ -105,7 +106,7 @@ fn leader(quorum: &QuorumInfo) -> Result<&ReplicaState, Failure> {
     quorum.leader().ok_or_else(|| Failure::Input("the quorum leader is not among the voters; try again".into()))
 }
 
-fn members(quorum: &QuorumInfo, replicas: &[ReplicaState]) -> String {
+fn format_members(quorum: &QuorumInfo, replicas: &[ReplicaState]) -> String {
     let member = |replica: &ReplicaState| {
         let mut text = format!("{{\"id\": {}", replica.replica_id);
         if replica.replica_directory_id != Uuid::ZERO {
@@ -123,7 +124,7 @@ fn members(quorum: &QuorumInfo, replicas: &[ReplicaState]) -> String {
     format!("[{}]", replicas.iter().map(member).collect::<Vec<_>>().join(", "))
 }
 
-async fn replication(parsed: &ParsedArgs) -> Result<String, Failure> {
+async fn format_replication(parsed: &ParsedArgs) -> Result<String, Failure> {
     let quorum = quorum::describe(&cluster_endpoint(parsed).await?).await.map_err(to_java_failure)?;
     let leader = leader(&quorum)?;
     let now_ms = parsed.has("human-readable").then(now_ms);
@@ -162,10 +163,10 @@ mod tests {
         let listener = Listener { name: "CONTROLLER".into(), host: "c".into(), port: 9093 };
         let quorum =
             QuorumInfo { state: PartitionData::default(), nodes: vec![Node { node_id: 2, listeners: vec![listener] }] };
-        let shown = members(&quorum, &[replica(1, Uuid([1; 16])), replica(2, Uuid::ZERO)]);
+        let shown = format_members(&quorum, &[replica(1, Uuid([1; 16])), replica(2, Uuid::ZERO)]);
         let expected =
             r#"[{"id": 1, "directoryId": "AQEBAQEBAQEBAQEBAQEBAQ"}, {"id": 2, "endpoints": ["CONTROLLER://c:9093"]}]"#;
         assert_eq!(shown, expected);
-        assert_eq!(members(&quorum, &[]), "[]");
+        assert_eq!(format_members(&quorum, &[]), "[]");
     }
 }

@@ -32,7 +32,7 @@ mod log_dirs;
 mod metadata_quorum;
 mod perf_latency;
 mod perf_payload;
-mod perf_writer;
+mod perf_producer;
 mod producer_perf_test;
 mod reassign_partitions;
 mod record_format;
@@ -63,7 +63,7 @@ pub(crate) use self::flags::{Arity, Flag};
 use self::flags::{ParsedArgs, switch, value};
 use crate::admin::endpoint::Endpoint;
 use crate::admin::tokens::Principal;
-use crate::broker_settings::BrokerSettings;
+use crate::broker_settings::BrokerSettingsLoader;
 use crate::failure::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::target::CONFIG_VARIABLE;
@@ -90,7 +90,7 @@ pub(crate) enum Runner {
     /// Works on the local machine only.
     Offline(fn(&ParsedArgs) -> Outcome),
     /// Prepares the local machine for a broker, using the broker's settings.
-    Setup(fn(&ParsedArgs, BrokerSettings) -> Outcome),
+    Setup(fn(&ParsedArgs, BrokerSettingsLoader) -> Outcome),
     /// Runs a broker.
     Broker,
     /// Prints why there is nothing to do, and succeeds.
@@ -131,18 +131,18 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
 
 /// Returns the tool selected by the program name or the first argument, if any.
 pub(crate) fn select(args: &[String]) -> Option<KafkaToolCall> {
-    let called_as = |arg: &String| {
+    let find_tool = |arg: &String| {
         let name = Path::new(arg).file_name()?.to_str()?;
         let name = name.strip_suffix(".sh").unwrap_or(name);
         KAFKA_TOOLS.iter().find(|tool| tool.name == name)
     };
-    let first = |index: usize| args.get(index).and_then(called_as).map(|tool| (index, tool));
-    let (index, tool) = first(0).or_else(|| first(1))?;
+    let tool_at = |index: usize| args.get(index).and_then(find_tool).map(|tool| (index, tool));
+    let (index, tool) = tool_at(0).or_else(|| tool_at(1))?;
     Some(KafkaToolCall { tool, arguments: args[index + 1..].to_vec() })
 }
 
 /// Runs a Kafka-compatible tool. Returns exit code 0 on success and 1 on failure.
-pub fn run(call: &KafkaToolCall, settings: BrokerSettings) -> ExitCode {
+pub fn run(call: &KafkaToolCall, settings: BrokerSettingsLoader) -> ExitCode {
     match run_tool(call, settings) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
@@ -171,7 +171,7 @@ pub(crate) fn launch_broker(call: &KafkaToolCall) -> Option<BrokerLaunch> {
     }
     let flags: Vec<&Flag> = call.tool.flags.iter().collect();
     let launched = ParsedArgs::parse(&flags, &call.arguments).and_then(|parsed| {
-        let (config, overrides) = server_start::broker(&parsed)?;
+        let (config, overrides) = server_start::config_and_overrides(&parsed)?;
         match parsed.has("daemon") {
             true => server_start::start_in_background(&parsed).map(|()| BrokerLaunch::Background),
             false => Ok(BrokerLaunch::Foreground { config, overrides }),
@@ -183,7 +183,7 @@ pub(crate) fn launch_broker(call: &KafkaToolCall) -> Option<BrokerLaunch> {
     }))
 }
 
-fn run_tool(call: &KafkaToolCall, settings: BrokerSettings) -> Outcome {
+fn run_tool(call: &KafkaToolCall, settings: BrokerSettingsLoader) -> Outcome {
     match call.tool.runner {
         Runner::NoOp(text) => return crate::output::print_text(&format!("{}: {text}\n", call.tool.name)),
         Runner::Unimplemented(text) => {
@@ -195,7 +195,7 @@ fn run_tool(call: &KafkaToolCall, settings: BrokerSettings) -> Outcome {
     let parsed = ParsedArgs::parse(&flags, &call.arguments)?;
     if parsed.has("help") || call.arguments.is_empty() && HELP_WITHOUT_ARGUMENTS.contains(&call.tool.name) {
         let (name, purpose) = (call.tool.name, call.tool.purpose);
-        return crate::output::print_text(&format!("{name}: {purpose}\n\n{}", flags::describe(&flags)));
+        return crate::output::print_text(&format!("{name}: {purpose}\n\n{}", flags::format_help(&flags)));
     }
     if parsed.has("version") {
         return crate::output::print_text(&format!("{KAFKA_VERSION} (Ottla {})\n", env!("CARGO_PKG_VERSION")));
@@ -232,7 +232,7 @@ async fn cluster_endpoint(parsed: &ParsedArgs) -> Result<Endpoint, Failure> {
     let retry = ConnectRetry::from_properties(&mut properties);
     let security = security_settings(&mut properties)?;
     let target = |bootstrap: &str| Target { bootstrap: bootstrap.into(), security: Arc::clone(&security) };
-    let found = match (parsed.value("bootstrap-server")?, parsed.value("bootstrap-controller")?) {
+    let endpoint = match (parsed.value("bootstrap-server")?, parsed.value("bootstrap-controller")?) {
         (Some(brokers), None) => {
             let (target, include_fenced) = (target(brokers), parsed.has("include-fenced-brokers"));
             retry.run(brokers, async || Endpoint::broker(&target, client_id, include_fenced).await).await
@@ -250,7 +250,7 @@ async fn cluster_endpoint(parsed: &ParsedArgs) -> Result<Endpoint, Failure> {
             return Err(Failure::Usage(text.into()));
         }
     };
-    found.map_err(to_java_failure)
+    endpoint.map_err(to_java_failure)
 }
 
 /// Converts a node's error response so that it is printed as a Java exception, as Kafka's cluster tools do.
@@ -287,7 +287,7 @@ fn security_settings(properties: &mut Properties) -> Result<Arc<ClientSecurity>,
 }
 
 /// Splits `Type:name` at the first colon. Fails with Kafka's error message if there is no colon.
-fn principal(text: &str) -> Result<Principal<'_>, Failure> {
+fn parse_principal(text: &str) -> Result<Principal<'_>, Failure> {
     let text = text.trim();
     let invalid = || format!("expected a string in format principalType:principalName but got {text}");
     let (kind, name) = text.split_once(':').ok_or_else(|| Failure::Input(invalid()))?;
@@ -300,7 +300,7 @@ fn joined<T: ToString>(items: impl Iterator<Item = T>, separator: &str) -> Strin
 }
 
 /// Returns the selected action. Fails unless exactly one of `actions` was given.
-fn one_action(parsed: &ParsedArgs, actions: &[&'static str], listed: &str) -> Result<&'static str, Failure> {
+fn require_one_action(parsed: &ParsedArgs, actions: &[&'static str], listed: &str) -> Result<&'static str, Failure> {
     let mut given = actions.iter().filter(|action| parsed.has(action));
     match (given.next(), given.next()) {
         (Some(action), None) => Ok(action),

@@ -4,16 +4,16 @@
 const BUCKETS: usize = 60_000;
 
 /// Record latencies in whole milliseconds, the resolution that Kafka's tool prints.
-pub(crate) struct Latencies {
+pub(crate) struct LatencyHistogram {
     counts: Vec<u64>,
     pub(crate) records: u64,
     total_ms: u64,
     pub(crate) max_ms: u64,
 }
 
-impl Latencies {
-    pub(crate) fn new() -> Latencies {
-        Latencies { counts: vec![0; BUCKETS + 1], records: 0, total_ms: 0, max_ms: 0 }
+impl LatencyHistogram {
+    pub(crate) fn new() -> LatencyHistogram {
+        LatencyHistogram { counts: vec![0; BUCKETS + 1], records: 0, total_ms: 0, max_ms: 0 }
     }
 
     pub(crate) fn add(&mut self, records: u64, latency_ms: u64) {
@@ -28,13 +28,13 @@ impl Latencies {
         self.total_ms as f64 / self.records.max(1) as f64
     }
 
-    /// Returns the latency in milliseconds at the quantile `quantile`, from 0 to 1.
+    /// Returns the latency in milliseconds at `quantile`, which ranges from 0 to 1.
     pub(crate) fn percentile(&self, quantile: f64) -> u64 {
-        let wanted = (self.records as f64 * quantile) as u64;
+        let rank = (self.records as f64 * quantile) as u64;
         let mut seen = 0;
         let found = self.counts.iter().position(|count| {
             seen += count;
-            seen > wanted.min(self.records.saturating_sub(1))
+            seen > rank.min(self.records.saturating_sub(1))
         });
         found.map_or(self.max_ms, |bucket| bucket as u64).min(self.max_ms)
     }
@@ -46,13 +46,13 @@ mod tests {
 
     #[test]
     fn percentiles_are_weighted_by_record_count() {
-        let mut latencies = Latencies::new();
+        let mut latencies = LatencyHistogram::new();
         latencies.add(90, 1);
         latencies.add(9, 20);
         latencies.add(1, 100_000);
         assert_eq!([0.5, 0.95, 0.99, 0.999].map(|quantile| latencies.percentile(quantile)), [1, 20, 60_000, 60_000]);
         assert_eq!((latencies.max_ms, latencies.records), (100_000, 100));
         assert!((latencies.mean() - 1002.7).abs() < 0.01);
-        assert_eq!(Latencies::new().percentile(0.5), 0);
+        assert_eq!(LatencyHistogram::new().percentile(0.5), 0);
     }
 }

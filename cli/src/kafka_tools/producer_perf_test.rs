@@ -7,9 +7,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::connect_with;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::perf_latency::Latencies;
+use super::perf_latency::LatencyHistogram;
 use super::perf_payload::{Payload, print_warmup_notice, warmup};
-use super::perf_writer::Writer;
+use super::perf_producer::PerfProducer;
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
@@ -36,11 +36,11 @@ pub(crate) const FLAGS: &[Flag] = &[
 /// The default `batch.size` of Kafka's producer.
 const BATCH_BYTES: usize = 16 << 10;
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
-/// One year.
-const SECONDS_MAX: f64 = 31_536_000.0;
+/// The longest throttling delay: one year.
+const DELAY_SECONDS_MAX: f64 = 31_536_000.0;
 
 /// The workload to produce.
-struct Load {
+struct Workload {
     records: u64,
     payload: Payload,
     /// The number of initial records to exclude from the steady state.
@@ -55,43 +55,48 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         return Err(Failure::Input("--print-metrics is not supported; see COMPAT.md for the supported options".into()));
     }
     let topic_name = parsed.required("topic")?;
-    let load = load(parsed)?;
+    let workload = parse_workload(parsed)?;
     let mut settings =
         Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
     let from_settings = settings.take("bootstrap.servers");
     let bootstrap = parsed.value("bootstrap-server")?.map(str::to_owned).or(from_settings);
     let missing = || Failure::Usage("error: --bootstrap-server or the bootstrap.servers property is required".into());
     let cluster = connect_with(&bootstrap.ok_or_else(missing)?, &mut settings).await?;
-    let mut writer = Writer::new(&cluster, parsed, &mut settings).await?;
+    let mut writer = PerfProducer::new(&cluster, parsed, &mut settings).await?;
     let batch_bytes = batch_bytes(&mut settings)?;
     settings.warn_unused("kafka-producer-perf-test");
     let topic = cluster.topic_or_create(topic_name).await?;
-    let per_batch = (batch_bytes / load.payload.typical_bytes().max(1)).clamp(1, 10_000) as u64;
-    print_warmup_notice(load.warmup)?;
-    let mut report = Report::new(&load);
+    let per_batch = (batch_bytes / workload.payload.typical_bytes().max(1)).clamp(1, 10_000) as u64;
+    print_warmup_notice(workload.warmup)?;
+    let mut report = Report::new(&workload);
     let (mut written, mut partition) = (0, 0);
-    while written < load.records {
+    while written < workload.records {
         // No batch mixes warm-up and steady-state records.
-        let until = if written < load.warmup { load.warmup } else { load.records };
+        let until = if written < workload.warmup { workload.warmup } else { workload.records };
         let count = per_batch.min(until - written);
-        if let Some(throughput) = load.throughput {
-            sleep_until(due(report.started, written as f64 / throughput)).await;
+        if let Some(throughput) = workload.throughput {
+            sleep_until(due_time(report.started, written as f64 / throughput)).await;
         }
-        let records = records(&load, written, count);
-        let sent = Instant::now();
+        let records = records(&workload, written, count);
+        let sent_at = Instant::now();
         writer.send(topic_name, partition, &records).await?;
         written += count;
         partition = (partition + 1) % topic.partition_count().max(1);
         let bytes = records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len() as u64)).sum();
-        report.add(AckedBatch { records: count, bytes, latency: sent.elapsed(), is_steady: written > load.warmup })?;
+        report.add(AckedBatch {
+            records: count,
+            bytes,
+            latency: sent_at.elapsed(),
+            is_steady: written > workload.warmup,
+        })?;
     }
     writer.finish().await?;
-    report.total()
+    report.print_summary()
 }
 
 /// Returns the instant `seconds` after `started`, capped at one year.
-fn due(started: Instant, seconds: f64) -> Instant {
-    started + Duration::from_secs_f64(seconds.min(SECONDS_MAX))
+fn due_time(started: Instant, seconds: f64) -> Instant {
+    started + Duration::from_secs_f64(seconds.min(DELAY_SECONDS_MAX))
 }
 
 fn batch_bytes(settings: &mut Properties) -> Result<usize, Failure> {
@@ -101,7 +106,7 @@ fn batch_bytes(settings: &mut Properties) -> Result<usize, Failure> {
     size.trim().parse().map_err(invalid)
 }
 
-fn load(parsed: &ParsedArgs) -> Result<Load, Failure> {
+fn parse_workload(parsed: &ParsedArgs) -> Result<Workload, Failure> {
     let missing = |flag: &str| Failure::Usage(format!("error: argument --{flag} is required"));
     let throughput: f64 = parsed.number("throughput")?.ok_or_else(|| missing("throughput"))?;
     let records = parsed.number("num-records")?.ok_or_else(|| missing("num-records"))?;
@@ -109,7 +114,7 @@ fn load(parsed: &ParsedArgs) -> Result<Load, Failure> {
     if interval.is_zero() {
         return Err(Failure::Usage("error: --reporting-interval should be greater than zero.".into()));
     }
-    Ok(Load {
+    Ok(Workload {
         records,
         payload: Payload::new(parsed)?,
         warmup: warmup(parsed, records)?,
@@ -118,10 +123,10 @@ fn load(parsed: &ParsedArgs) -> Result<Load, Failure> {
     })
 }
 
-fn records(load: &Load, first: u64, count: u64) -> Vec<OutgoingRecord> {
+fn records(workload: &Workload, first: u64, count: u64) -> Vec<OutgoingRecord> {
     let timestamp_ms = now_ms();
     let record = |number: u64| {
-        let value = Some(load.payload.value(number));
+        let value = Some(workload.payload.value(number));
         OutgoingRecord { value, timestamp_ms, ..OutgoingRecord::default() }
     };
     (first..first + count).map(record).collect()
@@ -139,18 +144,18 @@ struct AckedBatch {
 /// The statistics accumulated since `started`.
 struct Window {
     started: Instant,
-    latencies: Latencies,
+    latencies: LatencyHistogram,
     bytes: u64,
 }
 
 impl Window {
     fn new(started: Instant) -> Window {
-        Window { started, latencies: Latencies::new(), bytes: 0 }
+        Window { started, latencies: LatencyHistogram::new(), bytes: 0 }
     }
 
-    fn add(&mut self, sent: &AckedBatch) {
-        self.latencies.add(sent.records, sent.latency.as_millis() as u64);
-        self.bytes += sent.bytes;
+    fn add(&mut self, batch: &AckedBatch) {
+        self.latencies.add(batch.records, batch.latency.as_millis() as u64);
+        self.bytes += batch.bytes;
     }
 
     /// Returns the records per second and MiB per second.
@@ -183,18 +188,18 @@ struct Report {
 }
 
 impl Report {
-    fn new(load: &Load) -> Report {
+    fn new(workload: &Workload) -> Report {
         let started = Instant::now();
         let (all, recent) = (Window::new(started), Window::new(started));
-        Report { started, all, steady: None, recent, interval: load.interval, has_warmup: load.warmup > 0 }
+        Report { started, all, steady: None, recent, interval: workload.interval, has_warmup: workload.warmup > 0 }
     }
 
-    fn add(&mut self, sent: AckedBatch) -> Outcome {
-        self.all.add(&sent);
-        self.recent.add(&sent);
-        if self.has_warmup && sent.is_steady {
-            let started = Instant::now() - sent.latency;
-            self.steady.get_or_insert_with(|| Window::new(started)).add(&sent);
+    fn add(&mut self, batch: AckedBatch) -> Outcome {
+        self.all.add(&batch);
+        self.recent.add(&batch);
+        if self.has_warmup && batch.is_steady {
+            let started = Instant::now() - batch.latency;
+            self.steady.get_or_insert_with(|| Window::new(started)).add(&batch);
         }
         if self.recent.started.elapsed() < self.interval {
             return Ok(());
@@ -210,7 +215,7 @@ impl Report {
         ))
     }
 
-    fn total(&self) -> Outcome {
+    fn print_summary(&self) -> Outcome {
         print_text(&self.all.summary("records"))?;
         self.steady.iter().try_for_each(|steady| print_text(&steady.summary("steady state records")))
     }
@@ -233,7 +238,7 @@ mod tests {
     #[test]
     fn due_time_does_not_overflow() {
         let started = Instant::now();
-        assert_eq!(due(started, 0.5) - started, Duration::from_millis(500));
-        assert!([1e18, f64::MAX, f64::INFINITY].iter().all(|seconds| due(started, *seconds) > started));
+        assert_eq!(due_time(started, 0.5) - started, Duration::from_millis(500));
+        assert!([1e18, f64::MAX, f64::INFINITY].iter().all(|seconds| due_time(started, *seconds) > started));
     }
 }

@@ -24,15 +24,15 @@ pub(crate) struct RecordFormat {
     line_separator: String,
     headers_separator: String,
     null_literal: String,
-    key_type: Deserializer,
-    value_type: Deserializer,
-    headers_type: Deserializer,
+    key_deserializer: Deserializer,
+    value_deserializer: Deserializer,
+    headers_deserializer: Deserializer,
 }
 
 /// The built-in equivalents of Kafka's deserializers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Deserializer {
-    AsIs,
+    Raw,
     Integer,
     Long,
     Short,
@@ -65,9 +65,9 @@ impl RecordFormat {
             line_separator: text("line.separator", "\n"),
             headers_separator: text("headers.separator", ","),
             null_literal: text("null.literal", "null"),
-            key_type: Deserializer::from_class(settings.take("key.deserializer"))?,
-            value_type: Deserializer::from_class(settings.take("value.deserializer"))?,
-            headers_type: Deserializer::from_class(settings.take("headers.deserializer"))?,
+            key_deserializer: Deserializer::from_class(settings.take("key.deserializer"))?,
+            value_deserializer: Deserializer::from_class(settings.take("value.deserializer"))?,
+            headers_deserializer: Deserializer::from_class(settings.take("headers.deserializer"))?,
         })
     }
 
@@ -100,10 +100,10 @@ impl RecordFormat {
             columns.push(Cow::Owned(self.headers(record)?));
         }
         if self.key {
-            columns.push(self.text(self.key_type, &record.key)?);
+            columns.push(self.text(self.key_deserializer, &record.key)?);
         }
         if self.value {
-            columns.push(self.text(self.value_type, &record.value)?);
+            columns.push(self.text(self.value_deserializer, &record.value)?);
         }
         if columns.is_empty() {
             return Ok(());
@@ -126,25 +126,25 @@ impl RecordFormat {
             text.extend_from_slice(if index == 0 { b"" } else { self.headers_separator.as_bytes() });
             text.extend_from_slice(name.as_bytes());
             text.push(b':');
-            text.extend_from_slice(&self.text(self.headers_type, value)?);
+            text.extend_from_slice(&self.text(self.headers_deserializer, value)?);
         }
         Ok(text)
     }
 
-    fn text<'a>(&'a self, kind: Deserializer, bytes: &'a Option<Bytes>) -> io::Result<Cow<'a, [u8]>> {
+    fn text<'a>(&'a self, deserializer: Deserializer, bytes: &'a Option<Bytes>) -> io::Result<Cow<'a, [u8]>> {
         match bytes {
             None => Ok(Cow::Borrowed(self.null_literal.as_bytes())),
-            Some(bytes) => kind.read(bytes),
+            Some(bytes) => deserializer.deserialize(bytes),
         }
     }
 }
 
 impl Deserializer {
     fn from_class(class: Option<String>) -> Result<Deserializer, Failure> {
-        let Some(class) = class else { return Ok(Deserializer::AsIs) };
+        let Some(class) = class else { return Ok(Deserializer::Raw) };
         let name = class.rsplit('.').next().unwrap_or(&class);
         Ok(match name.strip_suffix("Deserializer").unwrap_or(name) {
-            "String" | "ByteArray" | "Bytes" | "ByteBuffer" => Deserializer::AsIs,
+            "String" | "ByteArray" | "Bytes" | "ByteBuffer" => Deserializer::Raw,
             "Integer" => Deserializer::Integer,
             "Long" => Deserializer::Long,
             "Short" => Deserializer::Short,
@@ -161,19 +161,19 @@ impl Deserializer {
         })
     }
 
-    fn read(self, bytes: &[u8]) -> io::Result<Cow<'_, [u8]>> {
-        let size = |error: std::array::TryFromSliceError| {
+    fn deserialize(self, bytes: &[u8]) -> io::Result<Cow<'_, [u8]>> {
+        let size_error = |error: std::array::TryFromSliceError| {
             let text = format!("cannot deserialize {} bytes as {self:?}: {error}", bytes.len());
             io::Error::new(io::ErrorKind::InvalidData, text)
         };
         let text = match self {
-            Deserializer::AsIs => return Ok(Cow::Borrowed(bytes)),
-            Deserializer::Integer => i32::from_be_bytes(bytes.try_into().map_err(size)?).to_string(),
-            Deserializer::Long => i64::from_be_bytes(bytes.try_into().map_err(size)?).to_string(),
-            Deserializer::Short => i16::from_be_bytes(bytes.try_into().map_err(size)?).to_string(),
-            Deserializer::Float => format!("{:?}", f32::from_be_bytes(bytes.try_into().map_err(size)?)),
-            Deserializer::Double => format!("{:?}", f64::from_be_bytes(bytes.try_into().map_err(size)?)),
-            Deserializer::Boolean => (<[u8; 1]>::try_from(bytes).map_err(size)?[0] != 0).to_string(),
+            Deserializer::Raw => return Ok(Cow::Borrowed(bytes)),
+            Deserializer::Integer => i32::from_be_bytes(bytes.try_into().map_err(size_error)?).to_string(),
+            Deserializer::Long => i64::from_be_bytes(bytes.try_into().map_err(size_error)?).to_string(),
+            Deserializer::Short => i16::from_be_bytes(bytes.try_into().map_err(size_error)?).to_string(),
+            Deserializer::Float => format!("{:?}", f32::from_be_bytes(bytes.try_into().map_err(size_error)?)),
+            Deserializer::Double => format!("{:?}", f64::from_be_bytes(bytes.try_into().map_err(size_error)?)),
+            Deserializer::Boolean => (<[u8; 1]>::try_from(bytes).map_err(size_error)?[0] != 0).to_string(),
             // Java's serializer writes a UUID as its text.
             Deserializer::Uuid => return Ok(Cow::Borrowed(bytes)),
         };

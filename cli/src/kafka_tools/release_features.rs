@@ -9,7 +9,7 @@ pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The level of the first entry in [`METADATA_VERSIONS`].
 const FIRST_LEVEL: i16 = 7;
 /// The level of the latest stable release.
-pub(super) const LATEST_LEVEL: i16 = 30;
+pub(super) const LATEST_STABLE_LEVEL: i16 = 30;
 /// The names of consecutive `metadata.version` levels.
 const METADATA_VERSIONS: [&str; 25] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2", "3.7-IV0", "3.7-IV1",
@@ -21,7 +21,7 @@ const METADATA_VERSIONS: [&str; 25] = [
 pub(super) struct Feature {
     pub(super) name: &'static str,
     /// The highest level.
-    highest: i16,
+    max_level: i16,
     /// The first `metadata.version` at which a new cluster defaults to the highest level. Earlier versions default to
     /// level 0.
     default_from: i16,
@@ -29,8 +29,8 @@ pub(super) struct Feature {
     required_metadata_level: Option<i16>,
 }
 
-const fn feature(name: &'static str, highest: i16, default_from: i16) -> Feature {
-    Feature { name, highest, default_from, required_metadata_level: None }
+const fn feature(name: &'static str, max_level: i16, default_from: i16) -> Feature {
+    Feature { name, max_level, default_from, required_metadata_level: None }
 }
 
 /// In the order in which Kafka's tools print them.
@@ -46,12 +46,12 @@ pub(super) const FEATURES: [Feature; 6] = [
 impl Feature {
     /// Returns the default level for a new cluster with this `metadata.version`.
     pub(super) fn default_level(&self, metadata_level: i16) -> i16 {
-        if metadata_level >= self.default_from { self.highest } else { 0 }
+        if metadata_level >= self.default_from { self.max_level } else { 0 }
     }
 
     /// Fails if the feature has no such level.
     pub(super) fn check(&self, level: i16) -> Result<(), Failure> {
-        match (0..=self.highest).contains(&level) {
+        match (0..=self.max_level).contains(&level) {
             true => Ok(()),
             false => Err(Failure::Input(format!("No feature:{} with feature level {level}", self.name))),
         }
@@ -66,28 +66,28 @@ pub(super) fn metadata_name(level: i16) -> Option<&'static str> {
 /// Returns the level of an exact version such as `4.3-IV0`, or the last level of a release such as `4.3` or `4.3.1`.
 ///
 /// # Errors
-/// Fails if the release is unknown. The message lists the versions up to `newest`.
-pub(super) fn metadata_level(release: &str, newest: i16) -> Result<i16, Failure> {
+/// Fails if the release is unknown. The message lists the versions up to `max_listed_level`.
+pub(super) fn metadata_level(release: &str, max_listed_level: i16) -> Result<i16, Failure> {
     let levels = || (FIRST_LEVEL..).zip(METADATA_VERSIONS);
     let exact = levels().find(|(_, name)| *name == release);
     let found = exact.or_else(|| {
         let mut numbers = release.split('.');
         let minor = format!("{}.{}-", numbers.next()?, numbers.next()?);
         numbers.all(|number| number.parse::<u16>().is_ok()).then_some(())?;
-        levels().filter(|(level, name)| *level <= LATEST_LEVEL && name.starts_with(&minor)).last()
+        levels().filter(|(level, name)| *level <= LATEST_STABLE_LEVEL && name.starts_with(&minor)).last()
     });
     found.map(|(level, _)| level).ok_or_else(|| {
-        let known = levels().filter(|(level, _)| *level <= newest).map(|(_, name)| name);
+        let known = levels().filter(|(level, _)| *level <= max_listed_level).map(|(_, name)| name);
         let known = known.collect::<Vec<_>>().join(", ");
         Failure::Input(format!("Unknown metadata.version '{release}'. Supported metadata.version are: {known}"))
     })
 }
 
 /// The highest known level, including unreleased versions.
-pub(super) const NEWEST_LEVEL: i16 = FIRST_LEVEL + METADATA_VERSIONS.len() as i16 - 1;
+pub(super) const HIGHEST_KNOWN_LEVEL: i16 = FIRST_LEVEL + METADATA_VERSIONS.len() as i16 - 1;
 
 /// Parses `name=level`.
-pub(super) fn name_and_level(text: &str) -> Result<(String, i16), Failure> {
+pub(super) fn parse_name_and_level(text: &str) -> Result<(String, i16), Failure> {
     let invalid = |reason: String| Failure::Input(format!("Can't parse feature=level string {text}: {reason}"));
     let (name, level) = text.split_once('=').ok_or_else(|| invalid("equals sign not found.".into()))?;
     let level = level.trim();
@@ -97,9 +97,9 @@ pub(super) fn name_and_level(text: &str) -> Result<(String, i16), Failure> {
 
 /// Runs the `version-mapping` subcommand.
 pub(super) fn print_mapping(parsed: &ParsedArgs) -> Outcome {
-    let latest = || metadata_name(LATEST_LEVEL).unwrap_or_default();
+    let latest = || metadata_name(LATEST_STABLE_LEVEL).unwrap_or_default();
     let release = parsed.value("release-version")?.unwrap_or_else(latest);
-    let level = metadata_level(release, NEWEST_LEVEL)?;
+    let level = metadata_level(release, HIGHEST_KNOWN_LEVEL)?;
     let line = |feature: &Feature| format!("{}={}\n", feature.name, feature.default_level(level));
     print_text(&format!("{METADATA_VERSION}={level} ({release})\n{}", FEATURES.iter().map(line).collect::<String>()))
 }
@@ -113,7 +113,7 @@ pub(super) fn print_dependencies(parsed: &ParsedArgs) -> Outcome {
 }
 
 fn dependencies(argument: &str) -> Result<String, Failure> {
-    let (name, level) = name_and_level(argument)?;
+    let (name, level) = parse_name_and_level(argument)?;
     if name == METADATA_VERSION {
         let unknown = || Failure::Input(format!("Unknown metadata.version {level}"));
         return Ok(format!("{name}={level} ({}) has no dependencies.\n", metadata_name(level).ok_or_else(unknown)?));
@@ -121,7 +121,7 @@ fn dependencies(argument: &str) -> Result<String, Failure> {
     let unknown = || Failure::Input(format!("Unknown feature: {name}"));
     let feature = FEATURES.iter().find(|feature| feature.name == name).ok_or_else(unknown)?;
     feature.check(level)?;
-    Ok(match feature.required_metadata_level.filter(|_| level == feature.highest) {
+    Ok(match feature.required_metadata_level.filter(|_| level == feature.max_level) {
         None => format!("{name}={level} has no dependencies.\n"),
         Some(needed) => format!(
             "{name}={level} requires:\n    {METADATA_VERSION}={needed} ({})\n",
@@ -136,7 +136,7 @@ mod tests {
 
     #[test]
     fn release_maps_to_its_last_metadata_level() {
-        let level = |release| metadata_level(release, NEWEST_LEVEL).map_err(|failure| failure.to_string());
+        let level = |release| metadata_level(release, HIGHEST_KNOWN_LEVEL).map_err(|failure| failure.to_string());
         for (release, expected) in [("3.3", 7), ("3.7.9", 19), ("4.0-IV1", 23), ("4.3.1", 30), ("4.4-IV0", 31)] {
             assert_eq!(level(release), Ok(expected), "{release}");
         }
@@ -146,7 +146,7 @@ mod tests {
                 "{release}"
             );
         }
-        assert_eq!(metadata_name(LATEST_LEVEL), Some("4.3-IV0"));
-        assert_eq!((metadata_name(FIRST_LEVEL - 1), metadata_name(NEWEST_LEVEL + 1)), (None, None));
+        assert_eq!(metadata_name(LATEST_STABLE_LEVEL), Some("4.3-IV0"));
+        assert_eq!((metadata_name(FIRST_LEVEL - 1), metadata_name(HIGHEST_KNOWN_LEVEL + 1)), (None, None));
     }
 }

@@ -10,7 +10,7 @@ use super::flags::ParsedArgs;
 use super::record_format::RecordFormat;
 use crate::failure::Failure;
 use crate::properties::Properties;
-use crate::schema::{Decoder, Part, Registry};
+use crate::schema::{Decoder, Part, RegistryClient};
 
 /// A formatter that decodes records using a Schema Registry.
 pub(crate) struct SchemaFormat {
@@ -70,9 +70,9 @@ impl SchemaFormat {
 
 /// Returns the registry named in the formatter or reader properties, or else the bootstrap broker's registry. Fails if
 /// there is neither.
-pub(super) fn registry(parsed: &ParsedArgs, settings: &mut Properties) -> Result<Registry, Failure> {
+pub(super) fn registry(parsed: &ParsedArgs, settings: &mut Properties) -> Result<RegistryClient, Failure> {
     let registry_settings = settings.take_registry();
     let bootstrap = parsed.required("bootstrap-server")?;
-    let registry = Registry::find(registry_settings.get("schema.registry.url"), &registry_settings, bootstrap)?;
-    registry.map(Registry::required).ok_or_else(|| Failure::Input("Missing schema registry url!".into()))
+    let registry = RegistryClient::find(registry_settings.get("schema.registry.url"), &registry_settings, bootstrap)?;
+    registry.map(RegistryClient::required).ok_or_else(|| Failure::Input("Missing schema registry url!".into()))
 }

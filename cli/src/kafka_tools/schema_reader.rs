@@ -12,8 +12,8 @@ use crate::small_file;
 /// The encoders for keys and values.
 pub(super) struct SchemaReader {
     /// `None` if keys are plain text.
-    pub(super) keys: Option<Encoder>,
-    pub(super) values: Encoder,
+    pub(super) key_encoder: Option<Encoder>,
+    pub(super) value_encoder: Encoder,
 }
 
 impl SchemaReader {
@@ -60,9 +60,9 @@ impl SchemaReader {
             let references = references.map_err(|error| Failure::Input(format!("{part}.refs: {error}")))?;
             Encoder::from_text(&registry, &format!("{topic}-{part}"), kind, &text, references)
         };
-        let values = encoder("value")?;
-        let keys = if has_keys { Some(encoder("key")?) } else { None };
-        Ok(Some(SchemaReader { keys, values }))
+        let value_encoder = encoder("value")?;
+        let key_encoder = if has_keys { Some(encoder("key")?) } else { None };
+        Ok(Some(SchemaReader { key_encoder, value_encoder }))
     }
 }
 

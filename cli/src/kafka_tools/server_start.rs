@@ -27,14 +27,14 @@ pub(crate) const STOP_FLAGS: &[Flag] = &[
 ];
 
 /// Scripts that run `kafka-server-start` wait for Kafka's startup lines on standard output.
-const READY_LINES: &str = "ottla.ready.lines=true";
+const READY_LINES_SETTING: &str = "ottla.ready.lines=true";
 
 /// Returns the broker's config file and its overrides, of which later ones take precedence. Fails unless exactly one
 /// file is given.
-pub(crate) fn broker(parsed: &ParsedArgs) -> Result<(PathBuf, Vec<String>), Failure> {
+pub(crate) fn config_and_overrides(parsed: &ParsedArgs) -> Result<(PathBuf, Vec<String>), Failure> {
     match &parsed.positional[..] {
         [file] => {
-            let settings = std::iter::once(READY_LINES).chain(parsed.values("override"));
+            let settings = std::iter::once(READY_LINES_SETTING).chain(parsed.values("override"));
             Ok((file.into(), settings.map(str::to_owned).collect()))
         }
         _ => Err(Failure::Usage("USAGE: kafka-server-start server.properties [--override property=value]*".into())),
@@ -79,8 +79,8 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     for entry in std::fs::read_dir("/proc")?.flatten() {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
         // A process may exit during the scan.
-        let Ok(line) = std::fs::read(entry.path().join("cmdline")) else { continue };
-        if id != own_pid && is_broker(&line) {
+        let Ok(cmdline) = std::fs::read(entry.path().join("cmdline")) else { continue };
+        if id != own_pid && is_broker(&cmdline) {
             let process = i32::try_from(id).ok().and_then(Pid::from_raw);
             stopped += usize::from(process.is_some_and(|process| kill_process(process, Signal::TERM).is_ok()));
         }
@@ -95,9 +95,9 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// Returns whether a NUL-separated command line belongs to a broker.
-fn is_broker(line: &[u8]) -> bool {
+fn is_broker(cmdline: &[u8]) -> bool {
     let args: Vec<String> =
-        line.split(|byte| *byte == 0).map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
+        cmdline.split(|byte| *byte == 0).map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
     let name = |arg: &String| {
         let name = arg.rsplit('/').next().unwrap_or_default();
         name.strip_suffix(".sh").unwrap_or(name).to_string()
@@ -123,19 +123,20 @@ mod tests {
             let original = parsed(&[written, "-name", "daemon", "server.properties", "--override", "a=b"]);
             let started = parsed(&foreground_args(&original));
             assert!(original.has("daemon") && !started.has("daemon"), "{written}");
-            assert_eq!(broker(&started).unwrap(), broker(&original).unwrap(), "{written}");
+            assert_eq!(config_and_overrides(&started).unwrap(), config_and_overrides(&original).unwrap(), "{written}");
         }
     }
 
     #[test]
     fn broker_command_lines_are_distinguished_from_tools() {
-        for line in
+        for cmdline in
             ["ottla\0", "/bin/ottla\0broker\0--set\0a=b\0", "bin/kafka-server-start.sh\0f\0", "ottla\0--config\0f\0"]
         {
-            assert!(is_broker(line.as_bytes()), "{line:?}");
+            assert!(is_broker(cmdline.as_bytes()), "{cmdline:?}");
         }
-        for line in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""] {
-            assert!(!is_broker(line.as_bytes()), "{line:?}");
+        for cmdline in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""]
+        {
+            assert!(!is_broker(cmdline.as_bytes()), "{cmdline:?}");
         }
     }
 }

@@ -14,17 +14,17 @@ use protocol::{ErrorCode, Uuid};
 
 use super::errors::message;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::topics::{BROKER_DEFAULT, TopicListing};
 use crate::admin::{configs, nodes, reassignments, topics};
 use crate::failure::{Failure, Outcome};
 use crate::output::{commas, print_text};
-use crate::topic_pattern::Pattern;
+use crate::topic_pattern::TopicPattern;
 
 type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;
 
 /// The options that filter the partitions shown by `--describe`.
-const REPORTS: [&str; 4] =
+const PARTITION_FILTERS: [&str; 4] =
     ["under-replicated-partitions", "unavailable-partitions", "under-min-isr-partitions", "at-min-isr-partitions"];
 
 pub(crate) const FLAGS: &[Flag] = &[
@@ -42,10 +42,10 @@ pub(crate) const FLAGS: &[Flag] = &[
     value("partitions", "n", "Number of partitions (default: the broker's num.partitions)"),
     value("replication-factor", "n", "Replication factor (default: the broker's default.replication.factor)"),
     value("replica-assignment", "list", "Broker IDs for the replicas of each partition, such as 1:2,2:3"),
-    switch(REPORTS[0], "With --describe, show only under-replicated partitions"),
-    switch(REPORTS[1], "With --describe, show only partitions without a leader"),
-    switch(REPORTS[2], "With --describe, show only partitions whose ISR is smaller than min.insync.replicas"),
-    switch(REPORTS[3], "With --describe, show only partitions whose ISR size equals min.insync.replicas"),
+    switch(PARTITION_FILTERS[0], "With --describe, show only under-replicated partitions"),
+    switch(PARTITION_FILTERS[1], "With --describe, show only partitions without a leader"),
+    switch(PARTITION_FILTERS[2], "With --describe, show only partitions whose ISR is smaller than min.insync.replicas"),
+    switch(PARTITION_FILTERS[3], "With --describe, show only partitions whose ISR size equals min.insync.replicas"),
     switch("topics-with-overrides", "With --describe, show only topics with configuration overrides"),
     switch("if-exists", "Do nothing if the topic does not exist"),
     switch("if-not-exists", "Do nothing if the topic already exists"),
@@ -55,9 +55,9 @@ pub(crate) const FLAGS: &[Flag] = &[
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let actions = ["create", "list", "alter", "describe", "delete"];
-    let action = one_action(parsed, &actions, "--list, --describe, --create, --alter or --delete")?;
-    check(parsed)?;
-    let done = match connect(parsed).await {
+    let action = require_one_action(parsed, &actions, "--list, --describe, --create, --alter or --delete")?;
+    validate_options(parsed)?;
+    let result = match connect(parsed).await {
         Ok(cluster) => match action {
             "create" => create(&cluster, parsed).await,
             "list" => list(&cluster, parsed).await,
@@ -67,19 +67,19 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         },
         Err(failure) => Err(failure),
     };
-    match done {
+    match result {
         // Kafka's tool writes this error to standard output.
         Err(failure @ (Failure::Client(_) | Failure::Input(_))) => {
             print_text(&format!("Error while executing topic command : {}\n", message(&failure)))?;
             eprint!("{}", failure.remedy_line());
             Err(Failure::AlreadyReported)
         }
-        done => done,
+        result => result,
     }
 }
 
 /// Validates the combination of options.
-fn check(parsed: &ParsedArgs) -> Outcome {
+fn validate_options(parsed: &ParsedArgs) -> Outcome {
     if !parsed.has("bootstrap-server") {
         return Err(Failure::Usage("--bootstrap-server must be specified".into()));
     }
@@ -106,8 +106,8 @@ fn check(parsed: &ParsedArgs) -> Outcome {
     if parsed.has("create") {
         parsed.excludes("replica-assignment", &["partitions", "replication-factor"])?;
     }
-    for report in REPORTS {
-        parsed.excludes(report, &["alter", "create", "delete", "list", "topics-with-overrides"])?;
+    for filter in PARTITION_FILTERS {
+        parsed.excludes(filter, &["alter", "create", "delete", "list", "topics-with-overrides"])?;
     }
     parsed.excludes("topics-with-overrides", &["alter", "create", "delete", "list"])?;
     parsed.excludes("if-exists", &["create", "list"])?;
@@ -185,7 +185,7 @@ fn assignment(parsed: &ParsedArgs) -> Result<Option<Vec<Vec<i32>>>, Failure> {
 
 /// Returns the topics selected by `--topic` and `--exclude-internal`, sorted by name.
 async fn selected_topics(cluster: &Cluster, parsed: &ParsedArgs) -> Result<Vec<TopicListing>, Failure> {
-    let pattern = parsed.value("topic")?.map(Pattern::new).transpose()?;
+    let pattern = parsed.value("topic")?.map(TopicPattern::new).transpose()?;
     let excludes_internal = parsed.has("exclude-internal");
     let mut all = topics::list(cluster).await?;
     all.retain(|topic| pattern.as_ref().is_none_or(|pattern| pattern.matches(&topic.name)));
@@ -214,8 +214,8 @@ async fn alter(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     // A failure for one topic does not prevent altering the others.
     let mut outcome = Ok(());
     for topic in found {
-        let present = cluster.topic(&topic.name).await?.partitions.len();
-        let replicas = assignment.as_ref().map(|all| all.iter().skip(present).cloned().collect());
+        let partition_count = cluster.topic(&topic.name).await?.partitions.len();
+        let replicas = assignment.as_ref().map(|all| all.iter().skip(partition_count).cloned().collect());
         outcome = outcome.and(topics::add_partitions(cluster, &topic.name, count, replicas, false).await);
     }
     Ok(outcome?)
@@ -223,7 +223,7 @@ async fn alter(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 
 async fn delete(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let mut found = selected_topics(cluster, parsed).await?;
-    let pattern = Pattern::new(parsed.required("topic")?)?;
+    let pattern = TopicPattern::new(parsed.required("topic")?)?;
     let is_protected = |topic: &TopicListing| {
         let is_internal = topic.is_internal || topic.name.starts_with("__") || topic.name == "_schemas";
         is_internal && !pattern.contains_literal(&topic.name)
@@ -270,10 +270,11 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         }
     };
     let names: Vec<String> = found.into_iter().map(|topic| topic.name).collect();
-    let live: BTreeSet<i32> = nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
-    let reports: Vec<&str> = REPORTS.into_iter().filter(|report| parsed.has(report)).collect();
+    let live_brokers: BTreeSet<i32> =
+        nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
+    let filters: Vec<&str> = PARTITION_FILTERS.into_iter().filter(|filter| parsed.has(filter)).collect();
     let described = topics::describe(cluster, &names).await?;
-    let moves = moves(cluster, &described).await?;
+    let ongoing = ongoing_reassignments(cluster, &described).await?;
     let mut text = String::new();
     for mut topic in described {
         if parsed_id.is_some() {
@@ -284,10 +285,10 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         }
         let name = topic.name.clone().unwrap_or_default();
         let settings = configs::describe(cluster, configs::ResourceType::Topic, &name).await?;
-        if reports.is_empty() {
+        if filters.is_empty() {
             let first = topic.partitions.first();
             let replicas =
-                first.map_or(0, |first| replication_factor(first, moves.get(&topic_partition(&name, first))));
+                first.map_or(0, |first| replication_factor(first, ongoing.get(&topic_partition(&name, first))));
             write_topic(&mut text, &topic, replicas, &settings, parsed.has("topics-with-overrides"));
         }
         if parsed.has("topics-with-overrides") {
@@ -296,9 +297,9 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         let min_isr = settings.configs.iter().find(|config| config.name == "min.insync.replicas");
         let min_isr = min_isr.and_then(|config| config.value.as_deref()?.parse().ok()).unwrap_or(1);
         for partition in &topic.partitions {
-            let reassignment = moves.get(&topic_partition(&name, partition));
-            if reports.is_empty()
-                || reports.iter().any(|report| is_reported(report, partition, reassignment, min_isr, &live))
+            let reassignment = ongoing.get(&topic_partition(&name, partition));
+            if filters.is_empty()
+                || filters.iter().any(|filter| matches_filter(filter, partition, reassignment, min_isr, &live_brokers))
             {
                 write_partition(&mut text, &name, partition, reassignment);
             }
@@ -309,7 +310,7 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 
 /// Lists the ongoing reassignments of the topics. Returns none if the request is unauthorized or unsupported, so that
 /// the rest of the description is still shown.
-async fn moves(cluster: &Cluster, topics: &[Topic]) -> Result<Reassignments, ClientError> {
+async fn ongoing_reassignments(cluster: &Cluster, topics: &[Topic]) -> Result<Reassignments, ClientError> {
     let partitions: Vec<TopicPartition> = topics
         .iter()
         .flat_map(|topic| {
@@ -319,10 +320,10 @@ async fn moves(cluster: &Cluster, topics: &[Topic]) -> Result<Reassignments, Cli
                 .map(|partition| topic_partition(topic.name.as_deref().unwrap_or_default(), partition))
         })
         .collect();
-    match reassignments::list_from(&*cluster.any().await?, Some(&partitions)).await {
+    match reassignments::list_with_connection(&*cluster.any().await?, Some(&partitions)).await {
         Err(ClientError::Unsupported { .. }) => Ok(Reassignments::new()),
         Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(Reassignments::new()),
-        moves => moves,
+        result => result,
     }
 }
 
@@ -338,17 +339,17 @@ fn replication_factor(partition: &Partition, reassignment: Option<&OngoingPartit
         .saturating_sub(reassignment.map_or(0, |reassignment| reassignment.adding_replicas.len()))
 }
 
-fn is_reported(
-    report: &str,
+fn matches_filter(
+    filter: &str,
     partition: &Partition,
     reassignment: Option<&OngoingPartitionReassignment>,
     min_isr: usize,
-    live: &BTreeSet<i32>,
+    live_brokers: &BTreeSet<i32>,
 ) -> bool {
     let isr = partition.isr_nodes.len();
-    match report {
+    match filter {
         "under-replicated-partitions" => replication_factor(partition, reassignment) > isr,
-        "unavailable-partitions" => !live.contains(&partition.leader_id),
+        "unavailable-partitions" => !live_brokers.contains(&partition.leader_id),
         "under-min-isr-partitions" => partition.leader_id < 0 || isr < min_isr,
         _ => isr == min_isr,
     }
@@ -359,12 +360,12 @@ fn write_topic(
     topic: &Topic,
     replicas: usize,
     settings: &DescribeConfigsResult,
-    only_with_settings: bool,
+    only_with_overrides: bool,
 ) {
     let overrides = settings.configs.iter().filter(|config| config.config_source != configs::source::DEFAULT);
     let overrides: Vec<String> =
         overrides.map(|config| format!("{}={}", config.name, config.value.as_deref().unwrap_or("null"))).collect();
-    if only_with_settings && overrides.is_empty() {
+    if only_with_overrides && overrides.is_empty() {
         return;
     }
     // Writing to a string cannot fail.
@@ -419,7 +420,7 @@ mod tests {
             ..Default::default()
         };
         let is_under_replicated =
-            |reassignment| is_reported("under-replicated-partitions", &partition, reassignment, 1, &BTreeSet::new());
+            |reassignment| matches_filter("under-replicated-partitions", &partition, reassignment, 1, &BTreeSet::new());
         assert!(is_under_replicated(None) && !is_under_replicated(Some(&reassignment)));
         let mut text = String::new();
         write_partition(&mut text, "t", &partition, Some(&reassignment));

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::console_consumer::group_protocol;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::verifiable_events::{Event, argument_error, number, print_event};
+use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::consume::leave;
 use crate::failure::{Failure, Outcome};
@@ -38,7 +38,7 @@ const POLL_RECORDS: usize = 500;
 const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Serialize)]
-struct Partitions<'a> {
+struct RebalanceEvent<'a> {
     partitions: &'a [PartitionId],
 }
 
@@ -58,14 +58,14 @@ struct RecordData<'a> {
 }
 
 #[derive(Serialize)]
-struct Consumed {
+struct RecordsConsumed {
     count: usize,
-    partitions: Vec<Summary>,
+    partitions: Vec<RecordSetSummary>,
 }
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Summary {
+struct RecordSetSummary {
     topic: String,
     partition: i32,
     count: usize,
@@ -74,7 +74,7 @@ struct Summary {
 }
 
 #[derive(Serialize)]
-struct Committed {
+struct OffsetsCommitted {
     offsets: Vec<CommittedOffset>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
@@ -93,7 +93,7 @@ struct ConsumeLoop {
     auto_commits: bool,
     is_verbose: bool,
     /// The number of records left to consume; `None` for unlimited.
-    left: Option<usize>,
+    remaining: Option<usize>,
 }
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
@@ -104,40 +104,40 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let (topic, group_id, bootstrap) = (required("topic")?, required("group-id")?, required("bootstrap-server")?);
     let config = config(parsed, group_id, topic)?;
     let max_messages: i32 = number(parsed, TOOL, "max-messages")?.unwrap_or(-1);
-    let mut reading = ConsumeLoop {
+    let mut consume_loop = ConsumeLoop {
         auto_commits: config.commit_interval.is_some(),
         is_verbose: parsed.has("verbose"),
-        left: usize::try_from(max_messages).ok(),
+        remaining: usize::try_from(max_messages).ok(),
     };
     let mut settings = Properties::load_client(parsed.value("command-config")?)?;
     let cluster = connect_with(bootstrap, &mut settings).await?;
     settings.warn_unused("kafka-verifiable-consumer");
     let mut interrupts = Interrupts::new()?;
-    print_event("startup_complete", Event {})?;
+    print_event("startup_complete", EmptyEvent {})?;
     let mut consumer = GroupConsumer::new(&cluster, config);
-    let read = tokio::select! {
-        read = reading.read(&mut consumer) => Some(read),
+    let consume_result = tokio::select! {
+        consume_result = consume_loop.read(&mut consumer) => Some(consume_result),
         () = interrupts.next() => None,
     };
-    if read.is_none() {
-        print_event("shutdown_requested", Event {})?;
+    if consume_result.is_none() {
+        print_event("shutdown_requested", EmptyEvent {})?;
     }
     let assigned = partition_ids(consumer.assignment());
     if !assigned.is_empty() {
-        print_event("partitions_revoked", Partitions { partitions: &assigned })?;
+        print_event("partitions_revoked", RebalanceEvent { partitions: &assigned })?;
     }
-    let left = leave(consumer).await;
-    print_event("shutdown_complete", Event {})?;
-    let Some(read) = read else { return Ok(()) };
-    print_event("shutdown_requested", Event {})?;
-    match (read, left) {
+    let leave_result = leave(consumer).await;
+    print_event("shutdown_complete", EmptyEvent {})?;
+    let Some(consume_result) = consume_result else { return Ok(()) };
+    print_event("shutdown_requested", EmptyEvent {})?;
+    match (consume_result, leave_result) {
         // Like Kafka's tool, report the error on standard error and exit normally.
         (Err(Failure::Client(failure)), _) => {
             eprintln!("Error during processing, terminating consumer process: {}", failure.kafka_message());
             Ok(())
         }
         (Err(failure), _) => Err(failure),
-        (Ok(()), left) => left,
+        (Ok(()), leave_result) => leave_result,
     }
 }
 
@@ -177,7 +177,7 @@ fn config(parsed: &ParsedArgs, group_id: &str, topic: &str) -> Result<GroupConfi
 
 impl ConsumeLoop {
     async fn read(&mut self, consumer: &mut GroupConsumer) -> Outcome {
-        while self.left != Some(0) {
+        while self.remaining != Some(0) {
             let (records, rebalance) = poll(consumer).await?;
             if !records.is_empty() {
                 let offsets = self.print_records(&records)?;
@@ -186,11 +186,11 @@ impl ConsumeLoop {
                 }
             }
             match rebalance {
-                Some(GroupEvent::Revoked(lost)) => {
-                    print_event("partitions_revoked", Partitions { partitions: &partition_ids(lost.iter()) })?;
+                Some(GroupEvent::Revoked(revoked)) => {
+                    print_event("partitions_revoked", RebalanceEvent { partitions: &partition_ids(revoked.iter()) })?;
                 }
                 Some(GroupEvent::Assigned(assigned)) => {
-                    print_event("partitions_assigned", Partitions { partitions: &partition_ids(assigned.iter()) })?;
+                    print_event("partitions_assigned", RebalanceEvent { partitions: &partition_ids(assigned.iter()) })?;
                 }
                 Some(GroupEvent::Record(_)) | None => {}
             }
@@ -208,10 +208,10 @@ impl ConsumeLoop {
         let mut summaries = Vec::with_capacity(by_partition.len());
         let mut offsets = BTreeMap::new();
         for (topic_partition, mut records) in by_partition {
-            records.truncate(self.left.unwrap_or(usize::MAX));
-            self.left = self.left.map(|left| left - records.len());
+            records.truncate(self.remaining.unwrap_or(usize::MAX));
+            self.remaining = self.remaining.map(|remaining| remaining - records.len());
             let (Some(first), Some(last)) = (records.first(), records.last()) else { continue };
-            summaries.push(Summary {
+            summaries.push(RecordSetSummary {
                 topic: topic_partition.topic.to_string(),
                 partition: topic_partition.partition,
                 count: records.len(),
@@ -223,7 +223,7 @@ impl ConsumeLoop {
                 records.iter().try_for_each(|record| print_event("record_data", RecordData::new(record)))?;
             }
         }
-        print_event("records_consumed", Consumed { count: records.len(), partitions: summaries })?;
+        print_event("records_consumed", RecordsConsumed { count: records.len(), partitions: summaries })?;
         Ok(offsets)
     }
 }
@@ -263,7 +263,7 @@ async fn commit(consumer: &mut GroupConsumer, offsets: BTreeMap<TopicPartition, 
     });
     let committed = committed.collect();
     let error = consumer.commit_at(offsets).await.err().map(|failure| failure.kafka_message());
-    print_event("offsets_committed", Committed { offsets: committed, success: error.is_none(), error })
+    print_event("offsets_committed", OffsetsCommitted { offsets: committed, success: error.is_none(), error })
 }
 
 fn partition_ids<'a>(partitions: impl Iterator<Item = &'a TopicPartition>) -> Vec<PartitionId> {

@@ -10,7 +10,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 
 #[derive(Serialize)]
-struct Line<'a, T: Serialize> {
+struct EventLine<'a, T: Serialize> {
     timestamp: i64,
     name: &'a str,
     #[serde(flatten)]
@@ -19,11 +19,12 @@ struct Line<'a, T: Serialize> {
 
 /// An event without additional fields.
 #[derive(Serialize)]
-pub(crate) struct Event {}
+pub(crate) struct EmptyEvent {}
 
 /// Prints an event immediately as one line of JSON.
 pub(crate) fn print_event(name: &str, fields: impl Serialize) -> Outcome {
-    let mut line = serde_json::to_string(&Line { timestamp: now_ms(), name, fields }).map_err(std::io::Error::from)?;
+    let mut line =
+        serde_json::to_string(&EventLine { timestamp: now_ms(), name, fields }).map_err(std::io::Error::from)?;
     line.push('\n');
     print_text(&line)
 }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use tokio::time::{Instant, sleep_until};
 
 use super::flags::{Flag, ParsedArgs, value};
-use super::verifiable_events::{Event, argument_error, number, print_event};
+use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with, errors};
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
@@ -40,7 +40,7 @@ const BATCH_RECORDS: u64 = 500;
 const THROTTLED_BATCH_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Serialize)]
-struct Sent<'a> {
+struct SuccessfulSend<'a> {
     key: Option<&'a str>,
     value: &'a str,
     offset: i64,
@@ -49,7 +49,7 @@ struct Sent<'a> {
 }
 
 #[derive(Serialize)]
-struct Failed<'a> {
+struct FailedSend<'a> {
     topic: &'a str,
     key: Option<&'a str>,
     value: &'a str,
@@ -73,7 +73,7 @@ struct PendingRecord {
 }
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let mut load = Load::read(parsed)?;
+    let mut workload = Workload::read(parsed)?;
     let mut settings = Properties::load_client(parsed.value("command-config")?)?;
     let acks = match number(parsed, TOOL, "acks")?.unwrap_or(-1) {
         -1 => Acks::All,
@@ -95,17 +95,17 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     settings.warn_unused("kafka-verifiable-producer");
     let mut interrupts = Interrupts::new()?;
     let started = Instant::now();
-    let mut writer = Writer { producer: Producer::new(&cluster, acks, codec), cluster, codec, acked: 0 };
-    print_event("startup_complete", Event {})?;
+    let mut writer = VerifiableProducer { producer: Producer::new(&cluster, acks, codec), cluster, codec, acked: 0 };
+    print_event("startup_complete", EmptyEvent {})?;
     let outcome = tokio::select! {
-        outcome = writer.write_all(&mut load) => outcome,
+        outcome = writer.write_all(&mut workload) => outcome,
         () = interrupts.next() => Ok(()),
     };
-    print_event("shutdown_complete", Event {})?;
+    print_event("shutdown_complete", EmptyEvent {})?;
     let data = ToolData {
-        sent: load.next,
+        sent: workload.next_number,
         acked: writer.acked,
-        target_throughput: load.throughput,
+        target_throughput: workload.throughput,
         avg_throughput: writer.acked as f64 / started.elapsed().as_secs_f64().max(0.001),
     };
     print_event("tool_data", data)?;
@@ -113,7 +113,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
 }
 
 /// The workload and its progress.
-struct Load {
+struct Workload {
     topic: String,
     /// The total number of records; `None` for unlimited.
     records: Option<u64>,
@@ -126,15 +126,15 @@ struct Load {
     create_time_ms: Option<i64>,
     started_ms: i64,
     /// The number of the next record.
-    next: u64,
+    next_number: u64,
 }
 
-impl Load {
-    fn read(parsed: &ParsedArgs) -> Result<Load, Failure> {
+impl Workload {
+    fn read(parsed: &ParsedArgs) -> Result<Workload, Failure> {
         let missing = || argument_error(TOOL, "argument --topic is required");
         let records: i32 = number(parsed, TOOL, "max-messages")?.unwrap_or(-1);
         let create_time_ms: i64 = number(parsed, TOOL, "message-create-time")?.unwrap_or(-1);
-        Ok(Load {
+        Ok(Workload {
             topic: parsed.value("topic")?.ok_or_else(missing)?.into(),
             records: u64::try_from(records).ok(),
             throughput: number::<i32>(parsed, TOOL, "throughput")?.unwrap_or(-1).into(),
@@ -143,7 +143,7 @@ impl Load {
             next_key: 0,
             create_time_ms: (create_time_ms != -1).then_some(create_time_ms),
             started_ms: now_ms(),
-            next: 0,
+            next_number: 0,
         })
     }
 
@@ -153,7 +153,7 @@ impl Load {
             Err(_) => BATCH_RECORDS,
             Ok(per_second) => (per_second * THROTTLED_BATCH_INTERVAL.as_millis() as u64 / 1000).clamp(1, BATCH_RECORDS),
         };
-        let size = self.records.map_or(batch_size, |records| batch_size.min(records.saturating_sub(self.next)));
+        let size = self.records.map_or(batch_size, |records| batch_size.min(records.saturating_sub(self.next_number)));
         (size > 0).then_some(size)
     }
 
@@ -165,37 +165,40 @@ impl Load {
             key.to_string()
         });
         let value = match self.prefix {
-            Some(prefix) => format!("{prefix}.{}", self.next),
-            None => self.next.to_string(),
+            Some(prefix) => format!("{prefix}.{}", self.next_number),
+            None => self.next_number.to_string(),
         };
         let timestamp_ms = self.create_time_ms.unwrap_or(now_ms);
         // Like Kafka's tool, add the total elapsed time after every record.
         self.create_time_ms = self.create_time_ms.map(|time_ms| time_ms.saturating_add(now_ms - self.started_ms));
-        self.next += 1;
+        self.next_number += 1;
         PendingRecord { key, value, timestamp_ms }
     }
 }
 
-struct Writer {
+struct VerifiableProducer {
     cluster: Cluster,
     producer: Producer,
     codec: Codec,
     acked: u64,
 }
 
-impl Writer {
-    async fn write_all(&mut self, load: &mut Load) -> Outcome {
+impl VerifiableProducer {
+    async fn write_all(&mut self, workload: &mut Workload) -> Outcome {
         let started = Instant::now();
-        while let Some(count) = load.next_batch_size() {
-            if load.throughput == 0 && load.next > 0 {
+        while let Some(count) = workload.next_batch_size() {
+            if workload.throughput == 0 && workload.next_number > 0 {
                 // With a throughput of 0, block until interrupted.
                 std::future::pending::<()>().await;
             }
-            if load.throughput > 0 {
-                sleep_until(started + Duration::from_secs_f64(load.next as f64 / load.throughput as f64)).await;
+            if workload.throughput > 0 {
+                sleep_until(
+                    started + Duration::from_secs_f64(workload.next_number as f64 / workload.throughput as f64),
+                )
+                .await;
             }
-            let records = (0..count).map(|_| load.next_record()).collect();
-            self.write(&load.topic, records).await?;
+            let records = (0..count).map(|_| workload.next_record()).collect();
+            self.write(&workload.topic, records).await?;
         }
         Ok(())
     }
@@ -220,7 +223,7 @@ impl Writer {
                     for (index, record) in (0..).zip(&records) {
                         let offset = if base_offset < 0 { -1 } else { base_offset + index };
                         let (key, value) = (record.key.as_deref(), record.value.as_str());
-                        print_event("producer_send_success", Sent { key, value, offset, topic, partition })?;
+                        print_event("producer_send_success", SuccessfulSend { key, value, offset, topic, partition })?;
                     }
                 }
                 Err(failure) => records.iter().try_for_each(|record| print_send_error(topic, record, &failure))?,
@@ -247,36 +250,37 @@ fn print_send_error(topic: &str, record: &PendingRecord, failure: &ClientError) 
     let exception = format!("class {}", errors::send_exception(failure));
     let message = failure.kafka_message();
     let (key, value) = (record.key.as_deref(), record.value.as_str());
-    print_event("producer_send_error", Failed { topic, key, value, exception, message })
+    print_event("producer_send_error", FailedSend { topic, key, value, exception, message })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn load(args: &str) -> Load {
+    fn workload(args: &str) -> Workload {
         let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
         let flags: Vec<&Flag> = FLAGS.iter().collect();
-        Load::read(&ParsedArgs::parse(&flags, &args).unwrap()).unwrap()
+        Workload::read(&ParsedArgs::parse(&flags, &args).unwrap()).unwrap()
     }
 
     #[test]
     fn values_increase_and_keys_cycle() {
-        let mut load = load("--topic t --max-messages 3 --value-prefix 9 --repeating-keys 2 --message-create-time 5");
-        assert_eq!(load.next_batch_size(), Some(3));
+        let mut workload =
+            workload("--topic t --max-messages 3 --value-prefix 9 --repeating-keys 2 --message-create-time 5");
+        assert_eq!(workload.next_batch_size(), Some(3));
         let taken: Vec<(Option<String>, String)> =
-            (0..3).map(|_| load.next_record()).map(|r| (r.key, r.value)).collect();
+            (0..3).map(|_| workload.next_record()).map(|r| (r.key, r.value)).collect();
         let expected = [("0", "9.0"), ("1", "9.1"), ("0", "9.2")];
         assert_eq!(taken, expected.map(|(key, value)| (Some(key.to_string()), value.to_string())));
-        assert_eq!(load.next_batch_size(), None);
+        assert_eq!(workload.next_batch_size(), None);
     }
 
     #[test]
     fn low_throughput_uses_small_batches() {
-        assert_eq!(load("--topic t").next_batch_size(), Some(BATCH_RECORDS));
-        assert_eq!(load("--topic t --throughput 10").next_batch_size(), Some(1));
-        assert_eq!(load("--topic t --throughput 1000").next_batch_size(), Some(20));
-        assert_eq!(load("--topic t --throughput 0").next_batch_size(), Some(1));
-        assert_eq!(load("--topic t --max-messages 0").next_batch_size(), None);
+        assert_eq!(workload("--topic t").next_batch_size(), Some(BATCH_RECORDS));
+        assert_eq!(workload("--topic t --throughput 10").next_batch_size(), Some(1));
+        assert_eq!(workload("--topic t --throughput 1000").next_batch_size(), Some(20));
+        assert_eq!(workload("--topic t --throughput 0").next_batch_size(), Some(1));
+        assert_eq!(workload("--topic t --max-messages 0").next_batch_size(), None);
     }
 }

@@ -14,8 +14,8 @@ use crate::output::OutputArgs;
 use crate::value_parsers::{acks, codec, key_value};
 
 /// The default measurement and warm-up durations.
-const DURATION: Duration = Duration::from_secs(10);
-const WARMUP: Duration = Duration::from_secs(2);
+const DEFAULT_DURATION: Duration = Duration::from_secs(10);
+const DEFAULT_WARMUP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum PerfCommand {
@@ -105,7 +105,7 @@ pub(crate) struct PerfConsumeArgs {
     #[arg(long, requires = "topic")]
     pub(crate) tail: bool,
     #[command(flatten)]
-    pub(crate) readers: ReaderArgs,
+    pub(crate) readers: ConsumerArgs,
     /// Stop after this duration [default: when all existing records are consumed]
     #[arg(short, long, value_name = "TIME", value_parser = duration, conflicts_with = "records")]
     pub(crate) duration: Option<Duration>,
@@ -124,7 +124,7 @@ pub(crate) struct PerfEndToEndArgs {
     #[command(flatten)]
     pub(crate) write: PerfProduceArgs,
     #[command(flatten)]
-    pub(crate) readers: ReaderArgs,
+    pub(crate) readers: ConsumerArgs,
     /// Start the consumers once this much data has been produced
     #[arg(long, value_name = "BYTES", default_value = "0", value_parser = bytes, conflicts_with = "join")]
     pub(crate) backlog: usize,
@@ -277,7 +277,7 @@ pub(crate) struct BatchArgs {
 
 /// Consumer options.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct ReaderArgs {
+pub(crate) struct ConsumerArgs {
     /// Number of consumer groups; each group reads all records
     #[arg(short, long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) groups: u32,
@@ -359,7 +359,7 @@ impl TopicArgs {
 
 impl BatchArgs {
     /// Returns the settings for one producer connection that writes `values`.
-    pub(crate) fn produce(&self, values: Values) -> ProducerSettings {
+    pub(crate) fn producer_settings(&self, values: Values) -> ProducerSettings {
         ProducerSettings {
             connections: 1,
             values,
@@ -379,7 +379,7 @@ impl BatchArgs {
 
 impl RecordArgs {
     /// Returns the producer settings. Fails if the payload file cannot be read.
-    pub(crate) fn produce(&self, batches: &BatchArgs) -> Result<ProducerSettings, std::io::Error> {
+    pub(crate) fn producer_settings(&self, batches: &BatchArgs) -> Result<ProducerSettings, std::io::Error> {
         let values = match &self.payload_file {
             Some(path) => Values::Fixed(Bytes::from(std::fs::read(path)?)),
             None => Values::random(self.record_size, self.random_share),
@@ -388,20 +388,20 @@ impl RecordArgs {
             connections: self.connections as usize,
             keys: self.keys,
             rate: self.rate,
-            ..batches.produce(values)
+            ..batches.producer_settings(values)
         })
     }
 }
 
-impl ReaderArgs {
-    pub(crate) fn consume(&self, start: StartPosition, backlog: usize) -> ConsumerSettings {
+impl ConsumerArgs {
+    pub(crate) fn consumer_settings(&self, start: StartPosition, backlog: usize) -> ConsumerSettings {
         let clamp = |bytes: usize| i32::try_from(bytes).unwrap_or(i32::MAX);
         ConsumerSettings {
             groups: self.groups as usize,
             consumers: self.consumers as usize,
             start,
             joins_group: self.join,
-            fetching: FetchSettings {
+            fetch_settings: FetchSettings {
                 max_bytes: clamp(self.fetch_max_size),
                 partition_max_bytes: clamp(self.fetch_partition_size),
                 min_bytes: clamp(self.fetch_min_size),
@@ -415,11 +415,11 @@ impl ReaderArgs {
 
 impl LengthArgs {
     pub(crate) fn length(&self) -> RunLength {
-        self.records.map_or(RunLength::Time(self.duration.unwrap_or(DURATION)), RunLength::Records)
+        self.records.map_or(RunLength::Time(self.duration.unwrap_or(DEFAULT_DURATION)), RunLength::Records)
     }
 
     pub(crate) fn warmup(&self) -> Duration {
-        self.warmup.unwrap_or(if self.records.is_some() { Duration::ZERO } else { WARMUP })
+        self.warmup.unwrap_or(if self.records.is_some() { Duration::ZERO } else { DEFAULT_WARMUP })
     }
 }
 

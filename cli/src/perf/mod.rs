@@ -29,7 +29,7 @@ impl From<LoadError> for Failure {
         match error {
             LoadError::Client(error) => Failure::Client(error),
             LoadError::Workload(text) => Failure::Input(text),
-            machine @ LoadError::System { .. } => Failure::Input(machine.to_string()),
+            error @ LoadError::System { .. } => Failure::Input(error.to_string()),
         }
     }
 }
@@ -45,7 +45,7 @@ pub(crate) async fn run(target: &Target, subcommand: &PerfCommand) -> Outcome {
     let summary = match subcommand {
         PerfCommand::Produce(args) => run_workload(target, &produce_workload(args, None)?, "", is_quiet).await?,
         PerfCommand::EndToEnd(args) => {
-            let read = args.readers.consume(StartPosition::Latest, args.backlog);
+            let read = args.readers.consumer_settings(StartPosition::Latest, args.backlog);
             run_workload(target, &produce_workload(&args.write, Some(read))?, "", is_quiet).await?
         }
         PerfCommand::Consume(args) => consume(target, args).await?,
@@ -61,7 +61,7 @@ pub(crate) async fn run(target: &Target, subcommand: &PerfCommand) -> Outcome {
 fn produce_workload(args: &PerfProduceArgs, consume: Option<ConsumerSettings>) -> Result<Workload, Failure> {
     Ok(Workload {
         topics: args.topic.topics(&topic_name(args.topic.topic.as_deref())?, true),
-        produce: Some(args.records.produce(&args.batches)?),
+        produce: Some(args.records.producer_settings(&args.batches)?),
         consume,
         warmup: args.length.warmup(),
         length: args.length.length(),
@@ -90,8 +90,13 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         warmup: std::time::Duration::ZERO,
         length: RunLength::Records((args.fill / args.record_size.max(1)).max(1) as u64),
     };
-    let read =
-        Workload { topics, produce: None, consume: Some(args.readers.consume(start, 0)), warmup: args.warmup, length };
+    let read = Workload {
+        topics,
+        produce: None,
+        consume: Some(args.readers.consumer_settings(start, 0)),
+        warmup: args.warmup,
+        length,
+    };
     read.check()?;
     let work = async {
         if is_temporary {
@@ -104,8 +109,8 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
         run_workload(target, &read, "", args.common.quiet).await
     };
     let result = work.await;
-    let reached = !matches!(result, Err(Failure::Client(client::ClientError::NoBroker { .. })));
-    if is_temporary && !args.topic.keep && reached {
+    let was_reachable = !matches!(result, Err(Failure::Client(client::ClientError::NoBroker { .. })));
+    if is_temporary && !args.topic.keep && was_reachable {
         let deleted = load::delete_topics(target, &[topic]).await.map_err(Failure::from);
         return first_failure(result, deleted);
     }
@@ -140,14 +145,14 @@ fn fill_settings(args: &PerfConsumeArgs) -> ProducerSettings {
 async fn run_file(target: &Target, args: &PerfRunArgs) -> Result<Summary, Failure> {
     let path = args.file.display();
     let text = read_text(&args.file)?;
-    let in_file = |error: LoadError| match error {
+    let with_path = |error: LoadError| match error {
         LoadError::Workload(text) => Failure::Input(format!("{path}: {text}")),
         other => other.into(),
     };
-    let file = load::OpenMessagingWorkload::parse(&text).map_err(in_file)?;
-    let template = args.batches.produce(Values::random(file.message_size, 1.0));
+    let file = load::OpenMessagingWorkload::parse(&text).map_err(with_path)?;
+    let template = args.batches.producer_settings(Values::random(file.message_size, 1.0));
     let directory = args.file.parent().unwrap_or(Path::new("."));
-    let mut workload = file.workload(&template, directory, &random_suffix()?).map_err(in_file)?;
+    let mut workload = file.workload(&template, directory, &random_suffix()?).map_err(with_path)?;
     workload.topics.keep = args.keep;
     workload.warmup = args.warmup.unwrap_or(workload.warmup);
     if let Some(duration) = args.duration {

@@ -26,7 +26,7 @@ impl ProgressPrinter {
         if self.is_quiet {
             return;
         }
-        let text = format!("{}{}", self.label, line(progress));
+        let text = format!("{}{}", self.label, format_progress(progress));
         // Progress output is best effort, because standard error may be closed.
         let _ = match self.is_terminal {
             true => write!(io::stderr(), "{CLEAR_LINE}{text}").and_then(|()| io::stderr().flush()),
@@ -43,21 +43,22 @@ impl ProgressPrinter {
     }
 }
 
-fn line(progress: &Progress) -> String {
+fn format_progress(progress: &Progress) -> String {
     let phase = match progress.phase {
         Phase::WarmingUp => "warming up",
         Phase::Measuring => "measuring",
         Phase::Draining => "draining",
     };
-    let side = |name: &str, pace: &Option<IntervalStats>| match pace {
+    let format_stats = |name: &str, stats: &Option<IntervalStats>| match stats {
         None => String::new(),
-        Some(pace) => {
+        Some(stats) => {
             let errors =
-                if pace.errors > 0 { format!(", {} errors", with_separators(pace.errors)) } else { String::new() };
-            let records = with_separators(pace.records as u64);
-            format!("   {name} {records} records/s, {:.1} MB/s, p99 {:.2} ms{errors}", pace.megabytes, pace.p99)
+                if stats.errors > 0 { format!(", {} errors", with_separators(stats.errors)) } else { String::new() };
+            let records = with_separators(stats.records as u64);
+            format!("   {name} {records} records/s, {:.1} MB/s, p99 {:.2} ms{errors}", stats.megabytes, stats.p99)
         }
     };
-    let (produced, consumed) = (side("produce", &progress.produced), side("consume", &progress.consumed));
+    let (produced, consumed) =
+        (format_stats("produce", &progress.produced), format_stats("consume", &progress.consumed));
     format!("{:>4} s  {phase:<10}{produced}{consumed}", progress.elapsed.as_secs())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-const SIZES: [(&str, f64); 7] = [
+const SIZE_UNITS: [(&str, f64); 7] = [
     ("KiB", 1024.0),
     ("MiB", 1_048_576.0),
     ("GiB", 1_073_741_824.0),
@@ -11,24 +11,24 @@ const SIZES: [(&str, f64); 7] = [
     ("GB", 1e9),
     ("B", 1.0),
 ];
-const TIMES: [(&str, f64); 5] = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
+const TIME_UNITS: [(&str, f64); 5] = [("ms", 1e-3), ("us", 1e-6), ("s", 1.0), ("m", 60.0), ("h", 3600.0)];
 /// The maximum duration: one year.
 const SECONDS_MAX: f64 = 31_536_000.0;
 
 /// Parses a size such as 65536, 64KiB or 1.5MB.
 pub(super) fn bytes(text: &str) -> Result<usize, String> {
-    let bytes = read(text, &SIZES).or_else(|| text.parse().ok());
+    let bytes = parse_with_unit(text, &SIZE_UNITS).or_else(|| text.parse().ok());
     let bytes = bytes.filter(|bytes| (0.0..=(1_u64 << 53) as f64).contains(bytes));
     bytes.map(|bytes| bytes as usize).ok_or_else(|| "expected a size such as 65536, 64KiB or 1.5MB".into())
 }
 
 /// Parses a duration such as 500ms, 10s or 5m.
 pub(super) fn duration(text: &str) -> Result<Duration, String> {
-    let seconds = read(text, &TIMES).filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
+    let seconds = parse_with_unit(text, &TIME_UNITS).filter(|seconds| (0.0..=SECONDS_MAX).contains(seconds));
     seconds.map(Duration::from_secs_f64).ok_or_else(|| "expected a duration such as 500ms, 10s or 5m".into())
 }
 
-fn read(text: &str, units: &[(&str, f64)]) -> Option<f64> {
+fn parse_with_unit(text: &str, units: &[(&str, f64)]) -> Option<f64> {
     units.iter().find_map(|(unit, factor)| {
         let number: f64 = text.strip_suffix(unit)?.trim().parse().ok()?;
         Some(number * factor)

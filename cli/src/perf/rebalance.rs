@@ -17,19 +17,19 @@ pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
         rounds: args.rounds as usize,
         heartbeat: args.heartbeat,
     };
-    let mut report = |so_far: &RebalanceResults| {
+    let mut report = |partial_results: &RebalanceResults| {
         if !args.common.quiet {
-            eprintln!("round {} of {}", so_far.one_leaves.len(), args.rounds);
+            eprintln!("round {} of {}", partial_results.one_leaves.len(), args.rounds);
         }
     };
     let mut interrupts = Interrupts::new()?;
-    let rebalanced = load::rebalance(target, &workload, &mut report, interrupts.next()).await?;
-    print_as(args.common.output, &rebalanced, text)
+    let results = load::rebalance(target, &workload, &mut report, interrupts.next()).await?;
+    print_as(args.common.output, &results, format_results)
 }
 
-fn text(rebalanced: &RebalanceResults) -> String {
+fn format_results(results: &RebalanceResults) -> String {
     let mut table = Table::new(&["REBALANCE TIME (MS)", "ROUNDS", "MEDIAN", "MIN", "MAX"]);
-    let RebalanceResults { members, partitions, all_join, one_joins, one_leaves, interrupted } = rebalanced;
+    let RebalanceResults { members, partitions, all_join, one_joins, one_leaves, interrupted } = results;
     for (label, times) in
         [("all members join", all_join), ("one member joins", one_joins), ("one member leaves", one_leaves)]
     {

@@ -13,10 +13,10 @@ pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
 
 /// Fails if any records were rejected or lost, so that the exit code reflects it.
 pub(super) fn check_errors(summary: &Summary) -> Outcome {
-    let sides = [("produced", &summary.produced), ("consumed", &summary.consumed)];
-    for (name, side) in sides {
-        let Some(side) = side.as_ref().filter(|side| side.error_count() > 0) else { continue };
-        return Err(Failure::Input(format!("not all records were {name}: {}", errors(side))));
+    let clients = [("produced", &summary.produced), ("consumed", &summary.consumed)];
+    for (name, client) in clients {
+        let Some(client) = client.as_ref().filter(|client| client.error_count() > 0) else { continue };
+        return Err(Failure::Input(format!("not all records were {name}: {}", format_errors(client))));
     }
     match summary.missing {
         0 => Ok(()),
@@ -30,28 +30,28 @@ fn text(summary: &Summary) -> String {
     let mut text = String::new();
     let unit = "ms";
     // Writing to a string cannot fail.
-    for (name, label, side) in [
+    for (name, label, client) in [
         ("produced", "from scheduled send to acknowledgement", &summary.produced),
         ("consumed", "per fetch", &summary.consumed),
     ] {
-        let Some(side) = side else { continue };
+        let Some(client) = client else { continue };
         let _ = writeln!(
             text,
             "{name:<11} {} records in {:.2} s: {} records/s, {:.1} MB/s, {} requests/s",
-            with_separators(side.records),
-            side.seconds,
-            with_separators(side.records_per_second as u64),
-            side.megabytes_per_second,
-            with_separators(side.requests_per_second as u64),
+            with_separators(client.records),
+            client.seconds,
+            with_separators(client.records_per_second as u64),
+            client.megabytes_per_second,
+            with_separators(client.requests_per_second as u64),
         );
-        if side.latency.count > 0 {
-            let _ = writeln!(text, "{:<11} {}   {label}", "", latency(&side.latency, unit));
+        if client.latency.count > 0 {
+            let _ = writeln!(text, "{:<11} {}   {label}", "", latency(&client.latency, unit));
         }
-        if side.error_count() > 0 {
-            let _ = writeln!(text, "{:<11} errors: {}", "", errors(side));
+        if client.error_count() > 0 {
+            let _ = writeln!(text, "{:<11} errors: {}", "", format_errors(client));
         }
-        if side.moved > 0 {
-            let _ = writeln!(text, "{:<11} retried after a leader change: {}", "", with_separators(side.moved));
+        if client.retried > 0 {
+            let _ = writeln!(text, "{:<11} retried after a leader change: {}", "", with_separators(client.retried));
         }
     }
     if let Some(end_to_end) = &summary.end_to_end {
@@ -83,9 +83,9 @@ pub(super) fn latency(latency: &Latency, unit: &str) -> String {
     format!("{unit}: mean {mean:.2}  p50 {p50:.2}  p90 {p90:.2}  p99 {p99:.2}  p99.9 {p99_9:.2}  max {max:.2}")
 }
 
-fn errors(side: &ClientSummary) -> String {
+fn format_errors(client: &ClientSummary) -> String {
     let format_error = |(reason, count): (&String, &u64)| format!("{reason} {}", with_separators(*count));
-    side.errors.iter().map(format_error).collect::<Vec<_>>().join(", ")
+    client.errors.iter().map(format_error).collect::<Vec<_>>().join(", ")
 }
 
 /// Formats a number with thousands separators.
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_and_a_missing_record_are_a_failure() {
+    fn errors_or_missing_records_fail_the_benchmark() {
         let good = ClientSummary { records: 5, ..ClientSummary::default() };
         let mut summary = Summary { produced: Some(good.clone()), ..Summary::default() };
         assert!(check_errors(&summary).is_ok() && text(&summary).starts_with("produced    5 records in"));

@@ -29,30 +29,30 @@ pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome
         duration: args.duration,
     };
     let mut interrupts = Interrupts::new()?;
-    let transacted = load::run_transactions(target, &workload, interrupts.next()).await?;
-    print_as(args.common.output, &transacted, text)
+    let results = load::run_transactions(target, &workload, interrupts.next()).await?;
+    print_as(args.common.output, &results, format_results)
 }
 
-fn text(transacted: &TransactionResults) -> String {
+fn format_results(results: &TransactionResults) -> String {
     let mut notes = String::new();
-    if transacted.unsent > 0 {
-        let unsent = with_separators(transacted.unsent);
+    if results.unsent > 0 {
+        let unsent = with_separators(results.unsent);
         notes.push_str(&format!("TARGET RATE NOT REACHED: {unsent} scheduled records were not sent\n"));
     }
-    if transacted.interrupted {
+    if results.interrupted {
         notes.push_str("interrupted; the results are partial\n");
     }
     format!(
         "committed   {} transactions in {:.2} s by {} producers: {:.1} transactions/s, {} records/s\n{:<11} {}   \
          from begin to commit\n{:<11} {}   per commit\n{notes}",
-        with_separators(transacted.transactions),
-        transacted.seconds,
-        transacted.producers,
-        transacted.transactions_per_second,
-        with_separators(transacted.records_per_second as u64),
+        with_separators(results.transactions),
+        results.seconds,
+        results.producers,
+        results.transactions_per_second,
+        with_separators(results.records_per_second as u64),
         "",
-        latency(&transacted.begin_to_commit, "ms"),
+        latency(&results.begin_to_commit, "ms"),
         "",
-        latency(&transacted.commit, "ms"),
+        latency(&results.commit, "ms"),
     )
 }

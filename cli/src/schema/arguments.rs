@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use schemas::SchemaKind;
 
-use super::versions::Reference;
+use super::versions::SchemaReference;
 use crate::failure::Failure;
 use crate::output::OutputArgs;
 
@@ -159,7 +159,7 @@ pub(crate) struct SchemaFileArgs {
     pub(crate) schema_type: Option<SchemaType>,
     /// Add a schema reference; NAME is the name that the schema uses for it (repeatable)
     #[arg(long = "reference", value_name = "NAME=SUBJECT:VERSION", value_parser = reference)]
-    pub(crate) references: Vec<Reference>,
+    pub(crate) references: Vec<SchemaReference>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -198,11 +198,11 @@ pub(crate) fn kind_from_extension(file: &Path) -> Option<SchemaKind> {
 }
 
 /// Parses `NAME=SUBJECT:VERSION` from the right, because a name may contain `=` and a subject may contain `:`.
-fn reference(text: &str) -> Result<Reference, String> {
+fn reference(text: &str) -> Result<SchemaReference, String> {
     let parts = text.rsplit_once('=').and_then(|(name, target)| {
         let (subject, version) = target.rsplit_once(':')?;
         let version = if version == "latest" { -1 } else { version.parse().ok().filter(|version| *version > 0)? };
-        (!name.is_empty() && !subject.is_empty()).then(|| Reference {
+        (!name.is_empty() && !subject.is_empty()).then(|| SchemaReference {
             name: name.into(),
             subject: subject.into(),
             version,

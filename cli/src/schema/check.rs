@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::arguments::SchemaCheckArgs;
-use super::registry::Registry;
+use super::registry::RegistryClient;
 use super::request_body;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_as;
@@ -45,7 +45,7 @@ struct CompatibilityResponse {
     messages: Vec<String>,
 }
 
-pub(super) fn run(registry: &Registry, args: &SchemaCheckArgs) -> Outcome {
+pub(super) fn run(registry: &RegistryClient, args: &SchemaCheckArgs) -> Outcome {
     let mut report = check_compatibility(registry, &args.subject, &request_body(&args.file)?)?;
     // Report a subject without versions, so that a mistyped name is noticed.
     report.first = report.compatible && registry.version_numbers(&args.subject)?.is_empty();
@@ -55,7 +55,7 @@ pub(super) fn run(registry: &Registry, args: &SchemaCheckArgs) -> Outcome {
 
 /// Runs a verbose compatibility check against the registry.
 pub(super) fn check_compatibility(
-    registry: &Registry,
+    registry: &RegistryClient,
     subject: &str,
     body: &Value,
 ) -> Result<CompatibilityReport, RegistryError> {
@@ -75,10 +75,10 @@ pub(super) fn check_compatibility(
 }
 
 impl CompatibilityReport {
-    /// Parses one of the registry's messages, such as `{errorType:'NAME', description:'Words', additionalInfo:'…'}`.
+    /// Parses one of the registry's messages, such as `{errorType:'NAME', description:'TEXT', additionalInfo:'…'}`.
     fn add_message(&mut self, message: &str) {
         let inside = message.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')).unwrap_or(message);
-        let quoted = |text: &str| {
+        let unquote = |text: &str| {
             let text = text.trim();
             let text = text.strip_prefix(['\'', '"']).unwrap_or(text);
             text.strip_suffix(['\'', '"']).unwrap_or(text).to_owned()
@@ -86,13 +86,13 @@ impl CompatibilityReport {
         if let Some(version) = inside.strip_prefix("oldSchemaVersion:") {
             self.version = version.trim().parse().ok();
         } else if let Some(advice) = inside.strip_prefix("advice:") {
-            self.advice = Some(quoted(advice));
+            self.advice = Some(unquote(advice));
         } else if inside.starts_with("validateFields:") || inside.starts_with("compatibility:") {
-            self.level = inside.rsplit_once("compatibility:").map(|(_, level)| quoted(level));
+            self.level = inside.rsplit_once("compatibility:").map(|(_, level)| unquote(level));
         } else if let Some((rule, description)) = inside.split_once("description:") {
             let rule = rule.trim_start_matches("errorType:").trim_end_matches([',', ' ']);
             let end = description.rfind(", additionalInfo:").unwrap_or(description.len());
-            self.problems.push(Problem { rule: Some(quoted(rule)), description: quoted(&description[..end]) });
+            self.problems.push(Problem { rule: Some(unquote(rule)), description: unquote(&description[..end]) });
         } else if !inside.starts_with("oldSchema:") {
             self.problems.push(Problem { rule: None, description: inside.to_owned() });
         }
@@ -125,8 +125,8 @@ impl fmt::Display for CompatibilityReport {
         if let Some(level) = &self.level {
             write!(f, ": with {level} compatibility, {}", explain_level(level))?;
         }
-        for Problem { rule, description: what } in &self.problems {
-            write!(f, "\n  {what}")?;
+        for Problem { rule, description } in &self.problems {
+            write!(f, "\n  {description}")?;
             if let Some(rule) = rule {
                 write!(f, " ({rule})")?;
             }

@@ -11,8 +11,8 @@ use serde::Deserialize;
 
 use super::discovery::discover;
 use super::references::load_schema;
-use super::registry::Registry;
-use super::versions::Version;
+use super::registry::RegistryClient;
+use super::versions::SchemaVersion;
 use crate::failure::Failure;
 use crate::properties::Properties;
 
@@ -32,10 +32,10 @@ pub(crate) struct Decoder {
     /// The cluster whose registry is discovered when the first record needs it.
     discovery: Option<(Target, Properties)>,
     /// `None` if there is no registry or decoding has been abandoned.
-    registry: Option<Registry>,
+    registry: Option<RegistryClient>,
     /// The schema cache. `None` marks an ID that is unknown or could not be loaded.
     schemas: HashMap<SchemaId, Option<Schema>>,
-    unknown_ids: usize,
+    consecutive_unknown_ids: usize,
     has_warned: bool,
 }
 
@@ -45,12 +45,12 @@ struct SchemaIdEntry {
 }
 
 impl Decoder {
-    pub(crate) fn new(registry: Option<Registry>) -> Decoder {
-        Decoder { discovery: None, registry, schemas: HashMap::new(), unknown_ids: 0, has_warned: false }
+    pub(crate) fn new(registry: Option<RegistryClient>) -> Decoder {
+        Decoder { discovery: None, registry, schemas: HashMap::new(), consecutive_unknown_ids: 0, has_warned: false }
     }
 
     /// Uses the registry of the cluster at `target`, unless one was configured.
-    pub(crate) fn discovering(mut self, target: &Target, properties: &Properties) -> Decoder {
+    pub(crate) fn with_discovery(mut self, target: &Target, properties: &Properties) -> Decoder {
         if self.registry.take_if(|registry| !registry.is_explicit).is_some() {
             self.discovery = Some((target.clone(), properties.clone()));
         }
@@ -127,16 +127,16 @@ impl Decoder {
             }
         }
         let Some(registry) = &self.registry else { return Ok(false) };
-        match fetch(registry, id) {
+        match fetch_schema(registry, id) {
             Ok(schema) => {
-                self.unknown_ids = 0;
+                self.consecutive_unknown_ids = 0;
                 self.schemas.insert(id, Some(schema));
                 Ok(true)
             }
             Err(Failure::Registry(error)) if error.is_not_found() => {
-                self.unknown_ids += 1;
+                self.consecutive_unknown_ids += 1;
                 self.schemas.insert(id, None);
-                if self.unknown_ids >= UNKNOWN_IDS_MAX {
+                if self.consecutive_unknown_ids >= UNKNOWN_IDS_MAX {
                     self.registry = None;
                 }
                 Ok(false)
@@ -181,7 +181,7 @@ impl Part {
     }
 }
 
-fn fetch(registry: &Registry, id: SchemaId) -> Result<Schema, Failure> {
+fn fetch_schema(registry: &RegistryClient, id: SchemaId) -> Result<Schema, Failure> {
     let number = match id {
         SchemaId::Number(number) => number,
         SchemaId::Guid(_) => {
@@ -189,7 +189,7 @@ fn fetch(registry: &Registry, id: SchemaId) -> Result<Schema, Failure> {
             entries.first().map_or(0, |entry| entry.id)
         }
     };
-    let version: Version = registry.get(&format!("/schemas/ids/{number}"))?;
+    let version: SchemaVersion = registry.get(&format!("/schemas/ids/{number}"))?;
     load_schema(registry, &version)
 }
 
@@ -205,7 +205,7 @@ mod tests {
     use crate::properties::Properties;
 
     /// Starts a mock registry that sends these responses and signals each request.
-    fn registry(responses: &[(u16, &'static str)], is_explicit: bool) -> (Registry, Receiver<()>) {
+    fn registry(responses: &[(u16, &'static str)], is_explicit: bool) -> (RegistryClient, Receiver<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let (sender, requests) = channel();
@@ -219,7 +219,7 @@ mod tests {
                 sender.send(()).unwrap();
             }
         });
-        let mut registry = Registry::find(Some(&url), &Properties::default(), "").unwrap().unwrap();
+        let mut registry = RegistryClient::find(Some(&url), &Properties::default(), "").unwrap().unwrap();
         registry.is_explicit = is_explicit;
         (registry, requests)
     }
@@ -261,9 +261,9 @@ mod tests {
             assert_eq!(decoder.decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap(), None);
         }
         assert_eq!((requests.iter().count(), decoder.has_warned), (1, false));
-        let (named, _) = registry(&[(404, "<html>")], true);
+        let (explicit, _) = registry(&[(404, "<html>")], true);
         let error =
-            Decoder::new(Some(named)).decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap_err().to_string();
+            Decoder::new(Some(explicit)).decoded(&record(WITH_SCHEMA_ID_1), LogicalScope::All).unwrap_err().to_string();
         assert!(error.contains("cannot reach the Schema Registry") && error.contains("--registry"), "{error}");
     }
 

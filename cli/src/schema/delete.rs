@@ -5,22 +5,22 @@ use serde::Deserialize;
 
 use super::arguments::SchemaDeleteArgs;
 use super::ranges;
-use super::registry::Registry;
+use super::registry::RegistryClient;
 use crate::failure::Outcome;
 use crate::output::print_text;
 
 /// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]
 #[serde(untagged)]
-enum Deleted {
+enum DeletedVersions {
     One(u32),
     All(Vec<u32>),
 }
 
-pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
+pub(super) fn run(registry: &RegistryClient, args: &SchemaDeleteArgs) -> Outcome {
     let version = args.version.map(|version| format!("/versions/{version}")).unwrap_or_default();
     let target = format!("/subjects/{}{version}", percent_encoded(&args.subject));
-    let mut deleted: Result<Deleted, _> = registry.send("DELETE", &target, None);
+    let mut deleted: Result<DeletedVersions, _> = registry.send("DELETE", &target, None);
     if args.permanent {
         // A permanent delete requires a soft delete first.
         match deleted {
@@ -29,10 +29,10 @@ pub(super) fn run(registry: &Registry, args: &SchemaDeleteArgs) -> Outcome {
         }
     }
     let numbers = match deleted? {
-        Deleted::One(number) => vec![number],
-        Deleted::All(numbers) => numbers,
+        DeletedVersions::One(number) => vec![number],
+        DeletedVersions::All(numbers) => numbers,
     };
     let plural = if numbers.len() == 1 { "" } else { "s" };
-    let how = if args.permanent { " permanently" } else { "" };
-    print_text(&format!("deleted {} version{plural} {}{how}\n", args.subject, ranges(&numbers)))
+    let suffix = if args.permanent { " permanently" } else { "" };
+    print_text(&format!("deleted {} version{plural} {}{suffix}\n", args.subject, ranges(&numbers)))
 }

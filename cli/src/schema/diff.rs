@@ -5,8 +5,8 @@ use schemas::{Difference, Schema};
 use super::arguments::SchemaDiffArgs;
 use super::pretty::pretty_print;
 use super::references::load_schema;
-use super::registry::Registry;
-use super::versions::Version;
+use super::registry::RegistryClient;
+use super::versions::SchemaVersion;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::small_file;
@@ -17,26 +17,27 @@ const CONTEXT_LINES: usize = 3;
 const PAIRS_MAX: usize = 4_000_000;
 const DIFFERENCES_SHOWN: usize = 20;
 
-pub(super) fn run(registry: &Registry, args: &SchemaDiffArgs) -> Outcome {
+pub(super) fn run(registry: &RegistryClient, args: &SchemaDiffArgs) -> Outcome {
     let SchemaDiffArgs { subject, first, second } = args;
-    let named = |version: &str| {
+    let fetch_labeled = |version: &str| {
         let version = registry.version(subject, version)?;
         Ok::<_, Failure>((format!("{subject} version {}", version.version), version))
     };
     let (old, new) = match (first.parse::<u32>(), second) {
-        (Ok(_), second) => {
-            (named(first)?, named(&second.map_or_else(|| "latest".to_owned(), |version| version.to_string()))?)
-        }
+        (Ok(_), second) => (
+            fetch_labeled(first)?,
+            fetch_labeled(&second.map_or_else(|| "latest".to_owned(), |version| version.to_string()))?,
+        ),
         (Err(_), Some(_)) => {
             return Err(Failure::Input(format!("{first} is not a version number; specify two versions, or a file")));
         }
         (Err(_), None) => {
-            let old = named("latest")?;
-            let new = Version { schema: small_file::read_text(first)?, ..old.1.clone() };
+            let old = fetch_labeled("latest")?;
+            let new = SchemaVersion { schema: small_file::read_text(first)?, ..old.1.clone() };
             (old, (first.clone(), new))
         }
     };
-    let parse = |(name, version): &(String, Version)| {
+    let parse = |(name, version): &(String, SchemaVersion)| {
         load_schema(registry, version).map_err(|reason| Failure::Input(format!("{name}: {reason}")))
     };
     let (old_schema, new_schema) = (parse(&old)?, parse(&new)?);
@@ -73,16 +74,16 @@ fn format_diff(old: &str, new: &str) -> String {
     let mut next_change = 0;
     let mut last_change = None;
     let mut has_gap = false;
-    for (at, line) in lines.iter().enumerate() {
-        if next_change < at || at == 0 {
-            let next = lines[at..].iter().position(is_change);
-            next_change = next.map_or(usize::MAX, |next| at + next);
+    for (index, line) in lines.iter().enumerate() {
+        if next_change < index || index == 0 {
+            let next = lines[index..].iter().position(is_change);
+            next_change = next.map_or(usize::MAX, |next| index + next);
         }
         if is_change(line) {
-            last_change = Some(at);
+            last_change = Some(index);
         }
-        let is_near = next_change.saturating_sub(at) <= CONTEXT_LINES
-            || last_change.is_some_and(|last| at - last <= CONTEXT_LINES);
+        let is_near = next_change.saturating_sub(index) <= CONTEXT_LINES
+            || last_change.is_some_and(|last| index - last <= CONTEXT_LINES);
         if !is_near {
             has_gap = true;
             continue;
@@ -97,18 +98,18 @@ fn format_diff(old: &str, new: &str) -> String {
 
 /// Returns all lines, each tagged with `-`, `+` or a space.
 fn diff_lines<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<(char, &'a str)> {
-    let same_first = old.iter().zip(new).take_while(|(old, new)| old == new).count();
-    let (old_rest, new_rest) = (&old[same_first..], &new[same_first..]);
-    let same_last = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(old, new)| old == new).count();
-    let (old_middle, new_middle) = (&old_rest[..old_rest.len() - same_last], &new_rest[..new_rest.len() - same_last]);
-    let mut lines: Vec<(char, &str)> = old[..same_first].iter().map(|line| (' ', *line)).collect();
-    compare_middle(old_middle, new_middle, &mut lines);
-    lines.extend(old_rest[old_rest.len() - same_last..].iter().map(|line| (' ', *line)));
+    let prefix_len = old.iter().zip(new).take_while(|(old, new)| old == new).count();
+    let (old_rest, new_rest) = (&old[prefix_len..], &new[prefix_len..]);
+    let suffix_len = old_rest.iter().rev().zip(new_rest.iter().rev()).take_while(|(old, new)| old == new).count();
+    let (old_middle, new_middle) = (&old_rest[..old_rest.len() - suffix_len], &new_rest[..new_rest.len() - suffix_len]);
+    let mut lines: Vec<(char, &str)> = old[..prefix_len].iter().map(|line| (' ', *line)).collect();
+    lcs_diff(old_middle, new_middle, &mut lines);
+    lines.extend(old_rest[old_rest.len() - suffix_len..].iter().map(|line| (' ', *line)));
     lines
 }
 
 /// Diffs the lines using their longest common subsequence (LCS).
-fn compare_middle<'a>(old: &[&'a str], new: &[&'a str], lines: &mut Vec<(char, &'a str)>) {
+fn lcs_diff<'a>(old: &[&'a str], new: &[&'a str], lines: &mut Vec<(char, &'a str)>) {
     if old.len().saturating_mul(new.len()) > PAIRS_MAX {
         lines.extend(old.iter().map(|line| ('-', *line)));
         lines.extend(new.iter().map(|line| ('+', *line)));
@@ -116,27 +117,30 @@ fn compare_middle<'a>(old: &[&'a str], new: &[&'a str], lines: &mut Vec<(char, &
     }
     let width = new.len() + 1;
     // The LCS length for each pair of suffixes.
-    let mut common = vec![0_u32; (old.len() + 1) * width];
-    for at in (0..old.len()).rev() {
-        for to in (0..new.len()).rev() {
-            common[at * width + to] = if old[at] == new[to] {
-                common[(at + 1) * width + to + 1] + 1
+    let mut lcs_lengths = vec![0_u32; (old.len() + 1) * width];
+    for old_index in (0..old.len()).rev() {
+        for new_index in (0..new.len()).rev() {
+            lcs_lengths[old_index * width + new_index] = if old[old_index] == new[new_index] {
+                lcs_lengths[(old_index + 1) * width + new_index + 1] + 1
             } else {
-                common[(at + 1) * width + to].max(common[at * width + to + 1])
+                lcs_lengths[(old_index + 1) * width + new_index].max(lcs_lengths[old_index * width + new_index + 1])
             };
         }
     }
-    let (mut at, mut to) = (0, 0);
-    while at < old.len() || to < new.len() {
-        if at < old.len() && to < new.len() && old[at] == new[to] {
-            lines.push((' ', old[at]));
-            (at, to) = (at + 1, to + 1);
-        } else if to == new.len() || at < old.len() && common[(at + 1) * width + to] >= common[at * width + to + 1] {
-            lines.push(('-', old[at]));
-            at += 1;
+    let (mut old_index, mut new_index) = (0, 0);
+    while old_index < old.len() || new_index < new.len() {
+        if old_index < old.len() && new_index < new.len() && old[old_index] == new[new_index] {
+            lines.push((' ', old[old_index]));
+            (old_index, new_index) = (old_index + 1, new_index + 1);
+        } else if new_index == new.len()
+            || old_index < old.len()
+                && lcs_lengths[(old_index + 1) * width + new_index] >= lcs_lengths[old_index * width + new_index + 1]
+        {
+            lines.push(('-', old[old_index]));
+            old_index += 1;
         } else {
-            lines.push(('+', new[to]));
-            to += 1;
+            lines.push(('+', new[new_index]));
+            new_index += 1;
         }
     }
 }
@@ -156,7 +160,7 @@ mod tests {
 
     #[test]
     fn diff_of_large_schemas_is_bounded() {
-        let text = |odd: &str| (0..20_000).map(|line| format!("{odd}{line}\n")).collect::<String>();
+        let text = |prefix: &str| (0..20_000).map(|line| format!("{prefix}{line}\n")).collect::<String>();
         assert_eq!(format_diff(&text("a"), &text("b")).lines().count(), 40_000);
     }
 }

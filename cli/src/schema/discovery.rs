@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use client::{ClientError, Target};
 use serde_json::Value;
 
-use super::registry::{PORT, Registry};
+use super::registry::{DEFAULT_PORT, RegistryClient};
 use crate::CLIENT_ID;
 use crate::admin::nodes;
 use crate::failure::Failure;
@@ -20,7 +20,7 @@ const LISTENER_KEY: &str = "ottla.registry.listener";
 const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";
 
 /// The information from the cluster that locates its registry.
-struct Hint {
+struct RegistryHint {
     cluster_id: String,
     /// The host at which the broker was reached.
     host: String,
@@ -36,12 +36,12 @@ pub(crate) fn locate(
     option: Option<&str>,
     properties: &Properties,
     target: &Target,
-) -> Result<Option<Registry>, Failure> {
-    match Registry::find(option, properties, &target.bootstrap)? {
-        Some(guess) if !guess.is_explicit => match discover(properties, target) {
+) -> Result<Option<RegistryClient>, Failure> {
+    match RegistryClient::find(option, properties, &target.bootstrap)? {
+        Some(default_registry) if !default_registry.is_explicit => match discover(properties, target) {
             // No cluster was specified and the default one is unreachable, so the default registry cannot be a
             // mismatch.
-            Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(guess)),
+            Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(default_registry)),
             discovered => discovered.map(Some),
         },
         configured => Ok(configured),
@@ -49,12 +49,12 @@ pub(crate) fn locate(
 }
 
 /// The registry that belongs to the cluster at `target`.
-pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Registry, Failure> {
-    let Hint { cluster_id, host, listener } = fetch_hint_blocking(target)?;
+pub(super) fn discover(properties: &Properties, target: &Target) -> Result<RegistryClient, Failure> {
+    let RegistryHint { cluster_id, host, listener } = fetch_hint_blocking(target)?;
     let Some(url) = url(&host, listener.as_deref()) else {
         return Err(Failure::Input(format!("the broker serves no Schema Registry ({LISTENER_KEY}=none); {REMEDY}")));
     };
-    let registry = Registry::at(LISTENER_KEY, &url, properties)?;
+    let registry = RegistryClient::from_urls(LISTENER_KEY, &url, properties)?;
     let identity = match registry.get::<Value>("/v1/metadata/id") {
         Err(error) if error.code == 404 => Value::Null,
         identity => identity?,
@@ -70,8 +70,8 @@ pub(super) fn discover(properties: &Properties, target: &Target) -> Result<Regis
 
 /// Queries the broker on a separate thread, because the registry client is blocking and may be called from inside a
 /// runtime.
-fn fetch_hint_blocking(target: &Target) -> Result<Hint, Failure> {
-    let run = || -> Result<Hint, Failure> {
+fn fetch_hint_blocking(target: &Target) -> Result<RegistryHint, Failure> {
+    let run = || -> Result<RegistryHint, Failure> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let hint = runtime.block_on(fetch_hint(target));
         runtime.shutdown_background();
@@ -80,11 +80,11 @@ fn fetch_hint_blocking(target: &Target) -> Result<Hint, Failure> {
     std::thread::scope(|scope| scope.spawn(run).join()).unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-async fn fetch_hint(target: &Target) -> Result<Hint, ClientError> {
+async fn fetch_hint(target: &Target) -> Result<RegistryHint, ClientError> {
     let cluster = target.connect(CLIENT_ID).await?;
     let cluster_id = nodes::describe(&cluster).await?.cluster_id;
     let first = target.bootstrap.split(',').next().unwrap_or_default().trim();
-    let (address, listener) = match nodes::reachable(&cluster, first).await {
+    let (address, listener) = match nodes::connect_to_reachable_broker(&cluster, first).await {
         Some((id, connection)) => {
             let listener = crate::health::broker_settings(&connection, id, &[LISTENER_KEY]).await.pop();
             (connection.address().to_owned(), listener)
@@ -92,12 +92,12 @@ async fn fetch_hint(target: &Target) -> Result<Hint, ClientError> {
         None => (first.to_owned(), None),
     };
     let host = address.rsplit_once(':').map_or(address.as_str(), |(host, _)| host).to_owned();
-    Ok(Hint { cluster_id, host, listener })
+    Ok(RegistryHint { cluster_id, host, listener })
 }
 
 /// The URL for a value of `ottla.registry.listener`. `None` if the listener is turned off.
 fn url(broker_host: &str, listener: Option<&str>) -> Option<String> {
-    let Some(listener) = listener.map(str::trim) else { return Some(format!("http://{broker_host}:{PORT}")) };
+    let Some(listener) = listener.map(str::trim) else { return Some(format!("http://{broker_host}:{DEFAULT_PORT}")) };
     if listener.is_empty() || listener.eq_ignore_ascii_case("none") {
         return None;
     }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wildcard_listener_is_reached_at_the_broker_host() {
+    fn wildcard_listener_uses_the_broker_host() {
         for (listener, expected) in [
             (None, Some("http://k:8081")),
             (Some("18081"), Some("http://k:18081")),

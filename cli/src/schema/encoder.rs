@@ -10,8 +10,8 @@ use serde_json::json;
 
 use super::arguments::kind_from_extension;
 use super::references::load_schema;
-use super::registry::{Registered, Registry};
-use super::versions::{Reference, Version};
+use super::registry::{RegisterResponse, RegistryClient};
+use super::versions::{SchemaReference, SchemaVersion};
 use crate::failure::Failure;
 use crate::small_file;
 
@@ -25,8 +25,8 @@ pub(crate) struct Encoder {
 impl Encoder {
     /// Creates an encoder for `SUBJECT`, `SUBJECT:VERSION` or a schema file. A file is registered under `TOPIC-value`,
     /// as serializers do.
-    pub(crate) fn find(registry: &Registry, topic: &str, wanted: &str) -> Result<Encoder, Failure> {
-        let path = Path::new(wanted);
+    pub(crate) fn find(registry: &RegistryClient, topic: &str, spec: &str) -> Result<Encoder, Failure> {
+        let path = Path::new(spec);
         if kind_from_extension(path).is_some() || path.is_file() {
             let text = small_file::read_text(path)?;
             let unknown =
@@ -34,32 +34,37 @@ impl Encoder {
             let kind = kind_from_extension(path).ok_or_else(|| Failure::Input(unknown()))?;
             return Encoder::from_text(registry, &format!("{topic}-value"), kind, &text, Vec::new());
         }
-        let with_version = wanted.rsplit_once(':').filter(|(_, version)| version.parse::<u32>().is_ok());
-        let (subject, version) = with_version.unwrap_or((wanted, "latest"));
+        let with_version = spec.rsplit_once(':').filter(|(_, version)| version.parse::<u32>().is_ok());
+        let (subject, version) = with_version.unwrap_or((spec, "latest"));
         let version = registry.version(subject, version)?;
         Ok(Encoder { id: version.id, schema: load_schema(registry, &version)? })
     }
 
     /// Creates an encoder for the schema with this ID.
-    pub(crate) fn from_id(registry: &Registry, id: u32) -> Result<Encoder, Failure> {
-        let version: Version = registry.get(&format!("/schemas/ids/{id}"))?;
+    pub(crate) fn from_id(registry: &RegistryClient, id: u32) -> Result<Encoder, Failure> {
+        let version: SchemaVersion = registry.get(&format!("/schemas/ids/{id}"))?;
         Ok(Encoder { id, schema: load_schema(registry, &version)? })
     }
 
     /// Creates an encoder for a schema, registering it unless the subject already has it.
     pub(crate) fn from_text(
-        registry: &Registry,
+        registry: &RegistryClient,
         subject: &str,
         kind: SchemaKind,
         text: &str,
-        references: Vec<Reference>,
+        references: Vec<SchemaReference>,
     ) -> Result<Encoder, Failure> {
         let body = json!({"schemaType": kind.name(), "references": references, "schema": text});
-        let registered: Registered =
+        let registered: RegisterResponse =
             registry.send("POST", &format!("/subjects/{}/versions", percent_encoded(subject)), Some(&body))?;
         let schema_type = Some(kind.name().to_owned());
-        let version =
-            Version { subject: subject.into(), schema_type, references, schema: text.into(), ..Version::default() };
+        let version = SchemaVersion {
+            subject: subject.into(),
+            schema_type,
+            references,
+            schema: text.into(),
+            ..SchemaVersion::default()
+        };
         Ok(Encoder { id: registered.id, schema: load_schema(registry, &version)? })
     }
 

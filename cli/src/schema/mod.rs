@@ -26,13 +26,13 @@ pub(crate) use arguments::{RegistryArgs, SchemaArgs};
 pub(crate) use decoder::{Decoder, Part};
 pub(crate) use discovery::locate;
 pub(crate) use encoder::Encoder;
-pub(crate) use registry::Registry;
+pub(crate) use registry::RegistryClient;
 
 use self::arguments::{SchemaCommand, SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs};
 use self::pretty::pretty_print;
-use self::registry::Registered;
+use self::registry::RegisterResponse;
 use self::settings::Setting;
-use self::versions::Version;
+use self::versions::SchemaVersion;
 use crate::failure::{Failure, Outcome};
 use crate::output::{print_as, print_text};
 use crate::properties::Properties;
@@ -43,7 +43,7 @@ use crate::table::Table;
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
     let registry = locate(args.registry.as_deref(), properties, target)?;
     let registry = registry
-        .map(Registry::required)
+        .map(RegistryClient::required)
         .ok_or_else(|| Failure::Input("the Schema Registry is set to none; set --registry URL".into()))?;
     match &args.command {
         SchemaCommand::List(args) => list(&registry, args),
@@ -52,7 +52,7 @@ pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -
         SchemaCommand::Check(args) => check::run(&registry, args),
         SchemaCommand::Diff(args) => diff::run(&registry, args),
         SchemaCommand::Delete(args) => delete::run(&registry, args),
-        SchemaCommand::Config(args) => settings::run(&registry, Setting::Level, args),
+        SchemaCommand::Config(args) => settings::run(&registry, Setting::CompatibilityLevel, args),
         SchemaCommand::Mode(args) => settings::run(&registry, Setting::Mode, args),
         SchemaCommand::Export(args) => transfer::export(&registry, &args.path),
         SchemaCommand::Import(args) => transfer::import(&registry, &args.path),
@@ -70,7 +70,7 @@ struct Subject {
     deleted: bool,
 }
 
-fn list(registry: &Registry, args: &SchemaListArgs) -> Outcome {
+fn list(registry: &RegistryClient, args: &SchemaListArgs) -> Outcome {
     let mut subjects: BTreeMap<String, Subject> = BTreeMap::new();
     for version in registry.versions(args.deleted)? {
         let (schema_type, is_deleted) = (version.kind_name().to_owned(), version.deleted == Some(true));
@@ -111,15 +111,15 @@ fn ranges(numbers: &[u32]) -> String {
     ranges.iter().map(text).collect::<Vec<_>>().join(",")
 }
 
-fn show(registry: &Registry, args: &SchemaShowArgs) -> Outcome {
-    let version: Version = match (&args.subject, args.id) {
+fn show(registry: &RegistryClient, args: &SchemaShowArgs) -> Outcome {
+    let version: SchemaVersion = match (&args.subject, args.id) {
         (Some(subject), _) => {
             let version = args.version.map_or_else(|| "latest".to_owned(), |version| version.to_string());
             registry.version(subject, &version)?
         }
         (None, id) => {
             let id = id.unwrap_or_default();
-            Version { id, ..registry.get(&format!("/schemas/ids/{id}"))? }
+            SchemaVersion { id, ..registry.get(&format!("/schemas/ids/{id}"))? }
         }
     };
     if args.raw {
@@ -128,7 +128,7 @@ fn show(registry: &Registry, args: &SchemaShowArgs) -> Outcome {
     print_as(args.output, &version, format_version)
 }
 
-fn format_version(version: &Version) -> String {
+fn format_version(version: &SchemaVersion) -> String {
     let mut text = match version.subject.as_str() {
         "" => format!("id {}", version.id),
         subject => format!("{subject}  version {}  id {}", version.version, version.id),
@@ -159,10 +159,10 @@ fn request_body(file: &SchemaFileArgs) -> Result<Value, Failure> {
     Ok(json!({"schemaType": kind.name(), "references": file.references, "schema": text}))
 }
 
-fn register(registry: &Registry, args: &SchemaRegisterArgs) -> Outcome {
+fn register(registry: &RegistryClient, args: &SchemaRegisterArgs) -> Outcome {
     let (subject, request_body) = (&args.subject, request_body(&args.file)?);
     let target = format!("/subjects/{}/versions?normalize={}", percent_encoded(subject), args.normalize);
-    let registered: Registered = match registry.send("POST", &target, Some(&request_body)) {
+    let registered: RegisterResponse = match registry.send("POST", &target, Some(&request_body)) {
         Err(error) if error.is_incompatible() => {
             // Run a verbose check to get a readable explanation.
             let report = check::check_compatibility(registry, subject, &request_body)?;

@@ -6,7 +6,7 @@ use schemas::document::{Quoted, Value};
 const WIDTH: usize = 100;
 const INDENT: usize = 2;
 /// The maximum indentation depth. Deeper indentation would not be readable and would make up most of the output.
-const INDENTED_MAX: usize = 40;
+const INDENT_DEPTH_MAX: usize = 40;
 
 /// Pretty-prints JSON and leaves any other text unchanged. The result ends with a newline.
 pub(crate) fn pretty_print(text: &str) -> String {
@@ -17,41 +17,41 @@ pub(crate) fn pretty_print(text: &str) -> String {
     out
 }
 
-/// `taken` is the width already used on the current line after its indentation.
-fn write(value: &Value, depth: usize, taken: usize, out: &mut String) {
+/// `used_width` is the width already used on the current line after its indentation.
+fn write(value: &Value, depth: usize, used_width: usize, out: &mut String) {
     let start = out.len();
-    if write_flat(value, start + WIDTH.saturating_sub(depth * INDENT + taken), out) {
+    if write_flat(value, start + WIDTH.saturating_sub(depth * INDENT + used_width), out) {
         return;
     }
     out.truncate(start);
-    let line = |out: &mut String, depth: usize| {
+    let new_line = |out: &mut String, depth: usize| {
         out.push('\n');
-        out.extend(std::iter::repeat_n(' ', depth.min(INDENTED_MAX) * INDENT));
+        out.extend(std::iter::repeat_n(' ', depth.min(INDENT_DEPTH_MAX) * INDENT));
     };
     match value {
         Value::Array(items) if !items.is_empty() => {
             out.push('[');
-            for (at, item) in items.iter().enumerate() {
-                out.push_str(if at > 0 { "," } else { "" });
-                line(out, depth + 1);
+            for (index, item) in items.iter().enumerate() {
+                out.push_str(if index > 0 { "," } else { "" });
+                new_line(out, depth + 1);
                 write(item, depth + 1, 0, out);
             }
-            line(out, depth);
+            new_line(out, depth);
             out.push(']');
         }
         Value::Object(members) if !members.is_empty() => {
             out.push('{');
-            for (at, (name, member)) in members.iter().enumerate() {
-                out.push_str(if at > 0 { "," } else { "" });
-                line(out, depth + 1);
+            for (index, (name, member)) in members.iter().enumerate() {
+                out.push_str(if index > 0 { "," } else { "" });
+                new_line(out, depth + 1);
                 let name = format!("{}: ", Quoted(name));
                 out.push_str(&name);
                 write(member, depth + 1, name.len(), out);
             }
-            line(out, depth);
+            new_line(out, depth);
             out.push('}');
         }
-        plain => out.push_str(&plain.to_string()),
+        scalar => out.push_str(&scalar.to_string()),
     }
 }
 
@@ -61,8 +61,8 @@ fn write_flat(value: &Value, end: usize, out: &mut String) -> bool {
     match value {
         Value::Array(items) => {
             out.push('[');
-            for (at, item) in items.iter().enumerate() {
-                out.push_str(if at > 0 { ", " } else { "" });
+            for (index, item) in items.iter().enumerate() {
+                out.push_str(if index > 0 { ", " } else { "" });
                 if matches!(item, Value::Object(_)) || !write_flat(item, end, out) {
                     return false;
                 }
@@ -72,8 +72,8 @@ fn write_flat(value: &Value, end: usize, out: &mut String) -> bool {
         Value::Object(members) => {
             out.push('{');
             let mut objects = 0;
-            for (at, (name, member)) in members.iter().enumerate() {
-                out.push_str(if at > 0 { ", " } else { "" });
+            for (index, (name, member)) in members.iter().enumerate() {
+                out.push_str(if index > 0 { ", " } else { "" });
                 out.push_str(&format!("{}: ", Quoted(name)));
                 objects += usize::from(matches!(member, Value::Object(_)));
                 if objects > 1 || !write_flat(member, end, out) {
@@ -83,7 +83,7 @@ fn write_flat(value: &Value, end: usize, out: &mut String) -> bool {
             out.push('}');
         }
         Value::String(text) if text.len() > WIDTH => return false,
-        plain => out.push_str(&plain.to_string()),
+        scalar => out.push_str(&scalar.to_string()),
     }
     out.len() <= end
 }

@@ -4,15 +4,15 @@ use std::collections::HashSet;
 
 use schemas::{Import, Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
 
-use super::registry::Registry;
-use super::versions::{Reference, Version};
+use super::registry::RegistryClient;
+use super::versions::{SchemaReference, SchemaVersion};
 use crate::failure::Failure;
 
 /// The maximum number of direct and transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
 
 /// Parses a version's schema, fetching its references from the registry.
-pub(super) fn load_schema(registry: &Registry, version: &Version) -> Result<Schema, Failure> {
+pub(super) fn load_schema(registry: &RegistryClient, version: &SchemaVersion) -> Result<Schema, Failure> {
     let kind = SchemaKind::from_name(version.kind_name())
         .ok_or_else(|| Failure::Input(format!("unsupported schema type {}", version.kind_name())))?;
     let imports = imports(registry, &version.subject, &version.references)?;
@@ -24,13 +24,13 @@ pub(super) fn load_schema(registry: &Registry, version: &Version) -> Result<Sche
 ///
 /// # Errors
 /// Fails if a registry request fails or the references exceed the limits.
-fn imports(registry: &Registry, subject: &str, references: &[Reference]) -> Result<Vec<Import>, Failure> {
+fn imports(registry: &RegistryClient, subject: &str, references: &[SchemaReference]) -> Result<Vec<Import>, Failure> {
     let (mut imports, mut names, mut bytes) = (Vec::new(), HashSet::new(), 0);
-    let rest = |references: &[Reference]| references.iter().rev().cloned().collect::<Vec<_>>();
-    let mut open = vec![(subject.to_owned(), rest(references), None::<Import>)];
-    while let Some((parent, rest_of_parent, _)) = open.last_mut() {
-        let Some(reference) = rest_of_parent.pop() else {
-            imports.extend(open.pop().and_then(|(_, _, import)| import));
+    let reversed = |references: &[SchemaReference]| references.iter().rev().cloned().collect::<Vec<_>>();
+    let mut stack = vec![(subject.to_owned(), reversed(references), None::<Import>)];
+    while let Some((parent, unvisited, _)) = stack.last_mut() {
+        let Some(reference) = unvisited.pop() else {
+            imports.extend(stack.pop().and_then(|(_, _, import)| import));
             continue;
         };
         if !names.insert(reference.name.clone()) {
@@ -38,13 +38,13 @@ fn imports(registry: &Registry, subject: &str, references: &[Reference]) -> Resu
         }
         let target = resolve_in_context(parent, &reference.subject);
         let version = if reference.version == -1 { "latest".to_owned() } else { reference.version.to_string() };
-        let Version { schema, references, .. } = registry.version(&target, &version)?;
+        let SchemaVersion { schema, references, .. } = registry.version(&target, &version)?;
         bytes += schema.len();
         if names.len() > REFERENCES_MAX || bytes > TEXT_MAX_BYTES {
             let limits = format!("{REFERENCES_MAX} schemas and {TEXT_MAX_BYTES} bytes");
             return Err(Failure::Input(format!("the schema's references exceed the total limit of {limits}")));
         }
-        open.push((target, rest(&references), Some(Import { name: reference.name, text: schema })));
+        stack.push((target, reversed(&references), Some(Import { name: reference.name, text: schema })));
     }
     Ok(imports)
 }

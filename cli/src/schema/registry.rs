@@ -10,30 +10,30 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::versions::Version;
+use super::versions::SchemaVersion;
 use crate::failure::Failure;
 use crate::properties::Properties;
 use crate::registry_error::RegistryError;
 
-const URL: &str = "schema.registry.url";
+const URL_KEY: &str = "schema.registry.url";
 /// The environment variables that supply the URL.
 const URL_VARIABLES: [&str; 2] = ["OTTLA_REGISTRY_URL", "SCHEMA_REGISTRY_URL"];
 /// The default port of a broker's built-in registry.
-pub(super) const PORT: u16 = 8081;
+pub(super) const DEFAULT_PORT: u16 = 8081;
 /// The URL value that disables the registry.
 const NONE: &str = "none";
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 /// The request timeout. It is long because comparing many schemas is slow.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The request timeout for a registry that was not configured explicitly.
-const GUESS_TIMEOUT: Duration = Duration::from_secs(2);
+const IMPLICIT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of schemas per page. An Ottla response is at most 64 MB, but other registries may add more overhead.
-const PAGE: usize = 50;
+const PAGE_SIZE: usize = 50;
 const RESPONSE_MAX_BYTES: u64 = 256 << 20;
 
 /// A Schema Registry client.
 #[derive(Debug)]
-pub(crate) struct Registry {
+pub(crate) struct RegistryClient {
     /// Equivalent URLs, tried in order.
     base_urls: Vec<HttpUrl>,
     tls: Option<ClientTls>,
@@ -42,7 +42,7 @@ pub(crate) struct Registry {
     pub(crate) is_explicit: bool,
 }
 
-impl Registry {
+impl RegistryClient {
     /// Returns the registry named by the option, the environment or the client properties, in that order. Defaults to
     /// port 8081 on the bootstrap host. Returns `None` if the URL is `none`.
     ///
@@ -52,28 +52,28 @@ impl Registry {
         option: Option<&str>,
         properties: &Properties,
         bootstrap: &str,
-    ) -> Result<Option<Registry>, Failure> {
+    ) -> Result<Option<RegistryClient>, Failure> {
         let variable = |name: &str| {
             std::env::var(name).ok().filter(|url| !url.trim().is_empty()).map(|url| (name.to_owned(), url))
         };
-        let named = option.map(|url| ("--registry".to_owned(), url.to_owned()));
-        let named = named.or_else(|| URL_VARIABLES.iter().find_map(|name| variable(name)));
-        let named = named.or_else(|| Some((URL.to_owned(), properties.get(URL)?.to_owned())));
-        if named.as_ref().is_some_and(|(_, url)| url == NONE) {
+        let configured = option.map(|url| ("--registry".to_owned(), url.to_owned()));
+        let configured = configured.or_else(|| URL_VARIABLES.iter().find_map(|name| variable(name)));
+        let configured = configured.or_else(|| Some((URL_KEY.to_owned(), properties.get(URL_KEY)?.to_owned())));
+        if configured.as_ref().is_some_and(|(_, url)| url == NONE) {
             return Ok(None);
         }
-        let is_explicit = named.is_some();
-        let (key, urls) = named.unwrap_or_else(|| ("--bootstrap-server".to_owned(), default_url(bootstrap)));
-        Ok(Some(Registry { is_explicit, ..Registry::at(&key, &urls, properties)? }))
+        let is_explicit = configured.is_some();
+        let (key, urls) = configured.unwrap_or_else(|| ("--bootstrap-server".to_owned(), default_url(bootstrap)));
+        Ok(Some(RegistryClient { is_explicit, ..RegistryClient::from_urls(&key, &urls, properties)? }))
     }
 
     /// The registry at comma-separated `urls`. `key` names their origin in errors.
-    pub(super) fn at(key: &str, urls: &str, properties: &Properties) -> Result<Registry, Failure> {
+    pub(super) fn from_urls(key: &str, urls: &str, properties: &Properties) -> Result<RegistryClient, Failure> {
         let base_urls = urls.split(',').map(|url| HttpUrl::parse(key, url)).collect::<Result<Vec<_>, _>>();
         let mut base_urls = base_urls.map_err(Failure::Input)?;
         let get = |key: &str| {
-            let own = properties.get(&format!("schema.registry.{key}"));
-            own.or_else(|| properties.get(key)).map(str::to_owned)
+            let prefixed = properties.get(&format!("schema.registry.{key}"));
+            prefixed.or_else(|| properties.get(key)).map(str::to_owned)
         };
         let proxy = HttpProxy::from_registry_settings(&get).map_err(Failure::Input)?.map(Box::new);
         base_urls.iter_mut().for_each(|base_url| base_url.proxy.clone_from(&proxy));
@@ -82,7 +82,7 @@ impl Registry {
             if has_tls { Some(TlsSettings::for_client(&get).and_then(|tls| ClientTls::load(&tls))) } else { None };
         let tls = tls.transpose().map_err(Failure::Input)?;
         let authorization = user_info(&get).map_err(Failure::Input)?.map(|user| basic_authorization(user.reveal()));
-        Ok(Registry { base_urls, tls, authorization, is_explicit: false })
+        Ok(RegistryClient { base_urls, tls, authorization, is_explicit: false })
     }
 
     /// Sends a GET request.
@@ -91,8 +91,8 @@ impl Registry {
     }
 
     /// Marks the registry as required, so that requests get the full timeout and a missing response is reported.
-    pub(crate) fn required(self) -> Registry {
-        Registry { is_explicit: true, ..self }
+    pub(crate) fn required(self) -> RegistryClient {
+        RegistryClient { is_explicit: true, ..self }
     }
 
     /// Sends a request, failing over to the next URL if one does not respond.
@@ -103,7 +103,7 @@ impl Registry {
         body: Option<&Value>,
     ) -> Result<T, RegistryError> {
         let body = body.map(Value::to_string);
-        let timeout = if self.is_explicit { TIMEOUT } else { GUESS_TIMEOUT };
+        let timeout = if self.is_explicit { TIMEOUT } else { IMPLICIT_REGISTRY_TIMEOUT };
         let limits = HttpLimits { timeout, response_max_bytes: RESPONSE_MAX_BYTES };
         let mut last_error = String::new();
         for base_url in &self.base_urls {
@@ -124,21 +124,21 @@ impl Registry {
 
     /// Fetches a version of a subject, even if it is soft-deleted. `latest` selects the newest version that is not
     /// deleted.
-    pub(crate) fn version(&self, subject: &str, version: &str) -> Result<Version, RegistryError> {
+    pub(crate) fn version(&self, subject: &str, version: &str) -> Result<SchemaVersion, RegistryError> {
         let deleted = if version == "latest" { "" } else { "?deleted=true" };
         self.get(&format!("/subjects/{}/versions/{version}{deleted}", percent_encoded(subject)))
     }
 
     /// Fetches all versions of all subjects, optionally including soft-deleted ones.
-    pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<Version>, RegistryError> {
-        let mut versions: Vec<Version> = Vec::new();
+    pub(crate) fn versions(&self, with_deleted: bool) -> Result<Vec<SchemaVersion>, RegistryError> {
+        let mut versions: Vec<SchemaVersion> = Vec::new();
         loop {
             let target = "/schemas?subjectPrefix=%3A%2A%3A";
             let offset = versions.len();
-            let page: Vec<Version> =
-                self.get(&format!("{target}&deleted={with_deleted}&offset={offset}&limit={PAGE}"))?;
+            let page: Vec<SchemaVersion> =
+                self.get(&format!("{target}&deleted={with_deleted}&offset={offset}&limit={PAGE_SIZE}"))?;
             // A registry without pagination returns the full list every time.
-            let is_last = page.len() != PAGE || page.first() == versions.first();
+            let is_last = page.len() != PAGE_SIZE || page.first() == versions.first();
             if page.first() != versions.first() || versions.is_empty() {
                 versions.extend(page);
             }
@@ -159,7 +159,7 @@ impl Registry {
 
 /// The response to a registration. Older registries return only the ID.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Registered {
+pub(crate) struct RegisterResponse {
     pub(crate) id: u32,
     pub(crate) version: Option<u32>,
 }
@@ -191,7 +191,7 @@ fn default_url(bootstrap: &str) -> String {
         Some((host, port)) if !port.ends_with(']') => host,
         _ => first,
     };
-    format!("http://{host}:{PORT}")
+    format!("http://{host}:{DEFAULT_PORT}")
 }
 
 #[cfg(test)]
@@ -210,18 +210,18 @@ mod tests {
         }
         let find = |option, settings: &[&str]| {
             let properties = Properties::default().add(settings.iter().copied()).unwrap();
-            Registry::find(option, &properties, "k:1").unwrap()
+            RegistryClient::find(option, &properties, "k:1").unwrap()
         };
-        let named = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
+        let configured = find(Some("https://a/x,http://b"), &["schema.registry.basic.auth.user.info=me:pw"]).unwrap();
         assert_eq!(
-            (named.base_urls[0].text.as_str(), named.base_urls.len(), named.is_explicit),
+            (configured.base_urls[0].text.as_str(), configured.base_urls.len(), configured.is_explicit),
             ("https://a/x", 2, true)
         );
-        assert_eq!(named.authorization.unwrap().reveal(), "Basic bWU6cHc=");
+        assert_eq!(configured.authorization.unwrap().reveal(), "Basic bWU6cHc=");
         let module = "sasl.jaas.config=a.PlainLoginModule required username=\"me\" password=\"pw\";";
         let inherited = find(Some("http://a"), &[module, "basic.auth.credentials.source=SASL_INHERIT"]).unwrap();
         assert_eq!(inherited.authorization.unwrap().reveal(), "Basic bWU6cHc=");
         assert!(find(Some("http://a"), &[module]).unwrap().authorization.is_none());
-        assert!(named.tls.is_some() && find(Some("none"), &[]).is_none());
+        assert!(configured.tls.is_some() && find(Some("none"), &[]).is_none());
     }
 }

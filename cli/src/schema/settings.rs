@@ -5,7 +5,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::arguments::SchemaSettingArgs;
-use super::registry::Registry;
+use super::registry::RegistryClient;
 use crate::failure::Outcome;
 use crate::output::{print_as, print_text};
 use crate::registry_error::RegistryError;
@@ -13,7 +13,7 @@ use crate::registry_error::RegistryError;
 /// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Setting {
-    Level,
+    CompatibilityLevel,
     Mode,
 }
 
@@ -29,12 +29,12 @@ struct SettingValue {
 impl Setting {
     /// Returns the request path for a scope. An empty scope is the global one.
     fn target(self, scope: &str) -> String {
-        let name = if self == Setting::Level { "config" } else { "mode" };
+        let name = if self == Setting::CompatibilityLevel { "config" } else { "mode" };
         if scope.is_empty() { format!("/{name}") } else { format!("/{name}/{}", percent_encoded(scope)) }
     }
 
     /// Fetches the settings made directly on a scope, or `None` if there are none.
-    pub(super) fn fetch(self, registry: &Registry, scope: &str) -> Result<Option<Value>, RegistryError> {
+    pub(super) fn fetch(self, registry: &RegistryClient, scope: &str) -> Result<Option<Value>, RegistryError> {
         match registry.get(&self.target(scope)) {
             Err(error) if error.is_not_found() => Ok(None),
             found => found.map(Some),
@@ -43,13 +43,14 @@ impl Setting {
 
     /// Extracts the compatibility level or the mode from a response.
     pub(super) fn value(self, found: &Value) -> &str {
-        let names: &[&str] = if self == Setting::Level { &["compatibilityLevel", "compatibility"] } else { &["mode"] };
+        let names: &[&str] =
+            if self == Setting::CompatibilityLevel { &["compatibilityLevel", "compatibility"] } else { &["mode"] };
         names.iter().find_map(|name| found.get(name)?.as_str()).unwrap_or_default()
     }
 
-    pub(super) fn set(self, registry: &Registry, scope: &str, value: &str) -> Result<(), RegistryError> {
+    pub(super) fn set(self, registry: &RegistryClient, scope: &str, value: &str) -> Result<(), RegistryError> {
         let (target, body) = match self {
-            Setting::Level => (self.target(scope), json!({"compatibility": value})),
+            Setting::CompatibilityLevel => (self.target(scope), json!({"compatibility": value})),
             // Without `force`, soft-deleted schemas would have to be removed before an import.
             Setting::Mode => (format!("{}?force=true", self.target(scope)), json!({"mode": value})),
         };
@@ -58,23 +59,23 @@ impl Setting {
 
     /// Writes a configuration returned by [`Setting::fetch`]. Only the compatibility level has a different field
     /// name in the request.
-    pub(super) fn put_config(registry: &Registry, scope: &str, config: &Value) -> Result<(), RegistryError> {
+    pub(super) fn put_config(registry: &RegistryClient, scope: &str, config: &Value) -> Result<(), RegistryError> {
         let mut config = config.clone();
         if let Some(level) = config.as_object_mut().and_then(|config| config.remove("compatibilityLevel")) {
             config["compatibility"] = level;
         }
-        registry.send::<Value>("PUT", &Setting::Level.target(scope), Some(&config)).map(drop)
+        registry.send::<Value>("PUT", &Setting::CompatibilityLevel.target(scope), Some(&config)).map(drop)
     }
 
-    pub(super) fn unset(self, registry: &Registry, scope: &str) -> Result<(), RegistryError> {
+    pub(super) fn unset(self, registry: &RegistryClient, scope: &str) -> Result<(), RegistryError> {
         registry.send::<Value>("DELETE", &self.target(scope), None).map(drop)
     }
 }
 
-pub(super) fn run(registry: &Registry, setting: Setting, args: &SchemaSettingArgs) -> Outcome {
+pub(super) fn run(registry: &RegistryClient, setting: Setting, args: &SchemaSettingArgs) -> Outcome {
     let scope = args.subject.as_deref().unwrap_or_default();
     let scope_name = if scope.is_empty() { "all subjects" } else { scope };
-    let setting_name = if setting == Setting::Level { "compatibility level" } else { "mode" };
+    let setting_name = if setting == Setting::CompatibilityLevel { "compatibility level" } else { "mode" };
     if args.unset {
         match setting.unset(registry, scope) {
             // Removing a value that is not set is not an error.

@@ -11,9 +11,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::references::resolve_in_context;
-use super::registry::{Registered, Registry};
+use super::registry::{RegisterResponse, RegistryClient};
 use super::settings::Setting;
-use super::versions::Version;
+use super::versions::SchemaVersion;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 
@@ -33,13 +33,13 @@ struct Scope {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     config: Option<Value>,
     #[serde(default)]
-    versions: Vec<Version>,
+    versions: Vec<SchemaVersion>,
 }
 
 /// A subject and a version number.
-type Key = (String, u32);
+type SubjectVersion = (String, u32);
 
-pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
+pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
     let mut scopes: BTreeMap<String, Scope> = BTreeMap::new();
     let contexts: Vec<String> = registry.get("/contexts").or_else(|error| {
         // Older registries do not support contexts.
@@ -49,13 +49,13 @@ pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
     for scope in named.chain([String::new()]) {
         scopes.insert(scope.clone(), Scope { subject: scope, ..Scope::default() });
     }
-    for version in with_deletions(registry)? {
+    for version in all_versions(registry)? {
         let scope = scopes.entry(version.subject.clone()).or_default();
         scope.subject.clone_from(&version.subject);
         scope.versions.push(version);
     }
     for scope in scopes.values_mut() {
-        scope.config = Setting::Level.fetch(registry, &scope.subject)?;
+        scope.config = Setting::CompatibilityLevel.fetch(registry, &scope.subject)?;
     }
     let scopes: Vec<Scope> = scopes.into_values().collect();
     if to == PIPE {
@@ -67,10 +67,10 @@ pub(super) fn export(registry: &Registry, to: &str) -> Outcome {
 }
 
 /// Fetches all versions, with `deleted` always set.
-fn with_deletions(registry: &Registry) -> Result<Vec<Version>, Failure> {
+fn all_versions(registry: &RegistryClient) -> Result<Vec<SchemaVersion>, Failure> {
     let mut versions = registry.versions(true)?;
     if versions.iter().any(|version| version.deleted.is_none()) {
-        let live: BTreeSet<Key> =
+        let live: BTreeSet<SubjectVersion> =
             registry.versions(false)?.into_iter().map(|live| (live.subject, live.version)).collect();
         for version in &mut versions {
             version.deleted = Some(!live.contains(&(version.subject.clone(), version.version)));
@@ -131,32 +131,34 @@ fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
     serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
 }
 
-pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
+pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
     let mut scopes = read(from)?;
-    let versions: Vec<Version> = scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.versions)).collect();
-    let all = versions.len();
+    let versions: Vec<SchemaVersion> =
+        scopes.iter_mut().flat_map(|scope| std::mem::take(&mut scope.versions)).collect();
+    let total = versions.len();
     let subjects: BTreeSet<String> = versions.iter().map(|version| version.subject.clone()).collect();
     let missing = missing(registry, versions)?;
     let written: BTreeSet<&str> = missing.iter().map(|version| version.subject.as_str()).collect();
     let mut modes = Vec::new();
     let mut outcome = Ok(());
     for subject in subjects {
-        let before = Setting::Mode.fetch(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
+        let previous_mode = Setting::Mode.fetch(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
         // An interrupted import may have left the subject in IMPORT mode.
-        if written.contains(subject.as_str()) || before.as_deref() == Some(IMPORT) {
+        if written.contains(subject.as_str()) || previous_mode.as_deref() == Some(IMPORT) {
             outcome = outcome.and_then(|()| Setting::Mode.set(registry, &subject, IMPORT).map_err(Failure::from));
-            modes.push((subject, before.filter(|mode| mode != IMPORT)));
+            modes.push((subject, previous_mode.filter(|mode| mode != IMPORT)));
         }
     }
     let outcome = outcome.and_then(|()| write(registry, &missing));
-    let restore_results = modes.into_iter().map(|(subject, before)| match before {
+    let restore_results = modes.into_iter().map(|(subject, previous_mode)| match previous_mode {
         Some(mode) => Setting::Mode.set(registry, &subject, &mode),
         None => Setting::Mode.unset(registry, &subject),
     });
     // Restore every mode, even if one request fails.
     let restore_results: Vec<_> = restore_results.collect();
-    let left = restore_results.iter().filter_map(|result| result.as_ref().err()).find(|error| !error.is_not_found());
-    if let (Err(_), Some(error)) = (&outcome, left) {
+    let restore_error =
+        restore_results.iter().filter_map(|result| result.as_ref().err()).find(|error| !error.is_not_found());
+    if let (Err(_), Some(error)) = (&outcome, restore_error) {
         eprintln!(
             "ottla: some subjects may still be in IMPORT mode; run the import again to restore their mode: {error}"
         );
@@ -165,24 +167,24 @@ pub(super) fn import(registry: &Registry, from: &str) -> Outcome {
     restore_results.into_iter().collect::<Result<(), _>>()?;
     for Scope { subject, config, .. } in &scopes {
         let Some(config) = config else { continue };
-        if Setting::Level.fetch(registry, subject)?.as_ref() != Some(config) {
+        if Setting::CompatibilityLevel.fetch(registry, subject)?.as_ref() != Some(config) {
             Setting::put_config(registry, subject, config)?;
         }
     }
-    let known = all - missing.len();
-    print_text(&format!("imported {} versions; {known} already existed\n", missing.len()))
+    let existing_count = total - missing.len();
+    print_text(&format!("imported {} versions; {existing_count} already existed\n", missing.len()))
 }
 
 /// Returns the versions that the registry lacks, in dependency order.
-fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, Failure> {
-    let existing = with_deletions(registry)?.into_iter();
-    let existing: HashMap<Key, Version> =
+fn missing(registry: &RegistryClient, versions: Vec<SchemaVersion>) -> Result<Vec<SchemaVersion>, Failure> {
+    let existing = all_versions(registry)?.into_iter();
+    let existing: HashMap<SubjectVersion, SchemaVersion> =
         existing.map(|version| ((version.subject.clone(), version.version), version)).collect();
     let mut missing = Vec::new();
     for version in sort_by_dependency(versions) {
         match existing.get(&(version.subject.clone(), version.version)) {
             Some(other) if !is_same(&version, other) => {
-                let Version { subject, version, .. } = version;
+                let SchemaVersion { subject, version, .. } = version;
                 return Err(Failure::Input(format!(
                     "nothing was imported: {subject} version {version} already exists with a different schema; \
                      delete it with --permanent first, or remove it from the import"
@@ -196,12 +198,12 @@ fn missing(registry: &Registry, versions: Vec<Version>) -> Result<Vec<Version>, 
 }
 
 /// Registers the versions, then soft-deletes those marked as deleted, referrers first.
-fn write(registry: &Registry, versions: &[Version]) -> Outcome {
+fn write(registry: &RegistryClient, versions: &[SchemaVersion]) -> Outcome {
     for version in versions {
         let target = format!("/subjects/{}/versions", percent_encoded(&version.subject));
-        let sent = Version { deleted: None, subject: String::new(), ..version.clone() };
+        let sent = SchemaVersion { deleted: None, subject: String::new(), ..version.clone() };
         let body = serde_json::to_value(&sent).map_err(io::Error::from)?;
-        registry.send::<Registered>("POST", &target, Some(&body))?;
+        registry.send::<RegisterResponse>("POST", &target, Some(&body))?;
     }
     for version in versions.iter().rev().filter(|version| version.deleted == Some(true)) {
         let target = format!("/subjects/{}/versions/{}", percent_encoded(&version.subject), version.version);
@@ -211,59 +213,66 @@ fn write(registry: &Registry, versions: &[Version]) -> Outcome {
 }
 
 /// Ignores whitespace, which differs between registry implementations.
-fn is_same(one: &Version, other: &Version) -> bool {
-    let text = |version: &Version| version.schema.split_whitespace().collect::<String>();
+fn is_same(one: &SchemaVersion, other: &SchemaVersion) -> bool {
+    let text = |version: &SchemaVersion| version.schema.split_whitespace().collect::<String>();
     one.id == other.id && one.kind_name() == other.kind_name() && text(one) == text(other)
 }
 
 /// Sorts topologically, so that referenced schemas and a subject's older versions come first.
-fn sort_by_dependency(mut versions: Vec<Version>) -> Vec<Version> {
+fn sort_by_dependency(mut versions: Vec<SchemaVersion>) -> Vec<SchemaVersion> {
     versions.sort_by(|a, b| (&a.subject, a.version).cmp(&(&b.subject, b.version)));
-    let indexes: HashMap<Key, usize> =
-        versions.iter().enumerate().map(|(at, version)| ((version.subject.clone(), version.version), at)).collect();
-    let needs = |at: usize| {
-        let version = &versions[at];
+    let indexes: HashMap<SubjectVersion, usize> = versions
+        .iter()
+        .enumerate()
+        .map(|(index, version)| ((version.subject.clone(), version.version), index))
+        .collect();
+    let dependencies = |index: usize| {
+        let version = &versions[index];
         let referred = version.references.iter().filter_map(|reference| {
             let subject = resolve_in_context(&version.subject, &reference.subject);
             indexes.get(&(subject, u32::try_from(reference.version).ok()?)).copied()
         });
-        let older = at.checked_sub(1).filter(|older| versions[*older].subject == version.subject);
+        let older = index.checked_sub(1).filter(|older| versions[*older].subject == version.subject);
         referred.chain(older).collect::<Vec<_>>()
     };
-    let (mut is_open, mut is_done) = (vec![false; versions.len()], vec![false; versions.len()]);
+    let (mut is_visited, mut is_done) = (vec![false; versions.len()], vec![false; versions.len()]);
     let mut order = Vec::with_capacity(versions.len());
     for root in 0..versions.len() {
-        let mut open = vec![root];
-        while let Some(at) = open.last().copied() {
-            if !std::mem::replace(&mut is_open[at], true) {
-                open.extend(needs(at).into_iter().filter(|need| !is_open[*need]));
+        let mut stack = vec![root];
+        while let Some(index) = stack.last().copied() {
+            if !std::mem::replace(&mut is_visited[index], true) {
+                stack.extend(dependencies(index).into_iter().filter(|dependency| !is_visited[*dependency]));
                 continue;
             }
-            open.pop();
-            if !std::mem::replace(&mut is_done[at], true) {
-                order.push(at);
+            stack.pop();
+            if !std::mem::replace(&mut is_done[index], true) {
+                order.push(index);
             }
         }
     }
-    let mut versions: Vec<Option<Version>> = versions.into_iter().map(Some).collect();
-    order.into_iter().filter_map(|at| versions[at].take()).collect()
+    let mut versions: Vec<Option<SchemaVersion>> = versions.into_iter().map(Some).collect();
+    order.into_iter().filter_map(|index| versions[index].take()).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::schema::versions::Reference;
+    use crate::schema::versions::SchemaReference;
 
     #[test]
     fn referenced_schemas_are_sorted_first() {
-        let version = |subject: &str, version, refers: &[(&str, i64)]| Version {
+        let version = |subject: &str, version, references: &[(&str, i64)]| SchemaVersion {
             subject: subject.into(),
             version,
-            references: refers
+            references: references
                 .iter()
-                .map(|(subject, version)| Reference { name: "n".into(), subject: (*subject).into(), version: *version })
+                .map(|(subject, version)| SchemaReference {
+                    name: "n".into(),
+                    subject: (*subject).into(),
+                    version: *version,
+                })
                 .collect(),
-            ..Version::default()
+            ..SchemaVersion::default()
         };
         let versions = vec![
             version("a", 2, &[]),

@@ -7,7 +7,7 @@ use serde_json::Value;
 /// A version of a subject, or a schema fetched by ID, which has no subject or version.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub(crate) struct Version {
+pub(crate) struct SchemaVersion {
     #[serde(skip_serializing_if = "String::is_empty")]
     pub(crate) subject: String,
     #[serde(skip_serializing_if = "is_zero")]
@@ -18,7 +18,7 @@ pub(crate) struct Version {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) schema_type: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(crate) references: Vec<Reference>,
+    pub(crate) references: Vec<SchemaReference>,
     pub(crate) schema: String,
     /// Older registries omit this field.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,7 +31,7 @@ pub(crate) struct Version {
 
 /// A reference to another schema.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Reference {
+pub(crate) struct SchemaReference {
     /// The name by which the referring schema imports it.
     pub(crate) name: String,
     pub(crate) subject: String,
@@ -43,7 +43,7 @@ fn is_zero(number: &u32) -> bool {
     *number == 0
 }
 
-impl Version {
+impl SchemaVersion {
     /// Returns the registry's name for the schema type.
     pub(crate) fn kind_name(&self) -> &str {
         self.schema_type.as_deref().unwrap_or(SchemaKind::Avro.name())

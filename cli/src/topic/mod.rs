@@ -280,19 +280,19 @@ async fn describe(cluster: &Cluster, args: &TopicDescribeArgs) -> Outcome {
     for name in &args.names {
         topics.push(describe_one(cluster, name).await?);
     }
-    print_as(args.output, &topics, |topics| topics.iter().map(show).collect::<Vec<_>>().join("\n"))
+    print_as(args.output, &topics, |topics| topics.iter().map(format_description).collect::<Vec<_>>().join("\n"))
 }
 
 async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, ClientError> {
     let topic = cluster.topic(name).await?;
     let all: Vec<_> = topic.all_partitions().collect();
-    let best_effort::PartialOffsets { found: next, unavailable } =
+    let best_effort::PartialOffsets { found: end_offsets, unavailable } =
         best_effort::offsets(cluster, &all, StartOffset::Latest).await?;
     if !unavailable.is_empty() {
-        eprintln!("ottla: warning: offsets are unknown: {}", best_effort::unavailable(&unavailable));
+        eprintln!("ottla: warning: offsets are unknown: {}", best_effort::unavailable_message(&unavailable));
     }
-    let partitions: Vec<_> = next.keys().cloned().collect();
-    let first = list_offsets(cluster, &partitions, StartOffset::Earliest).await?;
+    let partitions: Vec<_> = end_offsets.keys().cloned().collect();
+    let start_offsets = list_offsets(cluster, &partitions, StartOffset::Earliest).await?;
 
     let mut elrs = elrs(cluster, name).await?;
     let partition = |partition: &PartitionMetadata| {
@@ -304,8 +304,8 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
             replicas: partition.replicas.clone(),
             isr: partition.isr.clone(),
             elr: elrs.remove(&partition.index).unwrap_or_default(),
-            first_offset: first.get(&topic_partition).copied(),
-            next_offset: next.get(&topic_partition).copied(),
+            first_offset: start_offsets.get(&topic_partition).copied(),
+            next_offset: end_offsets.get(&topic_partition).copied(),
         }
     };
     Ok(DescribedTopic {
@@ -334,7 +334,7 @@ async fn elrs(cluster: &Cluster, name: &str) -> Result<BTreeMap<i32, Vec<i32>>, 
         .collect())
 }
 
-fn show(topic: &DescribedTopic) -> String {
+fn format_description(topic: &DescribedTopic) -> String {
     let mut text = format!("topic {}", topic.name);
     let configs: Vec<String> =
         topic.configs.iter().map(|(name, value)| format!("{name}={}", value.as_deref().unwrap_or("?"))).collect();
@@ -391,26 +391,26 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
     }
     let before =
         partitions.into_iter().map(|topic_partition| (topic_partition, args.before.unwrap_or(records::ALL))).collect();
-    let mut failure = Ok(());
+    let mut outcome = Ok(());
     for (topic_partition, result) in records::delete(cluster, &before).await? {
         match result {
-            Ok(first) => print_text(&format!("{topic_partition} now starts at offset {first}\n"))?,
-            Err(error) => add_failure(&mut failure, error),
+            Ok(start_offset) => print_text(&format!("{topic_partition} now starts at offset {start_offset}\n"))?,
+            Err(error) => add_failure(&mut outcome, error),
         }
     }
-    failure
+    outcome
 }
 
 async fn delete(cluster: &Cluster, args: &TopicDeleteArgs) -> Outcome {
-    let mut failure = Ok(());
+    let mut outcome = Ok(());
     for (name, result) in topics::delete(cluster, &args.names).await? {
         match result {
             Ok(()) => print_text(&format!("deleted topic {name}\n"))?,
             Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) && args.if_exists => {
                 print_text(&format!("topic {name} does not exist\n"))?;
             }
-            Err(error) => add_failure(&mut failure, error),
+            Err(error) => add_failure(&mut outcome, error),
         }
     }
-    failure
+    outcome
 }

@@ -25,7 +25,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{Format, OutputArgs, print_as, print_text};
 
 /// The quota entity type of users.
-const USER: &str = "user";
+const USER_ENTITY_TYPE: &str = "user";
 
 #[derive(Debug, Args)]
 pub(crate) struct UserApplyArgs {
@@ -68,7 +68,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
             }
         };
         if is_text {
-            report(&result, args.dry_run)?;
+            print_result(&result, args.dry_run)?;
         }
         applied.push(result);
     }
@@ -82,7 +82,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &UserApplyArgs) -> Outcome {
     }
 }
 
-fn report(result: &ApplyResult, dry_run: bool) -> Outcome {
+fn print_result(result: &ApplyResult, dry_run: bool) -> Outcome {
     if let Some(error) = &result.error {
         eprintln!("ottla: {} ({}): {error}", result.user, result.source);
     }
@@ -115,7 +115,7 @@ async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> App
     let outcome = async {
         let connection = cluster.any().await?;
         apply_credentials(cluster, declared, dry_run, &mut result).await?;
-        if let Some(declared_acls) = &declared.rules {
+        if let Some(declared_acls) = &declared.acls {
             apply_acls(&connection, declared_acls, dry_run, &mut result).await?;
         }
         if let Some(limits) = &declared.quotas {
@@ -188,17 +188,17 @@ async fn apply_acls(
     dry_run: bool,
     result: &mut ApplyResult,
 ) -> Outcome {
-    let mut wanted = BTreeSet::new();
+    let mut desired = BTreeSet::new();
     for acl in declared {
-        wanted.extend(expand_rule(acl, &result.user)?);
+        desired.extend(expand_rule(acl, &result.user)?);
     }
     let existing: BTreeSet<AclBinding> = acls::describe(connection, &AclFilter::default())
         .await?
         .into_iter()
         .filter(|acl| acl.entry.principal == result.user)
         .collect();
-    let new: Vec<AclBinding> = wanted.difference(&existing).cloned().collect();
-    let old: Vec<AclBinding> = existing.difference(&wanted).cloned().collect();
+    let new: Vec<AclBinding> = desired.difference(&existing).cloned().collect();
+    let old: Vec<AclBinding> = existing.difference(&desired).cloned().collect();
     result.changes.extend(new.iter().map(|acl| format!("add ACL: {}", crate::acl::format_acl(acl))));
     result.changes.extend(old.iter().map(|acl| format!("remove ACL: {}", crate::acl::format_acl(acl))));
     if dry_run {
@@ -215,18 +215,19 @@ async fn apply_acls(
 
 /// Expands a declared rule into one ACL per operation.
 fn expand_rule(declared: &DeclaredAcl, principal: &str) -> Result<Vec<AclBinding>, Failure> {
-    let wrong = |reason: String| Failure::Input(format!("{}: {reason}", declared.location));
+    let invalid = |reason: String| Failure::Input(format!("{}: {reason}", declared.location));
     // The parser also accepts Strimzi's spelling, such as `transactionalId`.
-    let resource =
-        Resource::parse(&declared.kind).ok_or_else(|| wrong(format!("unknown resource type {}", declared.kind)))?;
+    let resource = Resource::parse(&declared.resource_type)
+        .ok_or_else(|| invalid(format!("unknown resource type {}", declared.resource_type)))?;
     let name = if resource == Resource::CLUSTER { CLUSTER_NAME.into() } else { declared.name.clone() };
     let pattern = if declared.is_prefix { Pattern::PREFIXED } else { Pattern::LITERAL };
-    let resource_pattern = ResourcePattern { resource, name, pattern };
+    let resource_pattern = ResourcePattern { resource_type: resource, name, pattern_type: pattern };
     let to_acl = |text: &String| {
-        let known = |operation: &Operation| *operation == Operation::ALL || resource.operations().contains(operation);
-        let operation = Operation::parse(text).filter(known);
+        let is_valid =
+            |operation: &Operation| *operation == Operation::ALL || resource.operations().contains(operation);
+        let operation = Operation::parse(text).filter(is_valid);
         let operation =
-            operation.ok_or_else(|| wrong(format!("operation {text} is not valid for resource type {resource}")))?;
+            operation.ok_or_else(|| invalid(format!("operation {text} is not valid for resource type {resource}")))?;
         let permission = if declared.denies { Permission::DENY } else { Permission::ALLOW };
         let entry =
             AccessControlEntry { principal: principal.into(), host: declared.host.clone(), operation, permission };
@@ -238,15 +239,15 @@ fn expand_rule(declared: &DeclaredAcl, principal: &str) -> Result<Vec<AclBinding
 async fn apply_quotas(
     cluster: &Cluster,
     name: &str,
-    wanted: &BTreeMap<&'static str, f64>,
+    desired: &BTreeMap<&'static str, f64>,
     dry_run: bool,
     result: &mut ApplyResult,
 ) -> Outcome {
-    let existing = quotas::describe(cluster, &[(USER, Some(name))]).await?.into_iter().next();
+    let existing = quotas::describe(cluster, &[(USER_ENTITY_TYPE, Some(name))]).await?.into_iter().next();
     let existing = existing.map(|existing| existing.values).unwrap_or_default();
-    let new = wanted.iter().filter(|(key, value)| existing.get(**key) != Some(*value));
+    let new = desired.iter().filter(|(key, value)| existing.get(**key) != Some(*value));
     let mut changes: Vec<(String, Option<f64>)> = new.map(|(key, value)| ((*key).to_owned(), Some(*value))).collect();
-    let old = existing.keys().filter(|key| !wanted.contains_key(key.as_str()));
+    let old = existing.keys().filter(|key| !desired.contains_key(key.as_str()));
     changes.extend(old.map(|key| (key.clone(), None)));
     result.changes.extend(changes.iter().map(|(key, value)| match value {
         Some(value) => format!("set quota {key}={value}"),
@@ -255,7 +256,7 @@ async fn apply_quotas(
     if dry_run || changes.is_empty() {
         return Ok(());
     }
-    Ok(quotas::alter(cluster, &[(USER, name)], changes).await?)
+    Ok(quotas::alter(cluster, &[(USER_ENTITY_TYPE, name)], changes).await?)
 }
 
 #[cfg(test)]
@@ -283,7 +284,7 @@ spec:
         operations: [Write]
 ";
         let found = read_users(&[Source { name: "f".into(), text: text.into() }]);
-        let declared = found[0].as_ref().unwrap().rules.clone().unwrap();
+        let declared = found[0].as_ref().unwrap().acls.clone().unwrap();
         let formatted = |index: usize| {
             let bindings = expand_rule(&declared[index], "User:a").map_err(|failure| failure.to_string());
             bindings.map(|bindings| bindings.iter().map(crate::acl::format_acl).collect::<Vec<_>>())

@@ -3,13 +3,13 @@
 use client::Cluster;
 use security::{Mechanism, Secret};
 
-use crate::admin::scram::{self, Password};
+use crate::admin::scram::{self, NewCredential};
 use crate::failure::{Failure, Outcome};
 
 /// The length of a generated password, which gives about 139 bits of entropy.
 const PASSWORD_LENGTH: usize = 24;
 /// The alphabet of generated passwords, without look-alike characters.
-const LETTERS: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
+const ALPHABET: &[u8; 56] = b"abcdefghijkmnopqrstuvwxyzABCDEFGHJKLMNPQRSTUVWXYZ2345678";
 
 type UserCredentials = (String, Result<scram::Credentials, client::ClientError>);
 
@@ -38,7 +38,7 @@ pub(super) async fn set(
     let connection = cluster.any().await?;
     for mechanism in mechanisms {
         // Kafka accepts only one change per user in a request.
-        let password = Password { mechanism: *mechanism, password: password.clone(), iterations };
+        let password = NewCredential { mechanism: *mechanism, password: password.clone(), iterations };
         scram::alter(&connection, name, &[password], &[]).await?;
     }
     Ok(())
@@ -51,8 +51,8 @@ pub(super) fn generate_password() -> Result<Secret, Failure> {
         getrandom::fill(&mut random)
             .map_err(|error| Failure::Input(format!("cannot generate a random password: {error}")))?;
         // Rejection sampling avoids modulo bias.
-        let unbiased = random.iter().filter(|byte| usize::from(**byte) < 256 / LETTERS.len() * LETTERS.len());
-        let letters = unbiased.map(|byte| char::from(LETTERS[usize::from(*byte) % LETTERS.len()]));
+        let unbiased = random.iter().filter(|byte| usize::from(**byte) < 256 / ALPHABET.len() * ALPHABET.len());
+        let letters = unbiased.map(|byte| char::from(ALPHABET[usize::from(*byte) % ALPHABET.len()]));
         password.extend(letters.take(PASSWORD_LENGTH - password.len()));
     }
     Ok(Secret::new(password))
@@ -66,6 +66,6 @@ mod tests {
     fn passwords_are_long_and_differ() {
         let (one, other) = (generate_password().unwrap(), generate_password().unwrap());
         assert!(one.reveal().len() == PASSWORD_LENGTH && one != other);
-        assert!(one.reveal().bytes().all(|byte| LETTERS.contains(&byte)));
+        assert!(one.reveal().bytes().all(|byte| ALPHABET.contains(&byte)));
     }
 }

@@ -30,8 +30,8 @@ pub fn certificate(location: &str, info: &CertificateInfo, now_seconds: i64) -> 
 pub fn describe_certificate(info: &CertificateInfo, now_seconds: i64) -> String {
     let names = if info.names.is_empty() { "no host names".into() } else { info.names.join(", ") };
     let time = match info.not_after - now_seconds {
-        left @ ..0 => format!("expired {} days ago", -left / DAY_SECONDS),
-        left => format!("expires in {} days", left / DAY_SECONDS),
+        remaining_seconds @ ..0 => format!("expired {} days ago", -remaining_seconds / DAY_SECONDS),
+        remaining_seconds => format!("expires in {} days", remaining_seconds / DAY_SECONDS),
     };
     format!("its certificate is for {names}, was issued by {} and {time}", info.issuer)
 }

@@ -40,8 +40,8 @@ pub fn members(
         Some(id) => {
             let kind =
                 if brokers.iter().any(|broker| broker.broker_id == id) { "broker" } else { "controller-only node" };
-            let serve = if serving.len() == 1 { "broker is active" } else { "brokers are active" };
-            Finding::ok(CHECK, format!("{kind} {id} is the controller; {} {serve}", serving.len()))
+            let active_phrase = if serving.len() == 1 { "broker is active" } else { "brokers are active" };
+            Finding::ok(CHECK, format!("{kind} {id} is the controller; {} {active_phrase}", serving.len()))
         }
     }];
     for broker in fenced {

@@ -34,20 +34,22 @@ pub struct Topology<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Impact {
     OnlyReplica,
-    OnlyInSync,
+    OnlyInSyncReplica,
     /// The partition has no leader, and this node is one of its offline replicas.
-    MaybeOnlyComplete,
+    MaybeOnlyCompleteReplica,
     BelowMinIsr,
     UnknownMinIsr,
 }
 
 impl Impact {
-    fn of(partition: &MetadataResponsePartition, min_isr: Option<usize>, node_id: i32) -> Option<Impact> {
+    fn for_partition(partition: &MetadataResponsePartition, min_isr: Option<usize>, node_id: i32) -> Option<Impact> {
         let (replicas, isr) = (&partition.replica_nodes, &partition.isr_nodes);
         match min_isr {
             _ if replicas[..] == [node_id] => Some(Impact::OnlyReplica),
-            _ if isr[..] == [node_id] => Some(Impact::OnlyInSync),
-            _ if isr.is_empty() && partition.offline_replicas.contains(&node_id) => Some(Impact::MaybeOnlyComplete),
+            _ if isr[..] == [node_id] => Some(Impact::OnlyInSyncReplica),
+            _ if isr.is_empty() && partition.offline_replicas.contains(&node_id) => {
+                Some(Impact::MaybeOnlyCompleteReplica)
+            }
             _ if !isr.contains(&node_id) => None,
             None => Some(Impact::UnknownMinIsr),
             Some(min_isr) => (isr.len() <= min_isr.min(replicas.len())).then_some(Impact::BelowMinIsr),
@@ -59,13 +61,13 @@ impl Impact {
             Impact::OnlyReplica => format!(
                 "it has the only replica of {partitions}, which would go offline and be lost if its disk is lost"
             ),
-            Impact::OnlyInSync => {
+            Impact::OnlyInSyncReplica => {
                 format!(
                     "it has the only in-sync replica of {partitions}, which would go offline and lose the newest \
                      records if its disk is lost"
                 )
             }
-            Impact::MaybeOnlyComplete => format!("it may have the only complete replica of {partitions}"),
+            Impact::MaybeOnlyCompleteReplica => format!("it may have the only complete replica of {partitions}"),
             Impact::BelowMinIsr => {
                 format!("the ISR would fall below min.insync.replicas and acks=all writes would fail for {partitions}")
             }
@@ -78,7 +80,9 @@ impl Impact {
     fn remedy(self) -> &'static str {
         match self {
             Impact::OnlyReplica => "add replicas with kafka-reassign-partitions",
-            Impact::OnlyInSync | Impact::MaybeOnlyComplete => "keep its disk until the other replicas are in sync",
+            Impact::OnlyInSyncReplica | Impact::MaybeOnlyCompleteReplica => {
+                "keep its disk until the other replicas are in sync"
+            }
             Impact::BelowMinIsr => {
                 "start the stopped brokers or add replicas, so that the ISR is larger than min.insync.replicas"
             }
@@ -162,7 +166,7 @@ impl Topology<'_> {
             let name = topic.name.as_deref().unwrap_or_default();
             let min_isr = self.min_isrs.get(name).copied();
             for partition in &topic.partitions {
-                if let Some(impact) = Impact::of(partition, min_isr, node_id) {
+                if let Some(impact) = Impact::for_partition(partition, min_isr, node_id) {
                     impacts.entry(impact).or_default().add(name, partition.partition_index);
                 }
             }
@@ -242,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_may_fail_only_if_a_caught_up_majority_remains() {
+    fn voter_failure_is_ok_only_if_a_caught_up_majority_remains() {
         use Level::{Ok, Warn};
         let (down, lagging) = (VoterState::Down { silent_ms: None }, VoterState::Lagging { entries: 100 });
         for (voters, expected) in [

@@ -151,27 +151,27 @@ fn cause(down: &[i32], lagging: &[i32], since_contact_ms: &BTreeMap<i32, i64>) -
 }
 
 fn remedy(problem: PartitionProblem, down: &[i32], lagging: &[i32]) -> String {
-    let start = format!("restart {}", brokers(down, "", "").trim_end());
+    let restart = format!("restart {}", brokers(down, "", "").trim_end());
     match (down, lagging) {
         ([], []) => "check the controller's log".to_owned(),
         _ if problem == PartitionProblem::NoLeader => format!(
-            "{start}; if the disk is lost, run `kafka-leader-election --election-type unclean` to elect an \
+            "{restart}; if the disk is lost, run `kafka-leader-election --election-type unclean` to elect an \
              out-of-sync replica, which loses the records that it lacks"
         ),
         ([], _) => "wait for the replicas to catch up; if they stay behind, check the lagging broker's log, disk and \
              network"
             .to_owned(),
-        _ => format!("{start}; if the disk is lost, start with the same node.id and an empty data directory"),
+        _ => format!("{restart}; if the disk is lost, start with the same node.id and an empty data directory"),
     }
 }
 
 /// Formats a subject and verb: "broker 3 is", "brokers 2 and 3 are".
-fn brokers(ids: &[i32], is: &str, are: &str) -> String {
+fn brokers(ids: &[i32], singular_verb: &str, plural_verb: &str) -> String {
     match ids {
-        [only] => format!("broker {only} {is}"),
+        [only] => format!("broker {only} {singular_verb}"),
         [first @ .., last] => {
             let first: Vec<String> = first.iter().map(ToString::to_string).collect();
-            format!("brokers {} and {last} {are}", first.join(", "))
+            format!("brokers {} and {last} {plural_verb}", first.join(", "))
         }
         [] => String::new(),
     }

@@ -115,9 +115,11 @@ pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
         too_few.map(|description| Finding::warn(CHECK, description, "run three controllers (docs/clusters.md)")),
     );
     if findings.is_empty() {
-        let spare = voters.len().saturating_sub(1) / 2;
-        findings
-            .push(Finding::ok(CHECK, format!("voters {ids} are caught up; the quorum tolerates the loss of {spare}")));
+        let tolerated_failures = voters.len().saturating_sub(1) / 2;
+        findings.push(Finding::ok(
+            CHECK,
+            format!("voters {ids} are caught up; the quorum tolerates the loss of {tolerated_failures}"),
+        ));
     }
     findings
 }

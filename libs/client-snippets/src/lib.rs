@@ -81,7 +81,7 @@ pub fn strongest_mechanism<'a>(offered: impl Iterator<Item = &'a str> + Clone) -
 }
 
 /// Whether the text can be embedded in any language's string literal without escaping.
-fn is_plain(text: &str) -> bool {
+fn needs_no_escaping(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.@".contains(c))
 }
 
@@ -130,7 +130,7 @@ impl ConnectionSettings<'_> {
     fn values(&self) -> [(&'static str, String); 15] {
         let (mechanism, user) = match self.authn {
             ClientAuthn::Password { mechanism, user } => {
-                (mechanism, user.filter(|user| is_plain(user)).unwrap_or("NAME"))
+                (mechanism, user.filter(|user| needs_no_escaping(user)).unwrap_or("NAME"))
             }
             _ => ("", ""),
         };
@@ -192,7 +192,7 @@ mod tests {
 
     const CA_PEM: &str = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n";
 
-    fn texts(has_tls: bool, authn: ClientAuthn<'_>) -> Vec<Snippet> {
+    fn snippets(has_tls: bool, authn: ClientAuthn<'_>) -> Vec<Snippet> {
         let brokers = ["localhost:9092".to_owned(), "kafka-2:9092".to_owned()];
         all(&ConnectionSettings { brokers: &brokers, has_tls, authn, ca_pem: Some(CA_PEM), topic: "orders" })
     }
@@ -209,12 +209,12 @@ mod tests {
             (true, password("SCRAM-SHA-512")),
         ];
         for (has_tls, authn) in methods {
-            for Snippet { name, text, .. } in texts(has_tls, authn) {
-                let names = texts(false, ClientAuthn::None).len();
-                assert_eq!(names, TEMPLATES.len());
-                let has_left = |placeholder: &str| text.contains(&format!("{{{placeholder}}}"));
+            for Snippet { name, text, .. } in snippets(has_tls, authn) {
+                let snippet_count = snippets(false, ClientAuthn::None).len();
+                assert_eq!(snippet_count, TEMPLATES.len());
+                let is_unfilled = |placeholder: &str| text.contains(&format!("{{{placeholder}}}"));
                 let settings = ConnectionSettings { brokers: &[], has_tls, authn, ca_pem: None, topic: "" };
-                assert!(!settings.values().iter().any(|(placeholder, _)| has_left(placeholder)), "{name}: {text}");
+                assert!(!settings.values().iter().any(|(placeholder, _)| is_unfilled(placeholder)), "{name}: {text}");
                 assert!(
                     !text.lines().any(|line| line.starts_with('@')) && !text.contains("{authority}"),
                     "{name}: {text}"
@@ -231,7 +231,7 @@ mod tests {
 
     #[test]
     fn multiline_certificate_keeps_the_placeholder_indentation() {
-        let text = texts(true, ClientAuthn::None).into_iter().find(|snippet| snippet.name == "dapr").unwrap().text;
+        let text = snippets(true, ClientAuthn::None).into_iter().find(|snippet| snippet.name == "dapr").unwrap().text;
         assert!(text.ends_with(
             "value: |\n        -----BEGIN CERTIFICATE-----\n        MII=\n        -----END CERTIFICATE-----\n"
         ));
@@ -241,7 +241,9 @@ mod tests {
     fn unsafe_user_name_is_replaced_with_a_placeholder() {
         let authn = ClientAuthn::Password { mechanism: "PLAIN", user: Some("a\"; rm -rf /") };
         assert!(
-            texts(false, authn).iter().all(|snippet| !snippet.text.contains("rm -rf") && snippet.text.contains("NAME"))
+            snippets(false, authn)
+                .iter()
+                .all(|snippet| !snippet.text.contains("rm -rf") && snippet.text.contains("NAME"))
         );
     }
 

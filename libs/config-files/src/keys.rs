@@ -6,7 +6,7 @@ use crate::yaml::{LineError, Node, Value};
 pub(crate) type KeySections = &'static [(&'static str, &'static [&'static str])];
 
 /// The known name that `name` is probably a misspelling of, ignoring case.
-pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
+pub fn closest_match<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
     let name = name.trim().to_lowercase();
     let close = known.iter().filter(|known| known.len().abs_diff(name.len()) <= 3).filter_map(|known| {
         let distance = strsim::osa_distance(&name, &known.to_lowercase());
@@ -18,7 +18,7 @@ pub fn nearest<'k>(name: &str, known: &[&'k str]) -> Option<&'k str> {
 /// Builds the error message for a key that is not in `known`.
 pub(crate) fn unknown_key_message(key: &str, known: &[&str], sections: KeySections) -> String {
     let section = sections.iter().find(|(_, keys)| keys.contains(&key));
-    let hint = match (section, nearest(key, known)) {
+    let hint = match (section, closest_match(key, known)) {
         (Some((section, _)), _) => format!("; it belongs {section}, check its indentation"),
         (None, Some(suggestion)) => format!("; did you mean {suggestion}?"),
         (None, None) if key.contains('.') && !key.contains('/') => "; topic settings belong under config".to_owned(),
@@ -54,10 +54,10 @@ mod tests {
         for (written, suggestion) in
             [("nmae", "name"), ("Partition", "partitions"), ("confg", "config"), ("CONFIG", "config")]
         {
-            assert_eq!(nearest(written, &known), Some(suggestion));
+            assert_eq!(closest_match(written, &known), Some(suggestion));
         }
         for other in ["size", "owner", "", &"x".repeat(100_000)] {
-            assert_eq!(nearest(other, &known), None);
+            assert_eq!(closest_match(other, &known), None);
         }
     }
 }

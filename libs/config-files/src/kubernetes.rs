@@ -1,6 +1,6 @@
 //! The parts that all Kubernetes objects share: kind, metadata, status and lists.
 
-use crate::keys::{self, KeySections, nearest};
+use crate::keys::{self, KeySections, closest_match};
 use crate::yaml::{LineError, Node, Value, get, scalar};
 
 const STRIMZI_GROUP: &str = "kafka.strimzi.io";
@@ -45,9 +45,9 @@ impl Resource {
         let (kind, api_version) = (scalar(node, "kind"), scalar(node, "apiVersion"));
         let (group, version) =
             api_version.and_then(|text| text.split_once('/')).unwrap_or((api_version.unwrap_or(""), ""));
-        let is_like_strimzi = group.contains("strimzi") || nearest(group, &[STRIMZI_GROUP]).is_some();
+        let is_like_strimzi = group.contains("strimzi") || closest_match(group, &[STRIMZI_GROUP]).is_some();
         let is_intended = match kind {
-            Some(kind) => nearest(kind, &[self.kind]).is_some() && (is_like_strimzi || version.is_empty()),
+            Some(kind) => closest_match(kind, &[self.kind]).is_some() && (is_like_strimzi || version.is_empty()),
             None => is_like_strimzi || (get(node, "metadata").is_some() && get(node, "spec").is_some()),
         };
         if !is_intended {

@@ -19,7 +19,7 @@ mod users;
 mod values;
 mod yaml;
 
-pub use keys::nearest;
+pub use keys::closest_match;
 pub use plan::{Change, ExistingTopic, PARTITIONS, Plan, plan};
 pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
 pub use text::{decode, is_blank, is_utf16, lines, trim_trailing_blank_lines};

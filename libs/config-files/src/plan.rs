@@ -76,11 +76,11 @@ pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan 
             existing.replicas, existing.replicas
         ));
     }
-    changes.extend(settings(declared, existing));
+    changes.extend(setting_changes(declared, existing));
     if changes.is_empty() { Plan::Unchanged } else { Plan::Change(changes) }
 }
 
-fn settings(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<Change> {
+fn setting_changes(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<Change> {
     let mut changes = Vec::new();
     for (name, value) in &declared.config {
         let from = existing.config.get(name);

@@ -16,7 +16,7 @@ pub struct Property {
 }
 
 /// A logical line: continuation lines are joined, but escapes are not yet processed.
-struct Line {
+struct LogicalLine {
     number: usize,
     text: String,
     is_utf8: bool,
@@ -49,33 +49,34 @@ fn natural_lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Drops comments and blank lines, and joins each line that ends in an odd number of backslashes with the next.
-fn logical_lines(bytes: &[u8]) -> Vec<Line> {
+fn logical_lines(bytes: &[u8]) -> Vec<LogicalLine> {
     let mut lines = Vec::new();
-    let mut open: Option<Line> = None;
+    let mut continued: Option<LogicalLine> = None;
     for (index, natural) in natural_lines(bytes).enumerate() {
         let (natural, is_utf8) = text::decode_lenient(natural);
         // Concatenated files can have byte-order marks in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
-        if open.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
+        if continued.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;
         }
-        let mut line = open.take().unwrap_or(Line { number: index + 1, text: String::new(), is_utf8: true });
+        let mut line =
+            continued.take().unwrap_or(LogicalLine { number: index + 1, text: String::new(), is_utf8: true });
         line.is_utf8 &= is_utf8;
         let backslashes = natural.len() - natural.trim_end_matches('\\').len();
         if backslashes % 2 == 1 {
             line.text.push_str(&natural[..natural.len() - 1]);
-            open = Some(line);
+            continued = Some(line);
         } else {
             line.text.push_str(natural);
             lines.push(line);
         }
     }
-    lines.extend(open);
+    lines.extend(continued);
     lines
 }
 
 /// Splits at the first `=`, `:` or space that is not escaped. `key = value`, `key:value` and `key value` are the same.
-fn property(Line { number: line, text, is_utf8 }: Line) -> Result<Property, String> {
+fn property(LogicalLine { number: line, text, is_utf8 }: LogicalLine) -> Result<Property, String> {
     let mut escaped = false;
     let end = text.find(|c: char| {
         let ends = !escaped && (is_space(c) || c == '=' || c == ':');
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn separators() {
+    fn equals_colon_and_whitespace_separate_key_and_value() {
         for text in ["a=b", "a:b", "a b", "a = b", "a : b", "  a\t=\tb", "a\u{c}b", "a   b"] {
             check(text, &[("a", "b")]);
         }
@@ -143,13 +144,13 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_blank_lines() {
+    fn comments_and_blank_lines_are_skipped() {
         check("# a=b\n! c=d\n\n   \n  # e=f\ng=h # not a comment", &[("g", "h # not a comment")]);
         check("# a comment goes on for one line only \\\na=b", &[("a", "b")]);
     }
 
     #[test]
-    fn continued_lines() {
+    fn continuation_lines_are_joined() {
         check("a=b,\\\n   c,\\\r\n\td", &[("a", "b,c,d")]);
         check("a\\\n=b", &[("a", "b")]);
         check("a=b\\\\\nc=d", &[("a", "b\\"), ("c", "d")]);
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes() {
+    fn escapes_are_decoded() {
         check(r"a\ b=c", &[("a b", "c")]);
         check(r"a\=b=c", &[("a=b", "c")]);
         check(r"a\:b:c", &[("a:b", "c")]);
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn line_ends_encodings_and_numbers() {
+    fn line_endings_encodings_and_line_numbers_are_handled() {
         check("a=1\r\nb=2\rc=3\n", &[("a", "1"), ("b", "2"), ("c", "3")]);
         let latin = parse(b"a=caf\xe9").unwrap();
         assert_eq!(latin[0].value, "café");

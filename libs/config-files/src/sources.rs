@@ -36,7 +36,7 @@ impl error::Error for SourceError {}
 /// # Errors
 /// A file cannot be read, or the directory has none. Applying a partial list might not be what the user intended.
 pub fn read_path(path: &Path, bytes_max: u64) -> Result<Vec<Source>, SourceError> {
-    let paths = if path.is_dir() { files(path)? } else { vec![path.to_owned()] };
+    let paths = if path.is_dir() { list_declaration_files(path)? } else { vec![path.to_owned()] };
     let mut left = bytes_max;
     let mut sources = Vec::with_capacity(paths.len());
     for path in paths {
@@ -84,26 +84,26 @@ pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
     bytes.ok_or_else(|| format!("is larger than {bytes_max} bytes"))
 }
 
-fn files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
+fn list_declaration_files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let problem = |error: io::Error| SourceError(format!("{}: {error}", directory.display()));
-    let mut files = Vec::new();
+    let mut list_declaration_files = Vec::new();
     for entry in fs::read_dir(directory).map_err(problem)? {
         let path = entry.map_err(problem)?.path();
         let has_known_extension =
             path.extension().and_then(|extension| extension.to_str()).is_some_and(|e| EXTENSIONS.contains(&e));
         // A mounted ConfigMap consists of symlinks, which `is_file` follows.
         if has_known_extension && path.is_file() {
-            files.push(path);
+            list_declaration_files.push(path);
         }
     }
-    if files.is_empty() {
+    if list_declaration_files.is_empty() {
         return Err(SourceError(format!(
             "{}: the directory contains no .yaml, .yml or .json files",
             directory.display()
         )));
     }
-    files.sort();
-    Ok(files)
+    list_declaration_files.sort();
+    Ok(list_declaration_files)
 }
 
 #[cfg(test)]
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_for_all_files_together() {
+    fn size_limit_applies_to_all_files_combined() {
         let directory = tempfile::tempdir().unwrap();
         fs::write(directory.path().join("a.yaml"), "- a").unwrap();
         fs::write(directory.path().join("b.yaml"), "- bb").unwrap();

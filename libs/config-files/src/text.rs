@@ -22,9 +22,9 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
         return Err(UNSUPPORTED_ENCODING.to_string());
     }
-    match utf16(bytes) {
+    match detect_utf16(bytes) {
         Some((order, rest)) if rest.len().is_multiple_of(2) => {
-            String::from_utf16(&units(order, rest)).map_err(|_| UNSUPPORTED_ENCODING.to_string())
+            String::from_utf16(&utf16_code_units(order, rest)).map_err(|_| UNSUPPORTED_ENCODING.to_string())
         }
         Some(_) => Err(UNSUPPORTED_ENCODING.to_string()),
         None => {
@@ -39,7 +39,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
 
 /// Whether the bytes have the byte-order mark of UTF-16, or its pattern of zeros.
 pub fn is_utf16(bytes: &[u8]) -> bool {
-    utf16(bytes).is_some()
+    detect_utf16(bytes).is_some()
 }
 
 /// Splits at LF, CRLF or CR. Strips byte-order marks from the start of each line, where concatenated files have them.
@@ -61,8 +61,8 @@ pub fn trim_trailing_blank_lines(text: &str) -> &str {
 
 /// A lenient [`decode`]: converts UTF-16 to UTF-8, and returns other content unchanged except for the byte-order mark.
 pub(crate) fn to_utf8(bytes: &[u8]) -> Cow<'_, [u8]> {
-    match utf16(bytes) {
-        Some((order, rest)) => Cow::Owned(String::from_utf16_lossy(&units(order, rest)).into_bytes()),
+    match detect_utf16(bytes) {
+        Some((order, rest)) => Cow::Owned(String::from_utf16_lossy(&utf16_code_units(order, rest)).into_bytes()),
         None => Cow::Borrowed(strip_bom(bytes)),
     }
 }
@@ -88,7 +88,7 @@ fn strip_bom(bytes: &[u8]) -> &[u8] {
 /// Detects UTF-16 and returns the byte order and the bytes after the byte-order mark. Without a mark, UTF-16 is
 /// recognized by its zero bytes: each ASCII character, including line endings, has one in the same half. Stray zeros
 /// in other text do not follow that pattern.
-fn utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
+fn detect_utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => return Some((u16::from_le_bytes, rest)),
         [0xfe, 0xff, rest @ ..] => return Some((u16::from_be_bytes, rest)),
@@ -99,10 +99,10 @@ fn utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     let (first, second) = (zeros(0), zeros(1));
     let ends_lines = |end: [u8; 2]| pairs.contains(&end) || !bytes.contains(&b'\n');
     // Comments may contain many non-ASCII characters, but the settings and the first character are ASCII.
-    let is_half = |zeros: usize, others: usize| zeros * 8 > pairs.len() && zeros > others * 8;
-    if bytes.get(1) == Some(&0) && is_half(second, first) && ends_lines([b'\n', 0]) {
+    let zeros_dominate = |zeros: usize, others: usize| zeros * 8 > pairs.len() && zeros > others * 8;
+    if bytes.get(1) == Some(&0) && zeros_dominate(second, first) && ends_lines([b'\n', 0]) {
         Some((u16::from_le_bytes, bytes))
-    } else if bytes.first() == Some(&0) && is_half(first, second) && ends_lines([0, b'\n']) {
+    } else if bytes.first() == Some(&0) && zeros_dominate(first, second) && ends_lines([0, b'\n']) {
         Some((u16::from_be_bytes, bytes))
     } else {
         None
@@ -110,7 +110,7 @@ fn utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
 }
 
 /// Drops an odd trailing byte, as appended by a tool that assumes another encoding.
-fn units(order: ByteOrder, bytes: &[u8]) -> Vec<u16> {
+fn utf16_code_units(order: ByteOrder, bytes: &[u8]) -> Vec<u16> {
     bytes.as_chunks().0.iter().copied().map(order).collect()
 }
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::keys::{self, nearest};
+use crate::keys::{self, closest_match};
 use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
 use crate::values;
@@ -85,16 +85,16 @@ pub enum ParsedTopic {
 
 /// Returns the declarations of all sources in order. A repeated topic name yields `ParsedTopic::Invalid`.
 pub fn read(sources: &[Source]) -> Vec<ParsedTopic> {
-    let mut first = BTreeMap::new();
+    let mut first_locations = BTreeMap::new();
     let mut found: Vec<ParsedTopic> = sources.iter().flat_map(|source| read_file(&source.name, &source.text)).collect();
     for found in &mut found {
         let ParsedTopic::Topic(DeclaredTopic { name, location, .. }) = found else { continue };
-        match first.get(name) {
+        match first_locations.get(name) {
             None => {
-                first.insert(name.clone(), location.clone());
+                first_locations.insert(name.clone(), location.clone());
             }
-            Some(first) => {
-                let reason = format!("already declared at {first}; the first declaration is used");
+            Some(first_locations) => {
+                let reason = format!("already declared at {first_locations}; the first declaration is used");
                 *found = ParsedTopic::Invalid { description: name.clone(), location: location.clone(), reason };
             }
         }
@@ -151,15 +151,15 @@ impl Reader<'_> {
                 let charts = std::iter::once(node).chain(entries.iter().map(|(_, chart)| chart));
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
-                    Some(off) if scalar(off, "enabled").and_then(values::parse_bool) == Some(false) => {
+                    Some(disabled) if scalar(disabled, "enabled").and_then(values::parse_bool) == Some(false) => {
                         vec![ParsedTopic::Skipped {
                             description: "provisioning.topics, because provisioning.enabled is false".into(),
-                            location: self.location_of(off),
+                            location: self.location_of(disabled),
                         }]
                     }
                     Some(provisioning) => self.provisioning(provisioning),
                     None => {
-                        let suggestion = |(key, _): &(String, Node)| nearest(key, &["kind", "topics"]);
+                        let suggestion = |(key, _): &(String, Node)| closest_match(key, &["kind", "topics"]);
                         let hint = entries
                             .iter()
                             .find_map(suggestion)
@@ -203,7 +203,7 @@ impl Reader<'_> {
         }
         for (key, value) in annotations.and_then(|annotations| keys::entries(annotations).ok()).unwrap_or_default() {
             if let Some(suggestion) =
-                nearest(key, &UNMANAGED.map(|(name, _)| name)).filter(|suggestion| suggestion != key)
+                closest_match(key, &UNMANAGED.map(|(name, _)| name)).filter(|suggestion| suggestion != key)
             {
                 return vec![self.error(
                     &description,
@@ -224,7 +224,7 @@ impl Reader<'_> {
         let is_stray = |(key, _): &&(String, Node)| {
             key != "topics"
                 && list_default(key).is_none()
-                && (normalize_key(key) == "config" || nearest(key, &LIST_KEYS).is_some())
+                && (normalize_key(key) == "config" || closest_match(key, &LIST_KEYS).is_some())
         };
         match keys::entries(node).unwrap_or_default().iter().find(is_stray) {
             Some((key, node)) => vec![self.error("the list", unknown_list_key(key, node))],
@@ -234,23 +234,23 @@ impl Reader<'_> {
 
     /// Parses `topics`, which is a list or a map by name. Partition and replica counts beside it are defaults for its
     /// topics.
-    fn list(&self, holder: &Node) -> Vec<ParsedTopic> {
-        let mut found: Vec<ParsedTopic> = match get(holder, "topics").map(|topics| &topics.value) {
+    fn list(&self, parent: &Node) -> Vec<ParsedTopic> {
+        let mut found: Vec<ParsedTopic> = match get(parent, "topics").map(|topics| &topics.value) {
             None | Some(Value::Null) => Vec::new(),
             Some(Value::List(items)) => self.native_list(items),
             Some(Value::Map(topics)) => self.native_map(topics),
-            Some(Value::Text(_)) => return vec![self.invalid(holder, "topics", "expected a list or a map of topics")],
+            Some(Value::Text(_)) => return vec![self.invalid(parent, "topics", "expected a list or a map of topics")],
         };
-        let Value::Map(entries) = &holder.value else { return found };
+        let Value::Map(entries) = &parent.value else { return found };
         for (key, node) in entries {
-            let Some(canonical_key) = list_default(key).filter(|_| node.value != Value::Null) else { continue };
-            let number: i16 = match text_of(node).map_or(Err("expected a number".into()), count) {
+            let Some(default_kind) = list_default(key).filter(|_| node.value != Value::Null) else { continue };
+            let number: i16 = match text_of(node).map_or(Err("expected a number".into()), parse_count) {
                 Ok(number) => number,
                 Err(reason) => return vec![self.invalid(node, key, &reason)],
             };
             for found in &mut found {
                 let ParsedTopic::Topic(topic) = found else { continue };
-                match canonical_key {
+                match default_kind {
                     ListDefault::Partitions => topic.partitions = topic.partitions.or(Some(number.into())),
                     ListDefault::Replicas => topic.replicas = topic.replicas.or(Some(number)),
                 }
@@ -345,11 +345,11 @@ impl Reader<'_> {
             }
             match (canonical_key, &node.value) {
                 (_, Value::Null) => {}
-                ("partitions", Value::Text(text)) => topic.partitions = Some(count(text).map_err(problem)?),
-                ("replicas", Value::Text(text)) => topic.replicas = Some(count(text).map_err(problem)?),
+                ("partitions", Value::Text(text)) => topic.partitions = Some(parse_count(text).map_err(problem)?),
+                ("replicas", Value::Text(text)) => topic.replicas = Some(parse_count(text).map_err(problem)?),
                 ("config", Value::Map(settings)) => topic.config = config(settings)?,
                 ("config", Value::List(settings)) if name_key == "name" => {
-                    let pairs: Option<Vec<_>> = settings.iter().map(pair).collect();
+                    let pairs: Option<Vec<_>> = settings.iter().map(parse_setting_pair).collect();
                     let pairs = pairs.ok_or_else(|| {
                         problem("expected a list of name and value pairs, or of name=value strings".into())
                     })?;
@@ -449,7 +449,7 @@ fn list_default(key: &str) -> Option<ListDefault> {
 }
 
 /// A setting as an item of a list: `{name: retention.ms, value: 1000}`, or `retention.ms=1000`.
-fn pair(node: &Node) -> Option<(String, Node)> {
+fn parse_setting_pair(node: &Node) -> Option<(String, Node)> {
     if let Some((name, value)) = text_of(node).and_then(|text| text.split_once('=')) {
         return Some((name.trim().into(), Node::new(node.line, Value::Text(value.into()))));
     }
@@ -460,7 +460,7 @@ fn pair(node: &Node) -> Option<(String, Node)> {
     text_of(name).filter(|_| entries.len() == 2).map(|name| (name.into(), value.clone()))
 }
 
-fn count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
+fn parse_count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
     let number = values::parse_integer(text).filter(|number| *number >= 1);
     number
         .and_then(|number| number.try_into().ok())

@@ -27,7 +27,7 @@ const KAFKA_USER: Resource = Resource {
 const SPEC_KEYS: [&str; 4] = ["authentication", "authorization", "quotas", "template"];
 const QUOTA_KEYS: [&str; 4] = ["producerByteRate", "consumerByteRate", "requestPercentage", "controllerMutationRate"];
 /// Kafka's names for [`QUOTA_KEYS`], in the same order.
-const QUOTAS: [&str; 4] =
+const KAFKA_QUOTA_NAMES: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];
 const SECRET_KEYS: [&str; 7] = ["apiVersion", "kind", "metadata", "type", "immutable", "data", "stringData"];
 const LIST_DEPTH_MAX: usize = 4;
@@ -42,7 +42,7 @@ pub struct DeclaredUser {
     /// The authentication method.
     pub authentication: DeclaredAuthentication,
     /// The user's ACLs. `None` if the file has no `authorization` section.
-    pub rules: Option<Vec<DeclaredAcl>>,
+    pub acls: Option<Vec<DeclaredAcl>>,
     /// Quotas by their Kafka names. `None` if the file has no `quotas` section.
     pub quotas: Option<BTreeMap<&'static str, f64>>,
 }
@@ -86,7 +86,7 @@ pub struct DeclaredAcl {
     /// The location of the rule.
     pub location: SourceLocation,
     /// The resource type: topic, group, cluster or transactionalId.
-    pub kind: String,
+    pub resource_type: String,
     /// The resource name. Empty for the cluster.
     pub name: String,
     /// Whether `name` is a prefix pattern.
@@ -104,12 +104,12 @@ pub type ParsedUser = Result<DeclaredUser, (SourceLocation, String)>;
 
 /// Returns the users of all sources in order. Other Kubernetes objects are skipped.
 pub fn read_users(sources: &[Source]) -> Vec<ParsedUser> {
-    let read: Vec<_> = sources.iter().map(|source| (&source.name, yaml::documents(&source.text))).collect();
-    let documents = read.iter().filter_map(|(_, documents)| documents.as_ref().ok()).flatten();
+    let parsed_sources: Vec<_> = sources.iter().map(|source| (&source.name, yaml::documents(&source.text))).collect();
+    let documents = parsed_sources.iter().filter_map(|(_, documents)| documents.as_ref().ok()).flatten();
     let mut secrets = Vec::new();
     documents.for_each(|document| collect_secrets(document, 0, &mut secrets));
     let mut found = Vec::new();
-    for (name, documents) in &read {
+    for (name, documents) in &parsed_sources {
         let reader = Reader { file: name, secrets: &secrets };
         match documents {
             Ok(documents) => documents.iter().for_each(|document| reader.document(document, 0, &mut found)),
@@ -119,14 +119,16 @@ pub fn read_users(sources: &[Source]) -> Vec<ParsedUser> {
         }
     }
     // A second declaration would silently remove the rules of the first.
-    let mut first = BTreeMap::new();
+    let mut first_locations = BTreeMap::new();
     for found in &mut found {
         let Ok(DeclaredUser { name, location, authentication, .. }) = found else { continue };
         let principal =
             if *authentication == DeclaredAuthentication::Certificate { format!("CN={name}") } else { name.clone() };
-        match first.get(&principal) {
-            Some(first) => *found = Err((location.clone(), format!("{name} is already declared at {first}"))),
-            None => drop(first.insert(principal, location.clone())),
+        match first_locations.get(&principal) {
+            Some(first_locations) => {
+                *found = Err((location.clone(), format!("{name} is already declared at {first_locations}")))
+            }
+            None => drop(first_locations.insert(principal, location.clone())),
         }
     }
     found
@@ -162,13 +164,13 @@ impl Reader<'_> {
     fn user(&self, node: &Node) -> Result<DeclaredUser, LineError> {
         let name = object_name(node).trim();
         if name.is_empty() {
-            return Err(problem(node, "the name is missing"));
+            return Err(error_at(node, "the name is missing"));
         }
         let mut user = DeclaredUser {
             name: name.into(),
             location: self.location_of(node.line),
             authentication: DeclaredAuthentication::Unspecified,
-            rules: None,
+            acls: None,
             quotas: None,
         };
         let Some(spec) = get(node, "spec") else { return Ok(user) };
@@ -176,7 +178,7 @@ impl Reader<'_> {
         if let Some(node) = get(spec, "authentication") {
             user.authentication = self.authentication(node)?;
         }
-        user.rules = get(spec, "authorization").map(|node| self.rules(node)).transpose()?;
+        user.acls = get(spec, "authorization").map(|node| self.acls(node)).transpose()?;
         user.quotas = get(spec, "quotas").map(quotas).transpose()?;
         // The template shapes the Secret that Strimzi would create; it is checked for keys that were indented into it.
         if let Some(secret) = sole_value(get(spec, "template"), "secret")? {
@@ -193,28 +195,29 @@ impl Reader<'_> {
             (Some("scram-sha-512"), Some(password)) => self.password(password),
             (Some("tls" | "tls-external"), None) => Ok(DeclaredAuthentication::Certificate),
             (Some("tls" | "tls-external"), Some(password)) => {
-                Err(problem(password, "password: allowed only with type scram-sha-512"))
+                Err(error_at(password, "password: allowed only with type scram-sha-512"))
             }
-            _ => Err(problem(node, "authentication: type must be scram-sha-512, tls or tls-external")),
+            _ => Err(error_at(node, "authentication: type must be scram-sha-512, tls or tls-external")),
         }
     }
 
     fn password(&self, node: &Node) -> Result<DeclaredAuthentication, LineError> {
         let incomplete =
-            || problem(node, "password: expected valueFrom.secretKeyRef with the name and key of a Secret");
+            || error_at(node, "password: expected valueFrom.secretKeyRef with the name and key of a Secret");
         if text_of(node).is_some() {
             return Err(incomplete());
         }
         let reference = sole_value(sole_value(Some(node), "valueFrom")?, "secretKeyRef")?.ok_or_else(incomplete)?;
         check(reference, &["name", "key", "optional"])?;
-        let (name, key) = text(reference, "name")?.zip(text(reference, "key")?).ok_or_else(incomplete)?;
+        let (name, key) =
+            optional_scalar(reference, "name")?.zip(optional_scalar(reference, "key")?).ok_or_else(incomplete)?;
         // Kubernetes keeps the last Secret of a name, and prefers `stringData` to `data`.
         let Some(secret) = self.secrets.iter().rev().find(|secret| object_name(secret) == name) else {
             return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
         // The key itself is not quoted: a line that lost its indentation may hold a password.
         keys::check(secret, &SECRET_KEYS, &[]).map_err(|LineError { line, .. }| {
-            problem(
+            error_at(
                 node,
                 &format!("the Secret {name} has an unknown key on line {line} (expected {})", SECRET_KEYS.join(", ")),
             )
@@ -225,54 +228,55 @@ impl Reader<'_> {
         Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password })
     }
 
-    fn rules(&self, node: &Node) -> Result<Vec<DeclaredAcl>, LineError> {
+    fn acls(&self, node: &Node) -> Result<Vec<DeclaredAcl>, LineError> {
         check(node, &["type", "acls"])?;
         if scalar(node, "type") != Some("simple") {
-            return Err(problem(node, "authorization: type must be simple"));
+            return Err(error_at(node, "authorization: type must be simple"));
         }
         match get(node, "acls").map(|acls| &acls.value) {
             None | Some(Value::Null) => Ok(Vec::new()),
-            Some(Value::List(items)) => items.iter().map(|item| self.rule(item)).collect(),
-            Some(_) => Err(problem(node, "acls: expected a list of ACL rules")),
+            Some(Value::List(items)) => items.iter().map(|item| self.acl(item)).collect(),
+            Some(_) => Err(error_at(node, "acls: expected a list of ACL rules")),
         }
     }
 
-    fn rule(&self, node: &Node) -> Result<DeclaredAcl, LineError> {
+    fn acl(&self, node: &Node) -> Result<DeclaredAcl, LineError> {
         check(node, &["resource", "operation", "operations", "host", "type"])?;
-        let resource = get(node, "resource").ok_or_else(|| problem(node, "an ACL rule requires a resource"))?;
+        let resource = get(node, "resource").ok_or_else(|| error_at(node, "an ACL rule requires a resource"))?;
         check(resource, &["type", "name", "patternType"])?;
-        let kind = text(resource, "type")?.unwrap_or_default();
-        let name = text(resource, "name")?.unwrap_or_default();
+        let kind = optional_scalar(resource, "type")?.unwrap_or_default();
+        let name = optional_scalar(resource, "name")?.unwrap_or_default();
         if !["topic", "group", "cluster", "transactionalId"].contains(&kind) {
-            return Err(problem(resource, "resource: type must be topic, group, cluster or transactionalId"));
+            return Err(error_at(resource, "resource: type must be topic, group, cluster or transactionalId"));
         }
         if name.is_empty() && kind != "cluster" {
-            return Err(problem(resource, "resource: the name is missing"));
+            return Err(error_at(resource, "resource: the name is missing"));
         }
-        let is_prefix = match text(resource, "patternType")? {
+        let is_prefix = match optional_scalar(resource, "patternType")? {
             None | Some("literal") => false,
             Some("prefix") => true,
             Some(other) => {
-                return Err(problem(resource, &format!("patternType: expected literal or prefix, not {other}")));
+                return Err(error_at(resource, &format!("patternType: expected literal or prefix, not {other}")));
             }
         };
-        let denies = match text(node, "type")? {
+        let denies = match optional_scalar(node, "type")? {
             None | Some("allow") => false,
             Some("deny") => true,
-            Some(other) => return Err(problem(node, &format!("type: expected allow or deny, not {other}"))),
+            Some(other) => return Err(error_at(node, &format!("type: expected allow or deny, not {other}"))),
         };
         let listed = match get(node, "operations").map(|operations| &operations.value) {
             None | Some(Value::Null) => Some(Vec::new()),
             Some(Value::List(items)) => items.iter().map(text_of).collect(),
             Some(_) => None,
         };
-        let listed = listed.ok_or_else(|| problem(node, "operations: expected a list of operation names"))?;
-        let operations: Vec<String> = text(node, "operation")?.into_iter().chain(listed).map(str::to_owned).collect();
+        let listed = listed.ok_or_else(|| error_at(node, "operations: expected a list of operation names"))?;
+        let operations: Vec<String> =
+            optional_scalar(node, "operation")?.into_iter().chain(listed).map(str::to_owned).collect();
         if operations.is_empty() {
-            return Err(problem(node, "an ACL rule requires operations"));
+            return Err(error_at(node, "an ACL rule requires operations"));
         }
-        let (location, host) = (self.location_of(node.line), text(node, "host")?.unwrap_or("*").into());
-        Ok(DeclaredAcl { location, kind: kind.into(), name: name.into(), is_prefix, operations, host, denies })
+        let (location, host) = (self.location_of(node.line), optional_scalar(node, "host")?.unwrap_or("*").into());
+        Ok(DeclaredAcl { location, resource_type: kind.into(), name: name.into(), is_prefix, operations, host, denies })
     }
 
     fn location_of(&self, line: usize) -> SourceLocation {
@@ -283,11 +287,11 @@ impl Reader<'_> {
 fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, LineError> {
     check(node, &QUOTA_KEYS)?;
     let mut quotas = BTreeMap::new();
-    for (key, name) in QUOTA_KEYS.into_iter().zip(QUOTAS) {
+    for (key, name) in QUOTA_KEYS.into_iter().zip(KAFKA_QUOTA_NAMES) {
         let Some(node) = get(node, key) else { continue };
         let limit = text_of(node).and_then(|text| text.parse().ok());
         let limit = limit.filter(|limit: &f64| limit.is_finite() && *limit > 0.0);
-        quotas.insert(name, limit.ok_or_else(|| problem(node, &format!("{key}: expected a number greater than 0")))?);
+        quotas.insert(name, limit.ok_or_else(|| error_at(node, &format!("{key}: expected a number greater than 0")))?);
     }
     Ok(quotas)
 }
@@ -302,7 +306,7 @@ fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>,
 }
 
 /// An optional scalar. A list or a map must not count as absent: the default, such as any host, may grant more.
-fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
+fn optional_scalar<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     match get(node, key) {
         Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {
             Err(LineError::new(value.key_line, format!("{key}: expected a single value")))
@@ -311,7 +315,7 @@ fn text<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     }
 }
 
-fn problem(node: &Node, reason: &str) -> LineError {
+fn error_at(node: &Node, reason: &str) -> LineError {
     LineError::new(node.line, reason.into())
 }
 
@@ -347,12 +351,12 @@ spec:
         let found = read(&format!("{HEAD}{spec}---\nkind: Secret\napiVersion: v1\n"));
         let [Ok(user)] = &found[..] else { panic!("{found:?}") };
         assert_eq!((user.name.as_str(), &user.authentication), ("my-user", &DeclaredAuthentication::Certificate));
-        let rules = user.rules.as_ref().unwrap();
+        let rules = user.acls.as_ref().unwrap();
         assert_eq!(
             (rules[0].is_prefix, rules[0].operations.join(","), rules[0].denies),
             (true, "Describe,Read".into(), false)
         );
-        assert_eq!((rules[1].kind.as_str(), rules[1].denies, rules[1].host.as_str()), ("cluster", true, "*"));
+        assert_eq!((rules[1].resource_type.as_str(), rules[1].denies, rules[1].host.as_str()), ("cluster", true, "*"));
         let quotas = user.quotas.as_ref().unwrap();
         assert_eq!((quotas["producer_byte_rate"], quotas["request_percentage"]), (1_048_576.0, 55.5));
     }

@@ -56,8 +56,8 @@ pub fn canonical(name: &str, text: &str) -> Result<String, String> {
     let value = match ValueType::of_setting(name) {
         ValueType::Flag => parse_bool(text).map(|value| value.to_string()),
         ValueType::Integer => number(parse_integer(text)),
-        ValueType::Bytes => number(parse_integer(text).or(bytes(text)?)),
-        ValueType::Time => number(parse_integer(text).or_else(|| time_ms(text))),
+        ValueType::Bytes => number(parse_integer(text).or(parse_size_bytes(text)?)),
+        ValueType::Time => number(parse_integer(text).or_else(|| parse_duration_ms(text))),
         ValueType::Ratio => ratio(text).map(|ratio| ratio.to_string()),
         ValueType::List => Some(list_items(text).collect::<Vec<_>>().join(",")),
         ValueType::Text => None,
@@ -133,7 +133,7 @@ fn ratio(text: &str) -> Option<f64> {
 }
 
 /// Parses a size such as `64Mi`, `64MiB` or `1.5 GiB`.
-fn bytes(text: &str) -> Result<Option<i64>, String> {
+fn parse_size_bytes(text: &str) -> Result<Option<i64>, String> {
     const UNITS: [(char, u32); 4] = [('k', 10), ('m', 20), ('g', 30), ('t', 40)];
     let (number, unit) = split_unit(text);
     let lower = unit.to_ascii_lowercase();
@@ -154,7 +154,7 @@ fn bytes(text: &str) -> Result<Option<i64>, String> {
 }
 
 /// Parses a duration such as `7d`, `12h`, `30m`, `45s`, `500ms`, `7 days` or `1h30m`.
-fn time_ms(text: &str) -> Option<i64> {
+fn parse_duration_ms(text: &str) -> Option<i64> {
     let (mut rest, mut sum) = (text.trim(), 0_i64);
     loop {
         let unit_at = rest.find(|c: char| c.is_ascii_alphabetic())?;

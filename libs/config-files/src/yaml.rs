@@ -190,7 +190,7 @@ impl Builder {
                     Err(yaml_error(line, format!("an alias nests lists and maps more than {DEPTH_MAX} levels deep")))
                 }
                 Some(node) => {
-                    self.count_nodes(count(&node), line)?;
+                    self.count_nodes(expanded_node_count(&node), line)?;
                     self.add(Node::new(line, node.value), 0)
                 }
                 None => Err(yaml_error(line, "an alias refers to an anchor that contains it")),
@@ -214,8 +214,8 @@ impl Builder {
 
     fn count_nodes(&mut self, nodes: usize, line: usize) -> Result<(), LineError> {
         self.nodes += nodes;
-        let is_too_much = self.nodes > NODES_MAX;
-        if is_too_much {
+        let exceeds_limit = self.nodes > NODES_MAX;
+        if exceeds_limit {
             Err(yaml_error(line, format!("the file contains more than {NODES_MAX} values")))
         } else {
             Ok(())
@@ -258,12 +258,14 @@ fn depth(node: &Node) -> usize {
 }
 
 /// Returns the number of nodes that an alias to `node` adds.
-fn count(node: &Node) -> usize {
+fn expanded_node_count(node: &Node) -> usize {
     1 + match &node.value {
         Value::Null => 0,
         Value::Text(text) => text.len() / NODE_BYTES,
-        Value::List(items) => items.iter().map(count).sum(),
-        Value::Map(entries) => entries.iter().map(|(key, node)| key.len() / NODE_BYTES + count(node)).sum(),
+        Value::List(items) => items.iter().map(expanded_node_count).sum(),
+        Value::Map(entries) => {
+            entries.iter().map(|(key, node)| key.len() / NODE_BYTES + expanded_node_count(node)).sum()
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use crate::socket::{DeadlineSocket, connect};
 use crate::{Authorization, HttpError, HttpProxy, HttpUrl, blocking};
 
 const REDIRECTS_MAX: usize = 3;
-/// The length at which a refused redirect's target is truncated in the error.
+/// The length at which a rejected redirect's target is truncated in the error.
 const LOCATION_MAX_CHARS: usize = 100;
 /// Limit for a proxy's response to CONNECT.
 const TUNNEL_RESPONSE_MAX_BYTES: u64 = 64 << 10;
@@ -163,7 +163,7 @@ impl Client {
     ) -> io::Result<Response<Vec<u8>>> {
         let (host, port) = proxy.map_or((url.host.as_str(), url.port), |proxy| (proxy.host.as_str(), proxy.port));
         if !url.is_tls {
-            let request = build(url, proxy, request)?;
+            let request = build_request(url, proxy, request)?;
             return blocking::exchange(&mut connect(host, port, self.deadline)?, request, self.max_bytes);
         }
         let tls = self.tls.as_ref().ok_or_else(|| io::Error::other("TLS is not configured for this URL"))?;
@@ -173,7 +173,7 @@ impl Client {
         if let Some(proxy) = proxy {
             open_tunnel(&mut socket, url, proxy)?;
         }
-        blocking::exchange(&mut StreamOwned::new(session, socket), build(url, None, request)?, self.max_bytes)
+        blocking::exchange(&mut StreamOwned::new(session, socket), build_request(url, None, request)?, self.max_bytes)
     }
 }
 
@@ -185,7 +185,7 @@ fn printable_location(location: &HeaderValue) -> String {
 }
 
 /// With a `proxy`, builds the form that a forward proxy expects: an absolute URL, and the proxy's credentials.
-fn build(url: &HttpUrl, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
+fn build_request(url: &HttpUrl, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
     let origin = proxy.map(|_| url.origin()).unwrap_or_default();
     let mut builder = Request::builder()
         .method(request.method)

@@ -141,7 +141,7 @@ fn a_request_body_is_repeated_only_for_307_and_308_within_its_origin() {
 }
 
 #[test]
-fn a_confined_request_stays_below_its_url() {
+fn http_request_within_rejects_redirects_outside_its_base_url() {
     let (address, _requests) = server(vec![redirect(302, "b"), OK.into(), redirect(302, "../elsewhere")]);
     let target_url = target_url(&format!("http://{address}/connect"), None);
     let request = HttpRequest::get("/connect/a");

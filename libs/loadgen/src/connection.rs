@@ -61,14 +61,14 @@ impl RawConnection {
         self.reconnect_at.is_some_and(|at| Instant::now() >= at)
     }
 
-    /// Polls for readability, and also for writability if `to_write` is set.
+    /// Polls for readability, and also for writability if `wants_write` is set.
     pub(crate) fn poll_ready(
         &mut self,
         context: &mut Context<'_>,
-        to_write: bool,
+        wants_write: bool,
     ) -> Poll<Result<(), ConnectionError>> {
         let read = self.socket.poll_readable(context);
-        let write = if to_write { self.socket.poll_writable(context) } else { Poll::Pending };
+        let write = if wants_write { self.socket.poll_writable(context) } else { Poll::Pending };
         match (read, write) {
             (Poll::Ready(Err(_)), _) | (_, Poll::Ready(Err(_))) => Poll::Ready(Err(CLOSED)),
             (Poll::Pending, Poll::Pending) => Poll::Pending,
@@ -120,8 +120,8 @@ impl RawConnection {
                 }
             }
             loop {
-                if let Some(next_frame) = self.next_frame()? {
-                    return Ok(next_frame);
+                if let Some(frame) = self.next_frame()? {
+                    return Ok(frame);
                 }
                 poll_fn(|context| self.socket.poll_readable(context)).await.map_err(|_| CLOSED)?;
                 self.read()?;

@@ -23,6 +23,6 @@ pub enum LoadError {
 }
 
 /// Returns a connection task's result, or an error if the task panicked or was cancelled.
-pub(crate) fn flatten_join_result<T>(ended: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
-    ended.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
+pub(crate) fn flatten_join_result<T>(join_result: Result<Result<T, LoadError>, JoinError>) -> Result<T, LoadError> {
+    join_result.unwrap_or_else(|error| Err(LoadError::Workload(format!("a connection task failed: {error}"))))
 }

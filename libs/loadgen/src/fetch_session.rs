@@ -43,9 +43,11 @@ impl FetchSession {
         }
         let is_new = |position: &&FetchPosition| self.cached_offsets.get(&position.partition) != Some(&position.offset);
         let changed: Vec<FetchPosition> = positions.iter().filter(is_new).copied().collect();
-        let now: BTreeMap<i32, i64> = positions.iter().map(|position| (position.partition, position.offset)).collect();
-        let forgotten = self.cached_offsets.keys().filter(|partition| !now.contains_key(partition)).copied().collect();
-        self.cached_offsets = now;
+        let current_offsets: BTreeMap<i32, i64> =
+            positions.iter().map(|position| (position.partition, position.offset)).collect();
+        let forgotten =
+            self.cached_offsets.keys().filter(|partition| !current_offsets.contains_key(partition)).copied().collect();
+        self.cached_offsets = current_offsets;
         SessionRequest { session_id: self.id, session_epoch: self.epoch, positions: changed, forgotten }
     }
 

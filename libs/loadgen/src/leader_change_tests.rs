@@ -65,7 +65,7 @@ impl MockCluster {
         usize::from(partition == MOVING_PARTITION && has_moved)
     }
 
-    fn code(&self, broker: usize, partition: i32) -> ErrorCode {
+    fn error_code(&self, broker: usize, partition: i32) -> ErrorCode {
         if self.leader(partition) == broker { ErrorCode::NONE } else { ErrorCode::NOT_LEADER_OR_FOLLOWER }
     }
 
@@ -110,7 +110,7 @@ impl MockCluster {
 
     fn produce(&self, broker: usize, request: &ProduceRequest) -> ProduceResponse {
         let index = request.topic_data[0].partition_data[0].index;
-        let error_code = self.code(broker, index);
+        let error_code = self.error_code(broker, index);
         self.served.lock().unwrap()[broker] += 1;
         let partition = PartitionProduceResponse { index, error_code, ..Default::default() };
         let topic = TopicProduceResponse { partition_responses: vec![partition], ..Default::default() };
@@ -122,7 +122,7 @@ impl MockCluster {
         let mut partitions = Vec::new();
         for wanted in request.topics.iter().flat_map(|topic| &topic.partitions) {
             let mut data = PartitionData { partition_index: wanted.partition, ..Default::default() };
-            data.error_code = self.code(broker, wanted.partition);
+            data.error_code = self.error_code(broker, wanted.partition);
             if data.error_code.is_none() && wanted.fetch_offset < BACKLOG {
                 let mut builder = BatchBuilder::new(wanted.fetch_offset);
                 builder.append(7, None, Some(b"value"), &[]);
@@ -137,15 +137,15 @@ impl MockCluster {
 }
 
 fn versions() -> ApiVersionsResponse {
-    fn row<R: Request>(version: i16) -> ApiVersion {
+    fn api_version<R: Request>(version: i16) -> ApiVersion {
         ApiVersion { api_key: R::KEY, min_version: 1.min(version), max_version: version }
     }
     let api_keys = vec![
-        row::<ApiVersionsRequest>(0),
-        row::<MetadataRequest>(4),
-        row::<ListOffsetsRequest>(2),
-        row::<ProduceRequest>(8),
-        row::<FetchRequest>(11),
+        api_version::<ApiVersionsRequest>(0),
+        api_version::<MetadataRequest>(4),
+        api_version::<ListOffsetsRequest>(2),
+        api_version::<ProduceRequest>(8),
+        api_version::<FetchRequest>(11),
     ];
     ApiVersionsResponse { api_keys, ..Default::default() }
 }
@@ -200,12 +200,12 @@ async fn records_rejected_by_old_leader_are_resent_to_new_leader() {
     let mut report = |_: &Progress| ();
     let never = std::future::pending();
     let summary = run(&cluster.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
-    let side = summary.produced.unwrap();
-    assert_eq!((side.records, side.error_count()), (RECORDS, 0), "{:?}", side.errors);
+    let client_summary = summary.produced.unwrap();
+    assert_eq!((client_summary.records, client_summary.error_count()), (RECORDS, 0), "{:?}", client_summary.errors);
     let served = *cluster.served.lock().unwrap();
-    assert!(side.moved > 0 && served[1] > 100, "{} moved, {served:?} served", side.moved);
+    assert!(client_summary.retried > 0 && served[1] > 100, "{} moved, {served:?} served", client_summary.retried);
     // The latency of the rejected records includes the wait for the new leader.
-    assert!(side.latency.max > 50.0, "{:?}", side.latency);
+    assert!(client_summary.latency.max > 50.0, "{:?}", client_summary.latency);
 }
 
 #[tokio::test]
@@ -216,7 +216,7 @@ async fn consumer_follows_partition_to_new_leader() {
         consumers: 1,
         start: StartPosition::Earliest,
         joins_group: false,
-        fetching: FetchSettings::default(),
+        fetch_settings: FetchSettings::default(),
         backlog_bytes: 0,
         repeats: false,
     };
@@ -224,7 +224,12 @@ async fn consumer_follows_partition_to_new_leader() {
     let mut report = |_: &Progress| ();
     let never = std::future::pending();
     let summary = run(&cluster.addresses[0].to_string(), &workload, &mut report, never).await.unwrap();
-    let side = summary.consumed.unwrap();
-    assert_eq!((side.records, side.error_count()), (3 * BACKLOG as u64, 0), "{:?}", side.errors);
+    let client_summary = summary.consumed.unwrap();
+    assert_eq!(
+        (client_summary.records, client_summary.error_count()),
+        (3 * BACKLOG as u64, 0),
+        "{:?}",
+        client_summary.errors
+    );
     assert!(cluster.served.lock().unwrap()[1] > 100);
 }

@@ -17,9 +17,9 @@ mod clock;
 mod connection;
 mod error;
 mod fetch_session;
+mod group_member;
 #[cfg(test)]
 mod leader_change_tests;
-mod member;
 mod openmessaging;
 mod payload;
 mod produce_encoder;

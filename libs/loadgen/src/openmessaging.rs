@@ -133,7 +133,7 @@ impl OpenMessagingWorkload {
             consumers: self.consumer_per_subscription,
             start: StartPosition::Latest,
             joins_group: false,
-            fetching: FetchSettings::default(),
+            fetch_settings: FetchSettings::default(),
             backlog_bytes: (self.consumer_backlog_size_gb * GIB) as u64,
             repeats: false,
         };

@@ -17,7 +17,7 @@ pub(crate) struct ValuePool {
 }
 
 impl ValuePool {
-    /// `seed` determines the random bytes. With a `run_marker`, each value starts with the mark and its record's due time.
+    /// `seed` determines the random bytes. With a `run_marker`, each value starts with it and the record's due time.
     pub(crate) fn new(values: &Values, seed: u64, run_marker: Option<[u8; 8]>) -> ValuePool {
         let mut random = XorShift::new(seed);
         let pool = match values {
@@ -66,7 +66,7 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Distributes the keys over one connection's `partitions`, out of `count` in the topic. Removes the partitions
+    /// Distributes the keys over one connection's `partitions`, of `partition_count` in total. Removes the partitions
     /// that no key maps to.
     ///
     /// # Errors
@@ -74,7 +74,7 @@ impl Keys {
     pub(crate) fn distribute(
         produce: &ProducerSettings,
         partitions: &mut Vec<i32>,
-        count: i32,
+        partition_count: i32,
     ) -> Result<Option<Keys>, LoadError> {
         if produce.keys == 0 {
             return Ok(None);
@@ -82,7 +82,7 @@ impl Keys {
         let mut by_partition = vec![Vec::new(); partitions.len()];
         for number in 0..produce.keys {
             let key = format!("key-{number:08}").into_bytes();
-            let partition = partition_for_key(&key, count);
+            let partition = partition_for_key(&key, partition_count);
             if let Some(index) = partitions.iter().position(|candidate| *candidate == partition) {
                 by_partition[index].push(key);
             }

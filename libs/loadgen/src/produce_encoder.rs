@@ -40,7 +40,7 @@ pub(crate) struct ProduceSettings {
 pub(crate) struct ProduceEncoder {
     settings: ProduceSettings,
     partitions: Vec<i32>,
-    payloads: ValuePool,
+    value_pool: ValuePool,
     keys: Option<Keys>,
     producer: Option<ProducerIdAndEpoch>,
     /// The next sequence number of each partition.
@@ -53,8 +53,8 @@ pub(crate) struct ProduceEncoder {
 /// The positions of the fields that change between requests.
 struct Template {
     count: u32,
-    partition_at: usize,
-    batch_at: usize,
+    partition_position: usize,
+    batch_position: usize,
     due_time_positions: Vec<usize>,
 }
 
@@ -62,14 +62,14 @@ impl ProduceEncoder {
     pub(crate) fn new(
         settings: ProduceSettings,
         partitions: Vec<i32>,
-        payloads: ValuePool,
+        value_pool: ValuePool,
         keys: Option<Keys>,
     ) -> ProduceEncoder {
         let sequences = vec![0; partitions.len()];
         ProduceEncoder {
             settings,
             partitions,
-            payloads,
+            value_pool,
             keys,
             producer: None,
             sequences,
@@ -129,7 +129,7 @@ impl ProduceEncoder {
         let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
         for time in due.times() {
             let key = self.keys.as_mut().and_then(|keys| keys.next(partition_index));
-            builder.append(timestamp_ms, key, Some(self.payloads.next(time)), &[]);
+            builder.append(timestamp_ms, key, Some(self.value_pool.next(time)), &[]);
         }
         let batch = builder.build().freeze();
         self.write_frame(partition_index, batch.clone());
@@ -160,30 +160,30 @@ impl ProduceEncoder {
         // The batch ends the request, except that flexible versions add three empty tagged-field sections.
         let ends = [0, 3].map(|tail| self.frame.len() - tail);
         let end = ends.into_iter().find(|end| self.frame[..*end].ends_with(batch)).expect("the batch is in its frame");
-        let batch_at = end - batch.len();
+        let batch_position = end - batch.len();
         let size_bytes = if ends[0] == end { 4 } else { uvarint_bytes(batch.len() + 1) };
         let mut due_time_positions = Vec::new();
-        if let Some(run_marker) = self.payloads.run_marker() {
+        if let Some(run_marker) = self.value_pool.run_marker() {
             let found = self.frame.windows(run_marker.len()).enumerate().filter(|(_, window)| *window == run_marker);
             due_time_positions.extend(found.map(|(at, _)| at + run_marker.len()));
         }
-        Template { count, partition_at: batch_at - size_bytes - 4, batch_at, due_time_positions }
+        Template { count, partition_position: batch_position - size_bytes - 4, batch_position, due_time_positions }
     }
 
     fn patch(&mut self, partition_index: usize, due: &DueBatch, sequence: i32) {
         let Some(template) = &self.template else { return };
         let frame = &mut self.frame;
-        let at = template.partition_at;
+        let at = template.partition_position;
         frame[at..at + 4].copy_from_slice(&self.partitions[partition_index].to_be_bytes());
         for (at, time) in template.due_time_positions.iter().zip(due.times()) {
             frame[*at..at + 8].copy_from_slice(&time.to_be_bytes());
         }
         let is_idempotent = self.producer.is_some();
         if is_idempotent {
-            patch::set_base_sequence(&mut frame[template.batch_at..], sequence);
+            patch::set_base_sequence(&mut frame[template.batch_position..], sequence);
         }
         if is_idempotent || !template.due_time_positions.is_empty() {
-            patch::renew_crc(&mut frame[template.batch_at..]);
+            patch::renew_crc(&mut frame[template.batch_position..]);
         }
     }
 }
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn uvarint_sizes_and_sequence_wraparound() {
+    fn uvarint_size_is_correct_and_sequence_wraps_to_zero() {
         assert_eq!([0, 127, 128, 16_383, 16_384, 2_097_152].map(uvarint_bytes), [1, 1, 2, 2, 3, 4]);
         assert_eq!(sequence_after(i32::MAX, 1), 0);
     }

@@ -49,8 +49,8 @@ impl TargetRate {
 /// The total records produced, and consumed per group.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
-    pub(crate) written: f64,
-    pub(crate) read: f64,
+    pub(crate) produced: f64,
+    pub(crate) consumed: f64,
 }
 
 /// The state of the search.
@@ -80,8 +80,8 @@ impl RateSearch {
 
     /// Evaluates the last period, which took `seconds`, and returns the next rate.
     pub(crate) fn next(&mut self, now: Totals, seconds: f64) -> f64 {
-        let written = (now.written - self.last.written) / seconds;
-        let (lag, previous_lag) = (now.written - now.read, self.last.written - self.last.read);
+        let written = (now.produced - self.last.produced) / seconds;
+        let (lag, previous_lag) = (now.produced - now.consumed, self.last.produced - self.last.consumed);
         let falls_behind = (lag - previous_lag) / seconds > (1.0 - SUSTAINED_FRACTION) * self.rate;
         let keeps_up = lag <= MAX_LAG_RECORDS || (!falls_behind && lag <= self.rate * MAX_LAG_SECONDS);
         self.last = now;
@@ -93,7 +93,7 @@ impl RateSearch {
             }
         }
         self.is_draining = !keeps_up;
-        self.rate = if self.is_draining { self.base() * DRAIN_FRACTION } else { self.next_rate() }.max(RATE_MIN);
+        self.rate = if self.is_draining { self.base_rate() * DRAIN_FRACTION } else { self.next_rate() }.max(RATE_MIN);
         self.rate
     }
 
@@ -103,7 +103,7 @@ impl RateSearch {
             self.steady_periods += 1;
             if self.steady_periods >= STEADY_PERIODS {
                 self.steady_periods = 0;
-                self.failed = Some(self.base() * REOPEN_FACTOR);
+                self.failed = Some(self.base_rate() * REOPEN_FACTOR);
             }
         }
     }
@@ -117,7 +117,7 @@ impl RateSearch {
         }
     }
 
-    fn base(&self) -> f64 {
+    fn base_rate(&self) -> f64 {
         self.sustained.or(self.failed.map(|failed| failed / 2.0)).unwrap_or(self.rate)
     }
 
@@ -132,7 +132,7 @@ impl RateSearch {
             (Some(sustained), _) if self.has_converged() => sustained,
             (Some(sustained), Some(failed)) => f64::midpoint(sustained, failed),
             (Some(sustained), None) => sustained * 2.0,
-            (None, _) => self.base(),
+            (None, _) => self.base_rate(),
         }
     }
 }
@@ -152,8 +152,8 @@ mod tests {
         let best = capacity.write.min(capacity.read);
         let mut settled = 0;
         for second in 0..120 {
-            totals.written += search.rate.min(capacity.write);
-            totals.read = totals.written.min(totals.read + capacity.read);
+            totals.produced += search.rate.min(capacity.write);
+            totals.consumed = totals.produced.min(totals.consumed + capacity.read);
             search.next(*totals, 1.0);
             let found = search.sustained_rate().unwrap_or(0.0);
             if (found - best).abs() > best / 10.0 {

@@ -52,7 +52,7 @@ pub(crate) struct Reader {
     /// The positions at which finished partitions restart; empty unless the workload repeats.
     pub(crate) restart_positions: Vec<FetchPosition>,
     pub(crate) session: FetchSession,
-    pub(crate) fetching: FetchSettings,
+    pub(crate) fetch_settings: FetchSettings,
     /// The run's identifying prefix, if values carry their due time.
     pub(crate) run_marker: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
@@ -67,7 +67,7 @@ struct FetchTotals {
     /// The due times of the fetched records.
     due_times: Vec<u64>,
     has_failed: bool,
-    has_moved: bool,
+    has_leader_change: bool,
 }
 
 /// The outcome of a fetch.
@@ -90,11 +90,11 @@ impl Reader {
         let mut spawned = JoinSet::new();
         self.drop_finished();
         while !self.positions.is_empty() {
-            while let Some(ended) = spawned.try_join_next() {
-                flatten_join_result(ended)?;
+            while let Some(join_result) = spawned.try_join_next() {
+                flatten_join_result(join_result)?;
             }
-            let sent = self.clock.now();
-            let result = self.fetch(correlation_id, sent).await;
+            let sent_at = self.clock.now();
+            let result = self.fetch(correlation_id, sent_at).await;
             correlation_id = i32::wrapping_add(correlation_id, 1);
             let failure = match result {
                 Ok(FetchOutcome::Success) => {
@@ -123,8 +123,8 @@ impl Reader {
                 Ok(_) => {}
             }
         }
-        while let Some(ended) = spawned.join_next().await {
-            flatten_join_result(ended)?;
+        while let Some(join_result) = spawned.join_next().await {
+            flatten_join_result(join_result)?;
         }
         Ok(())
     }
@@ -135,8 +135,11 @@ impl Reader {
         let Some(cluster) = self.cluster.clone() else { return };
         let Ok(topic) = cluster.topic(&self.topic.name).await else { return };
         let leader = |position: &FetchPosition| {
-            let known = topic.partitions.iter().find(|known| known.index == position.partition);
-            known.and_then(|known| cluster.address(known.leader?)).unwrap_or_else(|| self.address.clone())
+            let partition_metadata =
+                topic.partitions.iter().find(|partition_metadata| partition_metadata.index == position.partition);
+            partition_metadata
+                .and_then(|partition_metadata| cluster.address(partition_metadata.leader?))
+                .unwrap_or_else(|| self.address.clone())
         };
         let mut by_leader: BTreeMap<String, Vec<FetchPosition>> = BTreeMap::new();
         for position in &self.positions {
@@ -174,12 +177,12 @@ impl Reader {
     }
 
     /// Sends one Fetch request and processes the response.
-    async fn fetch(&mut self, correlation_id: i32, sent: u64) -> Result<FetchOutcome, ConnectionError> {
+    async fn fetch(&mut self, correlation_id: i32, sent_at: u64) -> Result<FetchOutcome, ConnectionError> {
         if self.connection.is_session_expiring() {
             self.connection = self.connection.connect_to(&self.address).await.map_err(|_| CLOSED)?;
         }
         let request = encode_request(&self.request(), self.version, correlation_id, Some(CLIENT_ID));
-        let frame = self.connection.exchange(&request, self.fetching.max_wait + RESPONSE_TIMEOUT).await?;
+        let frame = self.connection.exchange(&request, self.fetch_settings.max_wait + RESPONSE_TIMEOUT).await?;
         let (_, response) = decode::<FetchResponse>(FetchRequest::KEY, self.version, frame)?;
         let now = self.clock.now();
         let mut totals = FetchTotals::default();
@@ -197,8 +200,10 @@ impl Reader {
         }
         if !totals.has_failed || totals.records > 0 {
             let FetchTotals { records, bytes, due_times, .. } = &totals;
-            self.meter
-                .record_fetch(&FetchSample { sent: Some(sent), records: *records, bytes: *bytes, due_times }, now);
+            self.meter.record_fetch(
+                &FetchSample { sent_at: Some(sent_at), records: *records, bytes: *bytes, due_times },
+                now,
+            );
         }
         self.drop_finished();
         // The broker fills a response in request order. Without a session, the client must rotate the partitions for
@@ -208,7 +213,7 @@ impl Reader {
         }
         Ok(match totals {
             FetchTotals { has_failed: true, .. } => FetchOutcome::Failed,
-            FetchTotals { has_moved: true, .. } => FetchOutcome::LeaderChanged,
+            FetchTotals { has_leader_change: true, .. } => FetchOutcome::LeaderChanged,
             _ => FetchOutcome::Success,
         })
     }
@@ -219,7 +224,7 @@ impl Reader {
         let partition = |position: &FetchPosition| FetchPartition {
             partition: position.partition,
             fetch_offset: position.offset,
-            partition_max_bytes: self.fetching.partition_max_bytes,
+            partition_max_bytes: self.fetch_settings.partition_max_bytes,
             ..Default::default()
         };
         let (name, id) = (self.topic.name.clone(), self.topic.id);
@@ -227,9 +232,9 @@ impl Reader {
             FetchTopic { topic: name.clone(), topic_id: id, partitions: positions.iter().map(partition).collect() };
         let forgotten_topic = ForgottenTopic { topic: name, topic_id: id, partitions: forgotten };
         FetchRequest {
-            max_wait_ms: i32::try_from(self.fetching.max_wait.as_millis()).unwrap_or(i32::MAX),
-            min_bytes: self.fetching.min_bytes,
-            max_bytes: self.fetching.max_bytes,
+            max_wait_ms: i32::try_from(self.fetch_settings.max_wait.as_millis()).unwrap_or(i32::MAX),
+            min_bytes: self.fetch_settings.min_bytes,
+            max_bytes: self.fetch_settings.max_bytes,
             session_id,
             session_epoch,
             topics: if topic.partitions.is_empty() { Vec::new() } else { vec![topic] },
@@ -244,7 +249,7 @@ impl Reader {
 
     fn process_partition(&mut self, data: PartitionData, totals: &mut FetchTotals) {
         if is_leader_change(data.error_code) && self.cluster.is_some() {
-            totals.has_moved = true;
+            totals.has_leader_change = true;
         } else if data.error_code.is_error() {
             self.fail(totals, &data.error_code.to_string());
         }
@@ -264,10 +269,10 @@ impl Reader {
                 break;
             };
             // The broker returns whole batches, even if the fetch offset is in the middle of one.
-            let before = (position.offset - batch.base_offset()).max(0) as u64;
+            let skipped_records = (position.offset - batch.base_offset()).max(0) as u64;
             let count = u64::from(batch.record_count().max(0) as u32);
             if !batch.is_control() {
-                totals.records += count.saturating_sub(before);
+                totals.records += count.saturating_sub(skipped_records);
                 totals.bytes += batch.size_bytes() as u64;
             }
             if let (Some(run_marker), false) = (self.run_marker, batch.is_control())
@@ -329,7 +334,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let clock = Arc::new(Clock::new());
-        let tally = StatsCollector::new(&clock);
+        let stats = StatsCollector::new(&clock);
         let reader = Reader {
             cluster: None,
             connection: RawConnection::connect(&address, &ClientSecurity::plaintext()).await.unwrap(),
@@ -344,12 +349,12 @@ mod tests {
             positions,
             restart_positions,
             session: FetchSession::default(),
-            fetching: FetchSettings::default(),
+            fetch_settings: FetchSettings::default(),
             run_marker: None,
-            meter: tally.meter(0),
+            meter: stats.meter(0),
             clock,
         };
-        (reader, tally)
+        (reader, stats)
     }
 
     #[tokio::test]
@@ -367,19 +372,19 @@ mod tests {
 
     #[tokio::test]
     async fn unreadable_batch_is_an_error_unless_it_is_a_truncated_tail() {
-        let (mut reader, tally) =
+        let (mut reader, stats) =
             reader(vec![FetchPosition { partition: 0, offset: 0, end_offset: None }], Vec::new()).await;
         let mut truncated = batch(1);
         truncated.pop();
-        let mut take = |bytes: Vec<u8>| {
+        let mut process = |bytes: Vec<u8>| {
             let mut totals = FetchTotals::default();
             let records = Some(Records::from(Bytes::from(bytes)));
             reader.process_partition(PartitionData { records, ..Default::default() }, &mut totals);
-            (totals.records, totals.has_failed, reader.positions[0].offset, tally.drain().0.errors)
+            (totals.records, totals.has_failed, reader.positions[0].offset, stats.drain().0.errors)
         };
-        let (records, has_failed, offset, errors) = take([batch(0), truncated.clone()].concat());
+        let (records, has_failed, offset, errors) = process([batch(0), truncated.clone()].concat());
         assert_eq!((records, has_failed, offset, errors.len()), (1, false, 1, 0));
-        let (records, has_failed, offset, errors) = take(truncated);
+        let (records, has_failed, offset, errors) = process(truncated);
         assert_eq!((records, has_failed, offset, errors[UNREADABLE]), (0, true, 1, 1));
     }
 }

@@ -174,16 +174,16 @@ impl Round<'_> {
             heartbeat_interval: self.benchmark.heartbeat,
             ..GroupConfig::new(&self.group_id, &[self.topic])
         };
-        let (leave, left) = watch::channel(false);
+        let (leave, leave_receiver) = watch::channel(false);
         let (state_sender, state) = watch::channel(MemberState { generation_id: -1, partitions: 0 });
-        let task = tokio::spawn(run_member(GroupConsumer::new(&cluster, config), state_sender, left));
+        let task = tokio::spawn(run_member(GroupConsumer::new(&cluster, config), state_sender, leave_receiver));
         self.members.push(Member { task, leave, state });
         Ok(())
     }
 
-    /// Waits until all members are in the same generation, later than `before`, and every partition is assigned.
+    /// Waits until all members are in the same generation, after `previous_generation`, and every partition is assigned.
     /// Returns that generation.
-    async fn wait_for_stable_generation(&self, before: i32) -> Result<i32, LoadError> {
+    async fn wait_for_stable_generation(&self, previous_generation: i32) -> Result<i32, LoadError> {
         let mut poll = interval(POLL_INTERVAL);
         let stable = async {
             loop {
@@ -192,7 +192,7 @@ impl Round<'_> {
                 let generation = states.first().map_or(-1, |state| state.generation_id);
                 let is_same_generation = states.iter().all(|state| state.generation_id == generation);
                 let assigned: usize = states.iter().map(|state| state.partitions).sum();
-                if is_same_generation && generation > before && assigned == self.partitions {
+                if is_same_generation && generation > previous_generation && assigned == self.partitions {
                     return Ok::<i32, LoadError>(generation);
                 }
                 if let Some(ended) = self.members.iter().find(|member| member.task.is_finished()) {

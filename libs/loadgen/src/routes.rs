@@ -61,8 +61,11 @@ impl Routes {
 
     /// Returns the connection index and creation time of the oldest in-flight request.
     pub(crate) fn oldest(&self) -> Option<(usize, u64)> {
-        let oldest =
-            self.all.iter().enumerate().filter_map(|(number, route)| Some((number, route.in_flight.front()?.sent_at)));
+        let oldest = self
+            .all
+            .iter()
+            .enumerate()
+            .filter_map(|(route_index, route)| Some((route_index, route.in_flight.front()?.sent_at)));
         oldest.min_by_key(|(_, sent_at)| *sent_at)
     }
 
@@ -71,9 +74,9 @@ impl Routes {
     pub(crate) async fn ready(&mut self, to_write: Option<usize>) -> Result<(), (usize, ConnectionError)> {
         poll_fn(|context| {
             let mut found = Poll::Pending;
-            for (number, route) in self.all.iter_mut().enumerate().filter(|(_, route)| route.is_open) {
-                match route.connection.poll_ready(context, to_write == Some(number)) {
-                    Poll::Ready(Err(error)) => return Poll::Ready(Err((number, error))),
+            for (route_index, route) in self.all.iter_mut().enumerate().filter(|(_, route)| route.is_open) {
+                match route.connection.poll_ready(context, to_write == Some(route_index)) {
+                    Poll::Ready(Err(error)) => return Poll::Ready(Err((route_index, error))),
                     Poll::Ready(Ok(())) => found = Poll::Ready(Ok(())),
                     Poll::Pending => {}
                 }
@@ -93,8 +96,9 @@ impl Routes {
         let topic = cluster.topic(topic).await?;
         let mut route_by_partition = Vec::with_capacity(partitions.len());
         for partition in partitions {
-            let known = topic.partitions.iter().find(|known| known.index == *partition);
-            let address = known.and_then(|known| cluster.address(known.leader?));
+            let partition_metadata =
+                topic.partitions.iter().find(|partition_metadata| partition_metadata.index == *partition);
+            let address = partition_metadata.and_then(|partition_metadata| cluster.address(partition_metadata.leader?));
             let address = address.ok_or_else(|| no_leader(&topic.name, *partition))?;
             route_by_partition.push(self.connect(cluster, address).await?);
         }
@@ -107,7 +111,7 @@ impl Routes {
         self.all.iter().any(|route| route.is_open && route.connection.is_session_expiring())
     }
 
-    /// Marks the stale connections as closed. No requests may be in flight.
+    /// Marks connections with an expiring SASL session as closed. No requests may be in flight.
     pub(crate) fn close_expiring(&mut self) {
         self.all
             .iter_mut()
@@ -126,17 +130,17 @@ impl Routes {
 
     /// Returns the index of an open connection to `address`, connecting if necessary.
     async fn connect(&mut self, cluster: &Cluster, address: String) -> Result<usize, ClientError> {
-        let Some(number) = self.all.iter().position(|route| route.address == address) else {
+        let Some(route_index) = self.all.iter().position(|route| route.address == address) else {
             let connection = RawConnection::connect(&address, cluster.security()).await?;
             self.all.push(Route::new(address, connection));
             return Ok(self.all.len() - 1);
         };
-        let route = &mut self.all[number];
+        let route = &mut self.all[route_index];
         if !route.is_open {
             route.connection = route.connection.connect_to(&address).await?;
             route.is_open = true;
         }
-        Ok(number)
+        Ok(route_index)
     }
 }
 

@@ -13,7 +13,7 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use crate::CLIENT_ID;
 use crate::clock::{Clock, NANOS_PER_SECOND, nanos};
 use crate::error::{LoadError, flatten_join_result};
-use crate::member::Member;
+use crate::group_member::GroupMember;
 use crate::rate_search::{PERIOD_NS, RateSearch, TargetRate, Totals};
 use crate::reader::Reader;
 use crate::setup::{RunContext, WeightedSender, random_u64, schedules};
@@ -119,16 +119,16 @@ async fn execute(
         active = setting_up => active?,
         () = &mut stop => return Ok(Summary { interrupted: true, ..Summary::default() }),
     };
-    let (mut poll, mut second) = (interval(POLL_INTERVAL), interval(REPORT_INTERVAL));
+    let (mut poll, mut report_tick) = (interval(POLL_INTERVAL), interval(REPORT_INTERVAL));
     poll.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    second.reset();
+    report_tick.reset();
     let mut interrupted = false;
     while !active.is_finished()? {
         tokio::select! {
-            Some(ended) = active.senders.join_next() => active.unsent += flatten_join_result(ended)?,
-            Some(ended) = active.readers.join_next() => flatten_join_result(ended)?,
+            Some(join_result) = active.senders.join_next() => active.unsent += flatten_join_result(join_result)?,
+            Some(join_result) = active.readers.join_next() => flatten_join_result(join_result)?,
             _ = poll.tick() => active.poll(),
-            _ = second.tick() => report(&active.progress(REPORT_INTERVAL)),
+            _ = report_tick.tick() => report(&active.progress(REPORT_INTERVAL)),
             () = &mut stop => {
                 interrupted = true;
                 break;
@@ -158,9 +158,9 @@ struct ActiveRun<'a> {
     /// The number of records to consume, if known in advance.
     records_to_consume: Option<u64>,
     /// The number of records consumed by the end of the warm-up.
-    read_before: Option<u64>,
+    consumed_in_warmup: Option<u64>,
     /// The consumed record count and the time when it last changed.
-    last_read: (u64, u64),
+    last_consumed: (u64, u64),
     produced: [Counts; 2],
     consumed: [Counts; 2],
 }
@@ -176,10 +176,10 @@ impl<'a> ActiveRun<'a> {
         let has_producer = workload.produce.is_some();
         let mut start = None;
         if let Some(consume) = &workload.consume {
-            let ends = workload.length == RunLength::Everything;
+            let stops_at_end = workload.length == RunLength::Everything;
             if consume.joins_group {
                 records_to_consume =
-                    if ends { Some(context.existing_records().await? * consume.groups as u64) } else { None };
+                    if stops_at_end { Some(context.existing_records().await? * consume.groups as u64) } else { None };
                 let (members, assigned) = context.members(consume, has_producer).await?;
                 if !has_producer {
                     // Group members start consuming as soon as they have joined.
@@ -188,7 +188,7 @@ impl<'a> ActiveRun<'a> {
                 }
                 start_members(context, consume, members, assigned, &mut readers, finished).await?;
             } else {
-                pending_readers = context.readers(consume, has_producer, ends).await?;
+                pending_readers = context.readers(consume, has_producer, stops_at_end).await?;
             }
         }
         let senders = match &workload.produce {
@@ -209,8 +209,8 @@ impl<'a> ActiveRun<'a> {
             unsent: 0,
             search: None,
             records_to_consume,
-            read_before: None,
-            last_read: (0, measure_from),
+            consumed_in_warmup: None,
+            last_consumed: (0, measure_from),
             produced: Default::default(),
             consumed: Default::default(),
         };
@@ -250,7 +250,7 @@ impl<'a> ActiveRun<'a> {
         let written = self.context.produced.records() as f64;
         let read = self.workload.consume.map_or(written, |consume| read as f64 / consume.groups as f64);
         let seconds = (now - *due + PERIOD_NS) as f64 / NANOS_PER_SECOND as f64;
-        target_rate.set(search.next(Totals { written, read }, seconds));
+        target_rate.set(search.next(Totals { produced: written, consumed: read }, seconds));
         *due = now + PERIOD_NS;
     }
 
@@ -260,11 +260,11 @@ impl<'a> ActiveRun<'a> {
         if !self.pending_readers.is_empty() && now >= self.start {
             self.release_readers();
         }
-        if now >= self.measure_from && self.read_before.is_none() {
-            self.read_before = Some(read);
+        if now >= self.measure_from && self.consumed_in_warmup.is_none() {
+            self.consumed_in_warmup = Some(read);
         }
-        if read != self.last_read.0 || !self.senders.is_empty() {
-            self.last_read = (read, now);
+        if read != self.last_consumed.0 || !self.senders.is_empty() {
+            self.last_consumed = (read, now);
         }
     }
 
@@ -282,13 +282,13 @@ impl<'a> ActiveRun<'a> {
         }
         let read = self.context.consumed.records();
         let now = self.context.clock.now();
-        let idle = Duration::from_nanos(now.saturating_sub(self.last_read.1));
+        let idle = Duration::from_nanos(now.saturating_sub(self.last_consumed.1));
         if self.workload.produce.is_some() {
-            return Ok(read >= self.expected(consume) || idle > DRAIN_IDLE_TIMEOUT);
+            return Ok(read >= self.expected_records(consume) || idle > DRAIN_IDLE_TIMEOUT);
         }
         match self.workload.length {
             RunLength::Time(duration) => Ok(now >= self.measure_from + nanos(duration)),
-            RunLength::Records(count) => has_consumed(count, self.read_before, read, idle),
+            RunLength::Records(count) => has_consumed(count, self.consumed_in_warmup, read, idle),
             RunLength::Everything => Ok(match self.records_to_consume {
                 Some(records_to_consume) => read >= records_to_consume || idle > DRAIN_IDLE_TIMEOUT,
                 None => self.readers.is_empty(),
@@ -297,20 +297,20 @@ impl<'a> ActiveRun<'a> {
     }
 
     /// Returns the number of records that the consumers should receive, given those acknowledged so far.
-    fn expected(&self, consume: &ConsumerSettings) -> u64 {
+    fn expected_records(&self, consume: &ConsumerSettings) -> u64 {
         self.context.produced.records().saturating_mul(consume.groups as u64)
     }
 
     /// Collects the statistics since the last call.
-    fn progress(&mut self, since: Duration) -> Progress {
+    fn progress(&mut self, period: Duration) -> Progress {
         let now = self.context.clock.now();
         let phase = match now < self.measure_from {
             true => Phase::WarmingUp,
             false if self.senders.is_empty() && self.workload.produce.is_some() => Phase::Draining,
             false => Phase::Measuring,
         };
-        let produced = drain_stats(&self.context.produced, &mut self.produced, since);
-        let consumed = drain_stats(&self.context.consumed, &mut self.consumed, since);
+        let produced = drain_stats(&self.context.produced, &mut self.produced, period);
+        let consumed = drain_stats(&self.context.consumed, &mut self.consumed, period);
         Progress {
             phase,
             elapsed: Duration::from_nanos(now.saturating_sub(self.start)),
@@ -320,16 +320,17 @@ impl<'a> ActiveRun<'a> {
     }
 
     fn summary(&self, interrupted: bool, client_cpu_seconds: f64) -> Summary {
-        let side = |[warmup, measured]: &[Counts; 2]| ClientSummary::from_counts(measured, warmup, self.measure_from);
+        let client_summary =
+            |[warmup, measured]: &[Counts; 2]| ClientSummary::from_counts(measured, warmup, self.measure_from);
         let has_producer = self.workload.produce.is_some();
         let expected = match (&self.workload.consume, has_producer, self.records_to_consume) {
-            (Some(consume), true, _) => self.expected(consume),
+            (Some(consume), true, _) => self.expected_records(consume),
             (Some(_), false, Some(records_to_consume)) => records_to_consume,
             _ => 0,
         };
         Summary {
-            produced: has_producer.then(|| side(&self.produced)),
-            consumed: self.workload.consume.map(|_| side(&self.consumed)),
+            produced: has_producer.then(|| client_summary(&self.produced)),
+            consumed: self.workload.consume.map(|_| client_summary(&self.consumed)),
             end_to_end: self.context.run_marker.map(|_| Latency::from_histogram(&self.consumed[1].end_to_end)),
             unsent: self.unsent,
             sustainable_rate: self.search.as_ref().and_then(|(search, ..)| search.sustained_rate()),
@@ -357,13 +358,13 @@ impl<'a> ActiveRun<'a> {
 /// # Errors
 /// Fails if no record has arrived for too long.
 fn has_consumed(count: u64, before: Option<u64>, read: u64, idle: Duration) -> Result<bool, LoadError> {
-    let since = before.map_or(0, |before| read - before);
-    if before.is_some() && since >= count {
+    let measured_records = before.map_or(0, |before| read - before);
+    if before.is_some() && measured_records >= count {
         return Ok(true);
     }
     if idle > CONSUME_IDLE_TIMEOUT {
         return Err(LoadError::Workload(format!(
-            "received {since} of {count} records after the warm-up, then none for {} s; lower --records, or check \
+            "received {measured_records} of {count} records after the warm-up, then none for {} s; lower --records, or check \
              that a producer is running",
             CONSUME_IDLE_TIMEOUT.as_secs()
         )));
@@ -375,7 +376,7 @@ fn has_consumed(count: u64, before: Option<u64>, read: u64, idle: Duration) -> R
 async fn start_members(
     context: &RunContext<'_>,
     consume: &ConsumerSettings,
-    members: Vec<Member>,
+    members: Vec<GroupMember>,
     assigned: Vec<watch::Receiver<usize>>,
     tasks: &mut JoinSet<Result<(), LoadError>>,
     finished: &watch::Receiver<bool>,
@@ -387,7 +388,7 @@ async fn start_members(
     let all_assigned = async {
         loop {
             tokio::select! {
-                Some(ended) = tasks.join_next() => flatten_join_result(ended)?,
+                Some(join_result) = tasks.join_next() => flatten_join_result(join_result)?,
                 _ = poll.tick() => if assigned.iter().map(|count| *count.borrow()).sum::<usize>() == wanted {
                     return Ok(());
                 }
@@ -400,13 +401,13 @@ async fn start_members(
     timeout(JOIN_TIMEOUT, all_assigned).await.unwrap_or_else(|_| Err(timed_out()))
 }
 
-fn drain_stats(tally: &StatsCollector, totals: &mut [Counts; 2], since: Duration) -> IntervalStats {
-    let (warmup, measured) = tally.drain();
+fn drain_stats(stats: &StatsCollector, totals: &mut [Counts; 2], period: Duration) -> IntervalStats {
+    let (warmup, measured) = stats.drain();
     totals[0].add(&warmup);
     totals[1].add(&measured);
     let mut both = warmup;
     both.add(&measured);
-    IntervalStats::from_counts(&both, since.as_secs_f64(), totals[0].error_count() + totals[1].error_count())
+    IntervalStats::from_counts(&both, period.as_secs_f64(), totals[0].error_count() + totals[1].error_count())
 }
 
 /// Returns the CPU time that this process has used.
@@ -428,13 +429,13 @@ mod tests {
 
     #[test]
     fn consumer_fails_when_no_records_arrive() {
-        let (little, much) = (CONSUME_IDLE_TIMEOUT / 2, CONSUME_IDLE_TIMEOUT * 2);
-        assert!(!has_consumed(10, None, 50, little).unwrap(), "warm-up records are not counted");
-        assert!(!has_consumed(10, Some(5), 14, little).unwrap());
-        assert!(has_consumed(10, Some(5), 15, much).unwrap());
-        let error = has_consumed(10, Some(5), 14, much).unwrap_err().to_string();
+        let (short_idle, long_idle) = (CONSUME_IDLE_TIMEOUT / 2, CONSUME_IDLE_TIMEOUT * 2);
+        assert!(!has_consumed(10, None, 50, short_idle).unwrap(), "warm-up records are not counted");
+        assert!(!has_consumed(10, Some(5), 14, short_idle).unwrap());
+        assert!(has_consumed(10, Some(5), 15, long_idle).unwrap());
+        let error = has_consumed(10, Some(5), 14, long_idle).unwrap_err().to_string();
         assert!(error.contains("9 of 10 records"), "{error}");
-        assert!(has_consumed(10, None, 0, much).is_err());
+        assert!(has_consumed(10, None, 0, long_idle).is_err());
     }
 
     #[tokio::test]

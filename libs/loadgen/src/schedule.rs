@@ -25,11 +25,11 @@ pub(crate) struct SchedulePlan {
     /// No record is due at or after this time.
     pub(crate) end: Option<u64>,
     /// The number of records to send after the warm-up.
-    pub(crate) quota: Option<u64>,
+    pub(crate) record_limit: Option<u64>,
     /// How long the first record of a batch may wait for more records.
     pub(crate) linger_ns: u64,
     /// The number of records in a full batch.
-    pub(crate) batch: u32,
+    pub(crate) batch_records: u32,
 }
 
 /// The records of one batch.
@@ -77,7 +77,7 @@ pub(crate) struct Schedule {
 impl Schedule {
     pub(crate) fn new(plan: SchedulePlan) -> Schedule {
         Schedule {
-            plan: SchedulePlan { batch: plan.batch.max(1), ..plan },
+            plan: SchedulePlan { batch_records: plan.batch_records.max(1), ..plan },
             next: 0,
             measured_records: 0,
             target_rate: None,
@@ -121,7 +121,9 @@ impl Schedule {
         let Some(interval_ns) = self.plan.interval_ns else { return 0 };
         let until = self.plan.end.unwrap_or(u64::MAX).min(now);
         let due = self.number_at(until, interval_ns).saturating_sub(self.next);
-        due.min(self.plan.quota.map_or(u64::MAX, |quota| quota.saturating_sub(self.measured_records)))
+        due.min(
+            self.plan.record_limit.map_or(u64::MAX, |record_limit| record_limit.saturating_sub(self.measured_records)),
+        )
     }
 
     fn next_unthrottled(&self, now: u64) -> NextAction {
@@ -156,11 +158,11 @@ impl Schedule {
 
     /// Returns the maximum number of records in the next batch.
     fn batch_capacity(&self, is_measured: bool) -> u32 {
-        match self.plan.quota {
-            Some(quota) if is_measured => {
-                quota.saturating_sub(self.measured_records).min(u64::from(self.plan.batch)) as u32
+        match self.plan.record_limit {
+            Some(record_limit) if is_measured => {
+                record_limit.saturating_sub(self.measured_records).min(u64::from(self.plan.batch_records)) as u32
             }
-            _ => self.plan.batch,
+            _ => self.plan.batch_records,
         }
     }
 
@@ -190,9 +192,9 @@ mod tests {
         start: 1000,
         measure_from: 1000,
         end: None,
-        quota: None,
+        record_limit: None,
         linger_ns: 0,
-        batch: 10,
+        batch_records: 10,
     };
 
     fn due(first_ns: u64, count: u32, is_measured: bool) -> NextAction {
@@ -224,23 +226,23 @@ mod tests {
 
     #[test]
     fn a_batch_waits_until_it_is_full_or_has_lingered() {
-        let mut schedule = Schedule::new(SchedulePlan { linger_ns: 250, batch: 4, ..PLAN });
+        let mut schedule = Schedule::new(SchedulePlan { linger_ns: 250, batch_records: 4, ..PLAN });
         assert_eq!(schedule.next(1000), NextAction::WaitUntil(1250));
         assert_eq!(schedule.next(1250), due(1000, 3, true));
         assert_eq!(schedule.next(1300), NextAction::WaitUntil(1550));
         // The batch fills before the linger time expires.
-        let mut schedule = Schedule::new(SchedulePlan { linger_ns: 10_000, batch: 4, ..PLAN });
+        let mut schedule = Schedule::new(SchedulePlan { linger_ns: 10_000, batch_records: 4, ..PLAN });
         assert_eq!(schedule.next(1000), NextAction::WaitUntil(1300));
         assert_eq!(schedule.next(1300), due(1000, 4, true));
     }
 
     #[test]
-    fn batches_end_with_the_warm_up_with_the_end_and_with_the_quota() {
+    fn batch_stops_at_warmup_end_run_end_and_record_limit() {
         let mut schedule = Schedule::new(SchedulePlan { measure_from: 1450, end: Some(1900), ..PLAN });
         assert_eq!(schedule.next(5000), due(1000, 5, false));
         assert_eq!(schedule.next(5000), due(1500, 4, true));
         assert_eq!(schedule.next(5000), NextAction::Done);
-        let mut schedule = Schedule::new(SchedulePlan { measure_from: 1200, quota: Some(3), ..PLAN });
+        let mut schedule = Schedule::new(SchedulePlan { measure_from: 1200, record_limit: Some(3), ..PLAN });
         assert_eq!(schedule.next(5000), due(1000, 2, false));
         assert_eq!(schedule.next(5000), due(1200, 3, true));
         assert_eq!((schedule.next(5000), schedule.unsent(5000)), (NextAction::Done, 0));
@@ -268,13 +270,18 @@ mod tests {
 
     #[test]
     fn unthrottled_schedule_sends_full_batches_immediately() {
-        let mut schedule =
-            Schedule::new(SchedulePlan { interval_ns: None, measure_from: 2000, quota: Some(15), batch: 10, ..PLAN });
-        let flat =
+        let mut schedule = Schedule::new(SchedulePlan {
+            interval_ns: None,
+            measure_from: 2000,
+            record_limit: Some(15),
+            batch_records: 10,
+            ..PLAN
+        });
+        let unpaced =
             |first_ns, count, is_measured| NextAction::Send(DueBatch { first_ns, step_ns: 0.0, count, is_measured });
-        assert_eq!(schedule.next(1500), flat(1500, 10, false));
-        assert_eq!(schedule.next(2500), flat(2500, 10, true));
-        assert_eq!(schedule.next(2600), flat(2600, 5, true));
+        assert_eq!(schedule.next(1500), unpaced(1500, 10, false));
+        assert_eq!(schedule.next(2500), unpaced(2500, 10, true));
+        assert_eq!(schedule.next(2600), unpaced(2600, 5, true));
         assert_eq!(schedule.next(2700), NextAction::Done);
         let mut schedule = Schedule::new(SchedulePlan { interval_ns: None, end: Some(2000), ..PLAN });
         assert_eq!(schedule.next(2000), NextAction::Done);
@@ -283,7 +290,7 @@ mod tests {
     #[test]
     fn every_record_is_sent_once_at_any_rate() {
         for interval_ns in [0.37, 1.0, 33.3, 1e6 / 3.0] {
-            let plan = SchedulePlan { interval_ns: Some(interval_ns), batch: 7, end: Some(2_001_000), ..PLAN };
+            let plan = SchedulePlan { interval_ns: Some(interval_ns), batch_records: 7, end: Some(2_001_000), ..PLAN };
             let (mut schedule, mut now, mut sent) = (Schedule::new(plan), 0, 0);
             loop {
                 match schedule.next(now) {

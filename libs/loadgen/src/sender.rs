@@ -114,8 +114,8 @@ impl Sender {
             has_sequence_gap: false,
         };
         while let Err(interruption) = send_loop.drive().await {
-            if let Interruption::Route(number, error) = interruption {
-                send_loop.close_route(number, error);
+            if let Interruption::Route(route_index, error) = interruption {
+                send_loop.close_route(route_index, error);
             }
             send_loop.recover().await?;
         }
@@ -147,7 +147,7 @@ impl SendLoop {
             tokio::select! {
                 biased;
                 ready = self.sender.routes.ready(to_write) => {
-                    ready.map_err(|(number, error)| Interruption::Route(number, error))?;
+                    ready.map_err(|(route_index, error)| Interruption::Route(route_index, error))?;
                 }
                 () = self.timer.sleep_until(&self.sender.clock, wake_at.min(expires_at).min(refresh_at)) => {
                     let now = self.sender.clock.now();
@@ -159,11 +159,11 @@ impl SendLoop {
                     }
                 }
             }
-            if let Some(number) = to_write {
-                self.write().map_err(|error| Interruption::Route(number, error))?;
+            if let Some(route_index) = to_write {
+                self.write().map_err(|error| Interruption::Route(route_index, error))?;
             }
-            for number in 0..self.sender.routes.all.len() {
-                self.read(number).map_err(|error| Interruption::Route(number, error))?;
+            for route_index in 0..self.sender.routes.all.len() {
+                self.read(route_index).map_err(|error| Interruption::Route(route_index, error))?;
             }
         }
     }
@@ -225,28 +225,28 @@ impl SendLoop {
             // With `acks=0` there is no response, so a record counts as written once the socket has accepted it.
             let now = self.sender.clock.now();
             for sent in std::mem::take(&mut route.in_flight) {
-                self.count(&sent.batch, ErrorCode::NONE, now);
+                self.record_outcome(&sent.batch, ErrorCode::NONE, now);
             }
         }
         Ok(())
     }
 
-    fn read(&mut self, number: usize) -> Result<(), ConnectionError> {
-        let route = &mut self.sender.routes.all[number];
+    fn read(&mut self, route_index: usize) -> Result<(), ConnectionError> {
+        let route = &mut self.sender.routes.all[route_index];
         if !route.is_open || !route.connection.read()? {
             return Ok(());
         }
-        while let Some(frame) = self.sender.routes.all[number].connection.next_frame()? {
-            self.handle_response(number, frame)?;
+        while let Some(frame) = self.sender.routes.all[route_index].connection.next_frame()? {
+            self.handle_response(route_index, frame)?;
         }
         Ok(())
     }
 
-    fn handle_response(&mut self, number: usize, frame: bytes::Bytes) -> Result<(), ConnectionError> {
+    fn handle_response(&mut self, route_index: usize, frame: bytes::Bytes) -> Result<(), ConnectionError> {
         let (id, response) = decode::<ProduceResponse>(ProduceRequest::KEY, self.sender.encoder.version(), frame)?;
         let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
         let code = partition.ok_or(MALFORMED_RESPONSE)?.error_code;
-        let in_flight = &mut self.sender.routes.all[number].in_flight;
+        let in_flight = &mut self.sender.routes.all[route_index].in_flight;
         // On a correlation ID mismatch, the request stays in flight and is counted as failed when the connection is
         // closed.
         if in_flight.front().is_none_or(|sent| sent.correlation_id != id) {
@@ -261,12 +261,12 @@ impl SendLoop {
             self.retries.push_back(sent);
             self.refresh_at = self.refresh_at.min(now + nanos(METADATA_BACKOFF));
         } else {
-            self.count(&sent.batch, code, now);
+            self.record_outcome(&sent.batch, code, now);
         }
         Ok(())
     }
 
-    fn count(&self, due: &DueBatch, code: ErrorCode, now: u64) {
+    fn record_outcome(&self, due: &DueBatch, code: ErrorCode, now: u64) {
         if code.is_none() {
             self.sender.meter.record_produced(due, u64::from(due.count) * self.sender.record_bytes, now);
         } else {
@@ -275,14 +275,14 @@ impl SendLoop {
     }
 
     /// Closes a connection. Its in-flight requests are counted as errors, because their outcome is unknown.
-    fn close_route(&mut self, number: usize, error: ConnectionError) {
+    fn close_route(&mut self, route_index: usize, error: ConnectionError) {
         let now = self.sender.clock.now();
-        let route = &mut self.sender.routes.all[number];
+        let route = &mut self.sender.routes.all[route_index];
         route.is_open = false;
         for sent in std::mem::take(&mut route.in_flight) {
             self.sender.meter.record_failed(&sent.batch, error.0, now);
         }
-        if self.writing_to == number {
+        if self.writing_to == route_index {
             self.written = self.sender.encoder.bytes().len();
         }
     }
@@ -411,7 +411,7 @@ mod tests {
     async fn measure(address: String) -> Counts {
         let clock = Arc::new(Clock::new());
         clock.set_measure_from(0);
-        let tally = StatsCollector::new(&clock);
+        let stats = StatsCollector::new(&clock);
         let topic =
             TopicMetadata { name: "t".into(), id: protocol::Uuid::ZERO, is_internal: false, partitions: vec![] };
         let settings = ProduceSettings {
@@ -433,19 +433,19 @@ mod tests {
             is_idempotent: false,
             record_bytes: 100,
             clock: Arc::clone(&clock),
-            meter: tally.meter(0),
+            meter: stats.meter(0),
         };
         let plan = SchedulePlan {
             interval_ns: Some(1e6),
             start: clock.now(),
             measure_from: 0,
             end: None,
-            quota: Some(RECORDS),
+            record_limit: Some(RECORDS),
             linger_ns: 0,
-            batch: 1,
+            batch_records: 1,
         };
         assert_eq!(sender.run(Schedule::new(plan)).await.unwrap(), 0);
-        tally.drain().1
+        stats.drain().1
     }
 
     #[tokio::test]
@@ -476,8 +476,8 @@ mod tests {
         });
         let counts = measure(address).await;
         assert_eq!(counts.errors["NOT_LEADER_OR_FOLLOWER"], 100);
-        let error = counts.errors["connection lost"];
-        assert!((1..=5).contains(&error), "{:?}", counts.errors);
+        let lost_records = counts.errors["connection lost"];
+        assert!((1..=5).contains(&lost_records), "{:?}", counts.errors);
         assert_eq!(counts.records + counts.error_count(), RECORDS);
         assert_eq!(counts.latency.len(), counts.records);
     }

@@ -15,7 +15,7 @@ use crate::clock::{Clock, nanos};
 use crate::connection::RawConnection;
 use crate::error::LoadError;
 use crate::fetch_session::{FetchPosition, FetchSession};
-use crate::member::Member;
+use crate::group_member::GroupMember;
 use crate::payload::{Keys, ValuePool};
 use crate::produce_encoder::{ProduceEncoder, ProduceSettings};
 use crate::rate_search::TargetRate;
@@ -83,20 +83,20 @@ impl RunContext<'_> {
         let first = number % partitions.len();
         let keys = keys.map(|keys| keys.rotated_to(first));
         partitions.rotate_left(first);
-        let newest = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
+        let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
         let settings = ProduceSettings {
             topic: Arc::clone(topic),
-            version: self.cluster.broker(leader).await?.version_up_to::<ProduceRequest>(newest)?,
+            version: self.cluster.broker(leader).await?.version_up_to::<ProduceRequest>(max_version)?,
             acks: produce.acks.on_wire(),
             codec: produce.codec,
             is_pre_encoded: produce.pre_encoded,
         };
         let address = self.address(leader)?;
-        let payloads = ValuePool::new(&produce.values, number as u64, self.run_marker);
-        let link = RawConnection::connect(&address, self.cluster.security()).await?;
+        let value_pool = ValuePool::new(&produce.values, number as u64, self.run_marker);
+        let connection = RawConnection::connect(&address, self.cluster.security()).await?;
         let mut sender = Sender {
-            routes: Routes::single(address, link, partitions.len()),
-            encoder: ProduceEncoder::new(settings, partitions, payloads, keys),
+            routes: Routes::single(address, connection, partitions.len()),
+            encoder: ProduceEncoder::new(settings, partitions, value_pool, keys),
             in_flight_max: produce.in_flight,
             cluster: Some(self.cluster.clone()),
             is_idempotent: produce.idempotent,
@@ -113,22 +113,26 @@ impl RunContext<'_> {
         &self,
         consume: &ConsumerSettings,
         has_producer: bool,
-        ends: bool,
+        stops_at_end: bool,
     ) -> Result<Vec<Reader>, LoadError> {
         let mut readers = Vec::new();
         for topic in &self.topics {
             let partitions_to_read: Vec<TopicPartition> = topic.all_partitions().collect();
-            let ends_at = list_offsets(&self.cluster, &partitions_to_read, StartOffset::Latest).await?;
-            let starts = match consume.start {
+            let end_offsets = list_offsets(&self.cluster, &partitions_to_read, StartOffset::Latest).await?;
+            let start_offsets = match consume.start {
                 StartPosition::Earliest if !has_producer => {
                     list_offsets(&self.cluster, &partitions_to_read, StartOffset::Earliest).await?
                 }
-                StartPosition::Earliest | StartPosition::Latest => ends_at.clone(),
+                StartPosition::Earliest | StartPosition::Latest => end_offsets.clone(),
             };
             let position = |partition: i32| {
-                let name = TopicPartition::new(Arc::clone(&topic.name), partition);
-                let until = ends_at.get(&name).copied().filter(|_| ends || consume.repeats);
-                FetchPosition { partition, offset: starts.get(&name).copied().unwrap_or(0), end_offset: until }
+                let topic_partition = TopicPartition::new(Arc::clone(&topic.name), partition);
+                let until = end_offsets.get(&topic_partition).copied().filter(|_| stops_at_end || consume.repeats);
+                FetchPosition {
+                    partition,
+                    offset: start_offsets.get(&topic_partition).copied().unwrap_or(0),
+                    end_offset: until,
+                }
             };
             for number in 0..consume.groups * consume.consumers {
                 for (leader, partitions) in by_leader(topic) {
@@ -153,8 +157,8 @@ impl RunContext<'_> {
         positions: Vec<FetchPosition>,
         number: usize,
     ) -> Result<Reader, LoadError> {
-        let newest = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
-        let version = self.cluster.broker(leader).await?.version_up_to::<FetchRequest>(newest)?;
+        let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
+        let version = self.cluster.broker(leader).await?.version_up_to::<FetchRequest>(max_version)?;
         let address = self.address(leader)?;
         let restart_positions = if consume.repeats { positions.clone() } else { Vec::new() };
         Ok(Reader {
@@ -166,7 +170,7 @@ impl RunContext<'_> {
             positions,
             restart_positions,
             session: FetchSession::default(),
-            fetching: consume.fetching,
+            fetch_settings: consume.fetch_settings,
             run_marker: self.run_marker,
             clock: Arc::clone(&self.clock),
             meter: self.consumed.meter(number),
@@ -179,7 +183,7 @@ impl RunContext<'_> {
         &self,
         consume: &ConsumerSettings,
         has_producer: bool,
-    ) -> Result<(Vec<Member>, Vec<watch::Receiver<usize>>), LoadError> {
+    ) -> Result<(Vec<GroupMember>, Vec<watch::Receiver<usize>>), LoadError> {
         let (mut members, mut assigned) = (Vec::new(), Vec::new());
         let start = match consume.start {
             StartPosition::Earliest if !has_producer => StartOffset::Earliest,
@@ -193,7 +197,7 @@ impl RunContext<'_> {
                     let config = GroupConfig { start, ..GroupConfig::new(&group_id, &[&topic.name]) };
                     let (sender, receiver) = watch::channel(0);
                     assigned.push(receiver);
-                    members.push(Member {
+                    members.push(GroupMember {
                         consumer: GroupConsumer::new(&cluster, config),
                         assigned: sender,
                         run_marker: self.run_marker,
@@ -237,29 +241,29 @@ pub(crate) fn schedules(
     target_rate: Option<&Arc<TargetRate>>,
 ) -> Vec<Schedule> {
     let measure_from = start + nanos(workload.warmup);
-    let mut before = 0.0;
+    let mut share_before = 0.0;
     let schedule = |weighted: &WeightedSender| {
         let interval_ns = produce.rate.map(|rate| 1e9 / (rate * weighted.share));
         // Stagger the connections so that their records are not due at the same time.
-        let offset_ns = interval_ns.map_or(0.0, |interval_ns| interval_ns * before);
-        let after = before + weighted.share;
-        let quota = match workload.length {
-            RunLength::Records(count) => Some(share_of(count, after) - share_of(count, before)),
+        let offset_ns = interval_ns.map_or(0.0, |interval_ns| interval_ns * share_before);
+        let share_after = share_before + weighted.share;
+        let record_limit = match workload.length {
+            RunLength::Records(count) => Some(share_of(count, share_after) - share_of(count, share_before)),
             RunLength::Time(_) | RunLength::Everything => None,
         };
         let end = match workload.length {
             RunLength::Time(duration) => Some(measure_from + nanos(duration)),
             RunLength::Records(_) | RunLength::Everything => None,
         };
-        before = after;
+        share_before = share_after;
         let schedule = Schedule::new(SchedulePlan {
             interval_ns,
             start: start + offset_ns as u64,
             measure_from,
             end,
-            quota,
+            record_limit,
             linger_ns: nanos(produce.linger),
-            batch: records_per_batch(produce),
+            batch_records: records_per_batch(produce),
         });
         match target_rate {
             Some(target_rate) => schedule.with_target_rate(Arc::clone(target_rate), weighted.share),

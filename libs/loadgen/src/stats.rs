@@ -131,7 +131,7 @@ fn lock(shard: &Mutex<Shard>) -> MutexGuard<'_, Shard> {
 #[derive(Clone, Copy)]
 pub(crate) struct FetchSample<'a> {
     /// When the request was sent, if known.
-    pub(crate) sent: Option<u64>,
+    pub(crate) sent_at: Option<u64>,
     pub(crate) records: u64,
     pub(crate) bytes: u64,
     /// The due times of the records that carry one.
@@ -181,7 +181,7 @@ impl Meter {
     /// Counts a fetch. A record with a due time is measured if it was due after the warm-up. Other records are
     /// measured if they arrive after the warm-up.
     pub(crate) fn record_fetch(&self, fetch: &FetchSample<'_>, now: u64) {
-        let FetchSample { sent, records, bytes, due_times } = *fetch;
+        let FetchSample { sent_at, records, bytes, due_times } = *fetch;
         self.add_total(records, bytes);
         let clock = &self.stats.clock;
         let is_past_warmup = clock.is_measured(now);
@@ -206,8 +206,8 @@ impl Meter {
         }
         let request_counts = if is_past_warmup { measured } else { warmup };
         request_counts.requests += 1;
-        if let Some(sent) = sent {
-            let _ = request_counts.latency.record(micros_between(sent, now));
+        if let Some(sent_at) = sent_at {
+            let _ = request_counts.latency.record(micros_between(sent_at, now));
         }
     }
 
@@ -242,7 +242,7 @@ mod tests {
         let clock = Arc::new(Clock::new());
         let stats = StatsCollector::new(&clock);
         let meter = stats.meter(17);
-        let due = |counts| DueBatch { first_ns: 0, step_ns: 1e6, count: 3, is_measured: counts };
+        let due = |is_measured| DueBatch { first_ns: 0, step_ns: 1e6, count: 3, is_measured };
         meter.record_produced(&due(false), 30, 5_000_000);
         meter.record_produced(&due(true), 30, 5_000_000);
         meter.record_failed(&due(true), "MESSAGE_TOO_LARGE", 6_000_000);

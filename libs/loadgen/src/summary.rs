@@ -54,7 +54,8 @@ pub struct ClientSummary {
     pub errors: BTreeMap<String, u64>,
     /// The records resent after a leader change, including the warm-up. They are not errors, but their latency
     /// includes the retry.
-    pub moved: u64,
+    #[serde(rename = "moved")]
+    pub retried: u64,
     /// The produce or fetch latency.
     pub latency: Latency,
 }
@@ -109,7 +110,7 @@ impl ClientSummary {
             megabytes_per_second: per_second(counts.bytes as f64 / 1e6),
             requests_per_second: per_second(counts.requests as f64),
             errors,
-            moved: counts.retried + warmup.retried,
+            retried: counts.retried + warmup.retried,
             latency: Latency::from_histogram(&counts.latency),
         }
     }

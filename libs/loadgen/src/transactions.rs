@@ -192,8 +192,8 @@ async fn measure(
     };
     let clock = Arc::new(Clock::new());
     let start = clock.now();
-    let from = start + nanos(benchmark.warmup);
-    let until = from + nanos(benchmark.duration);
+    let measure_from = start + nanos(benchmark.warmup);
+    let measure_until = measure_from + nanos(benchmark.duration);
     let mut tasks = JoinSet::new();
     for (number, worker) in producers.into_iter().enumerate() {
         // Stagger the producers so that their requests are not due at the same time.
@@ -201,17 +201,17 @@ async fn measure(
         let schedule = benchmark
             .interval_ns()
             .map(|interval_ns| ProducerSchedule { start: start + (interval_ns * share) as u64, interval_ns });
-        let run = ProducerTiming {
+        let timing = ProducerTiming {
             clock: Arc::clone(&clock),
             timer: Timer::new()?,
             schedule,
-            from,
-            until,
-            end: ended.clone(),
+            measure_from,
+            measure_until,
+            stop: ended.clone(),
         };
-        tasks.spawn(worker.run(run));
+        tasks.spawn(worker.run(timing));
     }
-    let mut counts = Counts::new();
+    let mut counts = TransactionCounts::new();
     let mut interrupted = false;
     loop {
         let done = tokio::select! {
@@ -228,7 +228,7 @@ async fn measure(
             Some(Err(failed)) => return Err(LoadError::Workload(format!("a producer failed: {failed}"))),
         }
     }
-    let seconds = clock.now().min(until).saturating_sub(from) as f64 / NANOS_PER_SECOND;
+    let seconds = clock.now().min(measure_until).saturating_sub(measure_from) as f64 / NANOS_PER_SECOND;
     Ok(counts.to_results(benchmark.producers, seconds, interrupted))
 }
 
@@ -264,46 +264,48 @@ struct ProducerTiming {
     timer: Timer,
     schedule: Option<ProducerSchedule>,
     /// The start and end of the measurement.
-    from: u64,
-    until: u64,
+    measure_from: u64,
+    measure_until: u64,
     /// Set to stop the run early.
-    end: watch::Receiver<bool>,
+    stop: watch::Receiver<bool>,
 }
 
 impl ProducerTiming {
     /// Waits until a total of `records` records are due, and returns their due time. Returns `None` if that is after
-    /// the end of the run, or if it is too late to send them. Without a rate, a transaction that `is_in_transaction` always
+    /// the end of the run, or if it is too late to send them. Without a rate, an open transaction always
     /// continues.
     async fn wait_until_due(&mut self, records: u64, is_in_transaction: bool) -> Option<u64> {
         let now = self.clock.now();
         let Some(schedule) = self.schedule else {
-            let is_finished = !is_in_transaction && (*self.end.borrow() || now >= self.until);
+            let is_finished = !is_in_transaction && (*self.stop.borrow() || now >= self.measure_until);
             return (!is_finished).then_some(now);
         };
-        let wait_until_due = schedule.due_at(records);
-        if wait_until_due >= self.until || now >= self.until.saturating_add(nanos(GRACE)) {
+        let due_at = schedule.due_at(records);
+        if due_at >= self.measure_until || now >= self.measure_until.saturating_add(nanos(GRACE)) {
             return None;
         }
         tokio::select! {
             biased;
-            _ = self.end.wait_for(|is_finished| *is_finished) => None,
-            () = self.timer.sleep_until(&self.clock, wait_until_due) => Some(wait_until_due),
+            _ = self.stop.wait_for(|is_finished| *is_finished) => None,
+            () = self.timer.sleep_until(&self.clock, due_at) => Some(due_at),
         }
     }
 
     /// Returns whether a transaction that has just been committed is measured.
     fn is_measured(&self, started: u64) -> bool {
-        started >= self.from && (self.schedule.is_some() || self.clock.now() <= self.until)
+        started >= self.measure_from && (self.schedule.is_some() || self.clock.now() <= self.measure_until)
     }
 
     /// Returns the number of due records that were not sent, given that `sent` were.
     fn unsent(&self, sent: u64) -> u64 {
-        let is_late = self.clock.now() >= self.until.saturating_add(nanos(GRACE));
-        self.schedule.filter(|_| is_late).map_or(0, |schedule| schedule.due_before(self.until).saturating_sub(sent))
+        let is_late = self.clock.now() >= self.measure_until.saturating_add(nanos(GRACE));
+        self.schedule
+            .filter(|_| is_late)
+            .map_or(0, |schedule| schedule.due_before(self.measure_until).saturating_sub(sent))
     }
 }
 
-struct Counts {
+struct TransactionCounts {
     records: u64,
     unsent: u64,
     /// In microseconds.
@@ -312,10 +314,10 @@ struct Counts {
     commit: Histogram<u64>,
 }
 
-impl Counts {
-    fn new() -> Counts {
+impl TransactionCounts {
+    fn new() -> TransactionCounts {
         let empty = || Histogram::new(SIGNIFICANT_DIGITS).expect("three significant digits are supported");
-        Counts { records: 0, unsent: 0, begin_to_commit: empty(), commit: empty() }
+        TransactionCounts { records: 0, unsent: 0, begin_to_commit: empty(), commit: empty() }
     }
 
     /// Counts a committed transaction. The durations are in nanoseconds.
@@ -326,7 +328,7 @@ impl Counts {
         let _ = self.commit.record(commit / NANOS_PER_MICRO);
     }
 
-    fn add(&mut self, other: &Counts) {
+    fn add(&mut self, other: &TransactionCounts) {
         self.records += other.records;
         self.unsent += other.unsent;
         let _ = self.begin_to_commit.add(&other.begin_to_commit);
@@ -357,61 +359,60 @@ struct TransactionWorker {
     destination: TargetTopic,
     size: TransactionSize,
     batch_records: usize,
-    payloads: ValuePool,
+    value_pool: ValuePool,
     partition: i32,
 }
 
 impl TransactionWorker {
     async fn new(
         target: &Target,
-        next_batch_records: &TransactionBenchmark,
+        benchmark: &TransactionBenchmark,
         destination: &TargetTopic,
         number: usize,
     ) -> Result<TransactionWorker, LoadError> {
         // Each producer has its own connections, as a real application does.
         let cluster = target.connect(CLIENT_ID).await?;
-        let id = format!("{}-{number}", next_batch_records.transactional_id);
-        let producer =
-            TransactionalProducer::new(&cluster, next_batch_records.codec, &id, next_batch_records.timeout()).await?;
+        let id = format!("{}-{number}", benchmark.transactional_id);
+        let producer = TransactionalProducer::new(&cluster, benchmark.codec, &id, benchmark.timeout()).await?;
         Ok(TransactionWorker {
             producer,
             destination: destination.clone(),
-            size: next_batch_records.size,
-            batch_records: next_batch_records.batch_records,
-            payloads: ValuePool::new(&next_batch_records.values, random_u64()?, None),
+            size: benchmark.size,
+            batch_records: benchmark.batch_records,
+            value_pool: ValuePool::new(&benchmark.values, random_u64()?, None),
             // Stagger the producers so that they start with different partitions.
             partition: (number % destination.partitions.max(1) as usize) as i32,
         })
     }
 
     /// Runs transactions back to back, and counts those within the measurement period.
-    async fn run(mut self, mut run: ProducerTiming) -> Result<Counts, LoadError> {
-        let mut counts = Counts::new();
+    async fn run(mut self, mut timing: ProducerTiming) -> Result<TransactionCounts, LoadError> {
+        let mut counts = TransactionCounts::new();
         let mut sent = 0;
         loop {
             let before = sent;
             let mut started = None;
             let mut is_complete = true;
-            while let Some(next_batch_records) =
-                self.next_batch_records((sent - before) as usize, started.map(|started| run.clock.now() - started))
+            while let Some(batch_records) =
+                self.next_batch_records((sent - before) as usize, started.map(|started| timing.clock.now() - started))
             {
-                let Some(due) = run.wait_until_due(sent + next_batch_records as u64, started.is_some()).await else {
+                let Some(due) = timing.wait_until_due(sent + batch_records as u64, started.is_some()).await else {
                     is_complete = false;
                     break;
                 };
                 started.get_or_insert(due);
-                self.send(next_batch_records).await?;
-                sent += next_batch_records as u64;
+                self.send(batch_records).await?;
+                sent += batch_records as u64;
             }
             let Some(started) = started else { break };
-            let committing = run.clock.now();
+            let commit_started = timing.clock.now();
             self.producer.end(true).await?;
-            if is_complete && run.is_measured(started) {
-                let now = run.clock.now();
-                counts.count(sent - before, now - started, now - committing);
+            if is_complete && timing.is_measured(started) {
+                let now = timing.clock.now();
+                counts.count(sent - before, now - started, now - commit_started);
             }
         }
-        counts.unsent = run.unsent(sent);
+        counts.unsent = timing.unsent(sent);
         Ok(counts)
     }
 
@@ -429,7 +430,7 @@ impl TransactionWorker {
     async fn send(&mut self, records: usize) -> Result<(), LoadError> {
         let timestamp_ms = now_unix_ms();
         let mut next = || OutgoingRecord {
-            value: Some(Bytes::copy_from_slice(self.payloads.next(0))),
+            value: Some(Bytes::copy_from_slice(self.value_pool.next(0))),
             timestamp_ms,
             ..OutgoingRecord::default()
         };

@@ -17,7 +17,7 @@ pub(crate) const MEMORY_MAX: u64 = 4 << 30;
 pub(crate) const RATE_MAX: f64 = 1e12;
 /// The bytes of memory that a connection uses per key.
 const MEMORY_PER_KEY: u64 = 64;
-/// The size of the value prefix that holds the run's mark and the record's due time.
+/// The size of the value prefix that holds the run marker and the record's due time.
 pub(crate) const STAMP_BYTES: usize = 16;
 /// The maximum size of a value, batch or response.
 const BYTES_MAX: usize = 100 << 20;
@@ -134,7 +134,7 @@ pub struct ConsumerSettings {
     /// Otherwise, partitions are assigned manually and records are counted from batch headers.
     pub joins_group: bool,
     /// The Fetch request settings.
-    pub fetching: FetchSettings,
+    pub fetch_settings: FetchSettings,
     /// The backlog to build before the consumers start, in bytes produced times the number of groups. Requires a
     /// producer.
     pub backlog_bytes: u64,
@@ -235,7 +235,7 @@ impl Workload {
             (produce.connections as u64).saturating_mul((3 * batch).saturating_add(pool as u64).saturating_add(keys))
         });
         let reading = self.consume.map_or(0, |consume| {
-            let response_bytes = u64::from(consume.fetching.max_bytes.unsigned_abs());
+            let response_bytes = u64::from(consume.fetch_settings.max_bytes.unsigned_abs());
             (consume.groups.saturating_mul(consume.consumers) as u64).saturating_mul(response_bytes)
         });
         topics.saturating_mul(writing.saturating_add(reading))
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_count_as_memory() {
+    fn keys_count_toward_the_memory_limit() {
         producing(None, 1_000_000).check().unwrap();
         let error = producing(None, u32::MAX).check().unwrap_err().to_string();
         assert!(error.contains("MiB of memory"), "{error}");

@@ -67,7 +67,7 @@ struct Translator<'a> {
     /// Whether the immediately preceding token is a repetition operator.
     follows_repetition: bool,
     /// Whether the remaining input may contain `:]`. Avoids rescanning it for every `[:`.
-    has_name_end: bool,
+    may_contain_posix_class_end: bool,
 }
 
 /// Translates a pattern for `regex-lite`, which enforces the limits on compiled size and nesting.
@@ -83,7 +83,7 @@ pub(super) fn translate(pattern: &str, max_bytes: usize) -> Result<String, Patte
         names: BTreeSet::new(),
         last: LastOperand::Nothing,
         follows_repetition: false,
-        has_name_end: true,
+        may_contain_posix_class_end: true,
     };
     let invalid = |message: SyntaxError| PatternError::Invalid(message.to_owned());
     while let Some(next) = translator.take() {
@@ -399,7 +399,7 @@ impl<'a> Translator<'a> {
     /// `[:alpha:]`, `\d` or `\pL` within a class.
     fn named_class_item(&mut self) -> Result<Option<CharSet>, SyntaxError> {
         let before = self.rest;
-        if self.has_name_end && self.take_if("[:") {
+        if self.may_contain_posix_class_end && self.take_if("[:") {
             // In `[:]`, the same colon both opens and closes the name.
             if self.rest.starts_with(']') {
                 return Err(INVALID_RANGE);
@@ -409,7 +409,7 @@ impl<'a> Translator<'a> {
                 let set = named_classes::posix(plain.unwrap_or(name)).ok_or(INVALID_RANGE)?;
                 return Ok(Some(self.fold_and_negate(set, plain.is_some())));
             }
-            (self.has_name_end, self.rest) = (false, before);
+            (self.may_contain_posix_class_end, self.rest) = (false, before);
         }
         let set = if self.take_if("\\") { self.escaped_class()? } else { None };
         if set.is_none() {

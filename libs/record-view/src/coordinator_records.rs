@@ -64,14 +64,14 @@ impl Coordinator {
         }
     }
 
-    fn kind(self, key_type: i16) -> Option<RecordType> {
+    fn record_type(self, key_type: i16) -> Option<RecordType> {
         let found = match (self, key_type) {
             (Coordinator::Group, LEGACY_OFFSET) => {
                 RecordType { versions: 0..=0, ..RecordType::of::<OffsetCommitKey, OffsetCommitValue>() }
             }
             (Coordinator::Group, OFFSET) => RecordType::of::<OffsetCommitKey, OffsetCommitValue>(),
             (Coordinator::Group, GROUP) => RecordType::of::<GroupMetadataKey, GroupMetadataValue>(),
-            (Coordinator::Group, _) => return consumer_group_kind(key_type),
+            (Coordinator::Group, _) => return consumer_group_record_type(key_type),
             (Coordinator::Transaction, 0) => RecordType::of::<TransactionLogKey, TransactionLogValue>(),
             (Coordinator::Transaction, _) => return None,
         };
@@ -90,8 +90,8 @@ impl Coordinator {
         decodes_embedded: bool,
     ) -> Result<Option<DecodedRecord>, String> {
         let key_type = internal::version_of(key).ok_or("Could not read version from key's buffer.")?;
-        let Some(kind) = self.kind(key_type) else { return Ok(None) };
-        let RecordType { name, key: read_key, value: mut read_value, versions } = kind;
+        let Some(record_type) = self.record_type(key_type) else { return Ok(None) };
+        let RecordType { name, key: read_key, value: mut read_value, versions } = record_type;
         if decodes_embedded && (self, key_type) == (Coordinator::Group, GROUP) {
             read_value = json_with_embedded::<GroupMetadataValue>;
         }
@@ -110,7 +110,7 @@ impl Coordinator {
 }
 
 /// The record types of consumer protocol groups (KIP-848).
-fn consumer_group_kind(key_type: i16) -> Option<RecordType> {
+fn consumer_group_record_type(key_type: i16) -> Option<RecordType> {
     use internal::*;
     Some(match key_type {
         3 => RecordType::of::<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>(),

@@ -65,13 +65,13 @@ impl<'h, N: AsRef<str>, H: Iterator<Item = (N, Option<&'h [u8]>)>> Row<'_, H> {
             };
             write!(out, "{format},\"")?;
             match content {
-                Ok(text) => Quoted::new(out).write_all(text.as_bytes())?,
+                Ok(text) => QuotedCellWriter::new(out).write_all(text.as_bytes())?,
                 Err(bytes) => write_hex(out, bytes)?,
             }
             out.write_all(b"\",")?;
         }
         out.write_all(b"\"")?;
-        let mut json = Quoted::new(out);
+        let mut json = QuotedCellWriter::new(out);
         json.write_all(b"[")?;
         for (index, (name, value)) in self.headers.enumerate() {
             json.write_all(if index == 0 { b"{" } else { b",{" })?;
@@ -105,19 +105,19 @@ fn write_hex(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Escapes the text of a quoted cell.
-struct Quoted<'a, W> {
+struct QuotedCellWriter<'a, W> {
     out: &'a mut W,
     /// Whether a spreadsheet might start a cell at the next byte.
     at_start: bool,
 }
 
-impl<'a, W> Quoted<'a, W> {
-    fn new(out: &'a mut W) -> Quoted<'a, W> {
-        Quoted { out, at_start: true }
+impl<'a, W> QuotedCellWriter<'a, W> {
+    fn new(out: &'a mut W) -> QuotedCellWriter<'a, W> {
+        QuotedCellWriter { out, at_start: true }
     }
 }
 
-impl<W: Write> Write for Quoted<'_, W> {
+impl<W: Write> Write for QuotedCellWriter<'_, W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         for run in bytes.split_inclusive(|byte| *byte == b'"' || CELL_ENDS.contains(byte)) {
             if self.at_start && matches!(run[0], b'=' | b'+' | b'-' | b'@' | b'\'') {
@@ -154,7 +154,7 @@ mod tests {
         for text in ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", "\n=1", "x;=1+1;'y", "'=1", "''", "'", "", "a=1;b"]
         {
             let mut field = Vec::new();
-            Quoted::new(&mut field).write_all(text.as_bytes()).unwrap();
+            QuotedCellWriter::new(&mut field).write_all(text.as_bytes()).unwrap();
             let (shown, ends) = (String::from_utf8(field).unwrap(), CELL_ENDS.map(char::from));
             assert!(shown.split(ends).all(|cell| !cell.starts_with(['=', '+', '-', '@'])), "{text:?}");
             let cells = shown.split_inclusive(ends).map(|cell| cell.strip_prefix('\'').unwrap_or(cell));

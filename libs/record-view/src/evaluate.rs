@@ -36,7 +36,7 @@ pub struct FilterInput<'a> {
 }
 
 /// A value selected by a path.
-enum Selected<'s, 'a> {
+enum SelectedValue<'s, 'a> {
     Part(&'s Part<'a>),
     Json(&'s Value),
     /// An array or an object that is too large for a tree.
@@ -74,7 +74,7 @@ impl<'a> Part<'a> {
         self.json.get_or_init(|| serde_json::from_slice(small()?).ok()).as_ref()
     }
 
-    fn any_at(&self, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
+    fn any_at(&self, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
         match self.json() {
             Some(json) => any_in(json, path, test),
             None if path.len() > LARGE_STEPS_MAX || !json_text::is_large(self.json_bytes()) => false,
@@ -91,10 +91,10 @@ impl FilterInput<'_> {
     }
 
     /// Whether any value selected by `selector` satisfies `test`.
-    fn any(&self, selector: &Selector, test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
+    fn any(&self, selector: &Selector, test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
         let test_part = |part: &Option<Part<'_>>| match part {
-            None => selector.path.is_empty() && test(Selected::Json(&Value::Null)),
-            Some(part) if selector.path.is_empty() => test(Selected::Part(part)),
+            None => selector.path.is_empty() && test(SelectedValue::Json(&Value::Null)),
+            Some(part) if selector.path.is_empty() => test(SelectedValue::Part(part)),
             Some(part) => part.any_at(&selector.path, test),
         };
         match &selector.part {
@@ -106,8 +106,8 @@ impl FilterInput<'_> {
     }
 }
 
-fn any_in(json: &Value, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
-    let Some((step, rest)) = path.split_first() else { return test(Selected::Json(json)) };
+fn any_in(json: &Value, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
+    let Some((step, rest)) = path.split_first() else { return test(SelectedValue::Json(json)) };
     match (step, json) {
         (Step::Name(name), Value::Object(fields)) => fields.get(name).is_some_and(|json| any_in(json, rest, test)),
         (Step::Index(index), Value::Array(items)) => items.get(*index).is_some_and(|json| any_in(json, rest, test)),
@@ -118,11 +118,11 @@ fn any_in(json: &Value, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) 
 }
 
 /// Like [`any_in`], but on valid JSON text. Only sufficiently small parts are parsed into trees.
-fn any_in_text(json: &str, path: &[Step], test: &dyn Fn(Selected<'_, '_>) -> bool) -> bool {
+fn any_in_text(json: &str, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
     if !json_text::is_large(json.as_bytes()) {
         return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, test));
     }
-    let Some((step, rest)) = path.split_first() else { return test(Selected::Large(json)) };
+    let Some((step, rest)) = path.split_first() else { return test(SelectedValue::Large(json)) };
     let below = |child: json_text::Child<'_>| any_in_text(child.value, rest, test);
     let mut children = json_text::children(json);
     match step {
@@ -146,54 +146,54 @@ impl Predicate {
             Predicate::Any(predicates) => predicates.iter().any(|predicate| predicate.evaluate(record)),
             Predicate::Not(predicate) => !predicate.evaluate(record),
             Predicate::Exists(selector) => {
-                record.any(selector, &|selected| !matches!(selected, Selected::Json(Value::Null)))
+                record.any(selector, &|selected| !matches!(selected, SelectedValue::Json(Value::Null)))
             }
-            Predicate::Compares(selector, operator, literal) => {
-                record.any(selector, &|selected| selected.compares(*operator, literal))
+            Predicate::Compare(selector, operator, literal) => {
+                record.any(selector, &|selected| selected.satisfies(*operator, literal))
             }
         }
     }
 }
 
-impl Selected<'_, '_> {
-    fn compares(&self, operator: Operator, literal: &Value) -> bool {
+impl SelectedValue<'_, '_> {
+    fn satisfies(&self, operator: Operator, literal: &Value) -> bool {
         match operator {
             Operator::Contains => literal.as_str().is_some_and(|text| self.contains(text)),
-            Operator::Equal => self.order(literal) == Some(Ordering::Equal),
-            Operator::Less => self.order(literal) == Some(Ordering::Less),
-            Operator::LessOrEqual => self.order(literal).is_some_and(Ordering::is_le),
-            Operator::Greater => self.order(literal) == Some(Ordering::Greater),
-            Operator::GreaterOrEqual => self.order(literal).is_some_and(Ordering::is_ge),
+            Operator::Equal => self.compare_to(literal) == Some(Ordering::Equal),
+            Operator::Less => self.compare_to(literal) == Some(Ordering::Less),
+            Operator::LessOrEqual => self.compare_to(literal).is_some_and(Ordering::is_le),
+            Operator::Greater => self.compare_to(literal) == Some(Ordering::Greater),
+            Operator::GreaterOrEqual => self.compare_to(literal).is_some_and(Ordering::is_ge),
         }
     }
 
     fn contains(&self, text: &str) -> bool {
         match self {
-            Selected::Part(part) => part.contains(text),
-            Selected::Json(Value::String(found)) => found.contains(text),
-            Selected::Large(json) => json.contains(text),
-            Selected::Json(json) => json.to_string().contains(text),
+            SelectedValue::Part(part) => part.contains(text),
+            SelectedValue::Json(Value::String(found)) => found.contains(text),
+            SelectedValue::Large(json) => json.contains(text),
+            SelectedValue::Json(json) => json.to_string().contains(text),
         }
     }
 
     /// Compares the value with a literal. Returns `None` if they are not comparable.
-    fn order(&self, literal: &Value) -> Option<Ordering> {
+    fn compare_to(&self, literal: &Value) -> Option<Ordering> {
         match (self, literal) {
-            (Selected::Json(json), _) => order(json, literal),
-            (Selected::Large(_), _) => None,
-            (Selected::Part(part), Value::String(text)) => Some(part.unquoted_text().cmp(text)),
-            (Selected::Part(part), _) => part.json().and_then(|json| order(json, literal)),
+            (SelectedValue::Json(json), _) => compare_json(json, literal),
+            (SelectedValue::Large(_), _) => None,
+            (SelectedValue::Part(part), Value::String(text)) => Some(part.unquoted_text().cmp(text)),
+            (SelectedValue::Part(part), _) => part.json().and_then(|json| compare_json(json, literal)),
         }
     }
 }
 
-fn order(json: &Value, literal: &Value) -> Option<Ordering> {
+fn compare_json(json: &Value, literal: &Value) -> Option<Ordering> {
     match (json, literal) {
         (Value::Number(a), Value::Number(b)) => compare_numbers(a, b),
         (Value::String(a), Value::String(b)) => Some(a.cmp(b)),
         // Protobuf's JSON quotes 64-bit integers, and Avro dates and times are numbers that are displayed as text.
         (Value::String(a), Value::Number(b)) => {
-            compare_numbers(&a.parse().ok().or_else(|| stored_time(a).map(Number::from))?, b)
+            compare_numbers(&a.parse().ok().or_else(|| parse_avro_time(a).map(Number::from))?, b)
         }
         (a, b) => (a == b).then_some(Ordering::Equal),
     }
@@ -201,7 +201,7 @@ fn order(json: &Value, literal: &Value) -> Option<Ordering> {
 
 /// Returns the number that encodes an Avro date or time: days for a date, otherwise the unit implied by its 3, 6 or 9
 /// fraction digits.
-fn stored_time(text: &str) -> Option<i64> {
+fn parse_avro_time(text: &str) -> Option<i64> {
     let Some((time, fraction)) = text.strip_suffix('Z').unwrap_or(text).split_once('.') else {
         return Some((text.parse::<NaiveDate>().ok()? - DateTime::UNIX_EPOCH.date_naive()).num_days());
     };

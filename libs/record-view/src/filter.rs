@@ -24,7 +24,7 @@ pub(crate) enum Predicate {
     Not(Box<Predicate>),
     /// The path selects a non-null value.
     Exists(Selector),
-    Compares(Selector, Operator, Value),
+    Compare(Selector, Operator, Value),
 }
 
 /// A part of a record, and an optional path into its JSON.
@@ -79,12 +79,12 @@ impl std::error::Error for FilterError {}
 impl Filter {
     /// Parses a filter.
     pub fn parse(text: &str) -> Result<Filter, FilterError> {
-        let mut parser = Parser { text, at: 0, depth: 0 };
+        let mut parser = Parser { text, position: 0, depth: 0 };
         if text.len() > FILTER_MAX_BYTES {
-            parser.at = text.floor_char_boundary(FILTER_MAX_BYTES);
+            parser.position = text.floor_char_boundary(FILTER_MAX_BYTES);
             return Err(parser.expected("the end of the filter (the limit is 4096 bytes)"));
         }
-        let predicate = parser.any()?;
+        let predicate = parser.parse_or()?;
         match parser.rest() {
             "" => Ok(Filter(predicate)),
             _ => Err(parser.expected("&&, || or the end")),
@@ -92,30 +92,30 @@ impl Filter {
     }
 }
 
-/// A recursive descent parser. `at` is a byte position in `text`.
+/// A recursive descent parser. `position` is a byte offset in `text`.
 struct Parser<'a> {
     text: &'a str,
-    at: usize,
+    position: usize,
     depth: usize,
 }
 
 impl<'a> Parser<'a> {
     /// Skips whitespace and returns the remaining input.
     fn rest(&mut self) -> &'a str {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.position..];
         let trimmed = rest.trim_start();
-        self.at += rest.len() - trimmed.len();
+        self.position += rest.len() - trimmed.len();
         trimmed
     }
 
     fn expected(&self, expected: &'static str) -> FilterError {
-        FilterError { character: self.text[..self.at].chars().count() + 1, expected }
+        FilterError { character: self.text[..self.position].chars().count() + 1, expected }
     }
 
-    /// Consumes `sign` if it comes next.
-    fn eat(&mut self, sign: &str) -> bool {
-        let is_next = self.rest().starts_with(sign);
-        self.at += if is_next { sign.len() } else { 0 };
+    /// Consumes `token` if it comes next.
+    fn eat(&mut self, token: &str) -> bool {
+        let is_next = self.rest().starts_with(token);
+        self.position += if is_next { token.len() } else { 0 };
         is_next
     }
 
@@ -123,60 +123,60 @@ impl<'a> Parser<'a> {
     fn eat_word(&mut self, word: &str) -> bool {
         let after = self.rest().strip_prefix(word);
         let is_next = after.is_some_and(|after| !after.starts_with(is_name_char));
-        self.at += if is_next { word.len() } else { 0 };
+        self.position += if is_next { word.len() } else { 0 };
         is_next
     }
 
-    fn any(&mut self) -> Result<Predicate, FilterError> {
-        let mut predicates = vec![self.all()?];
+    fn parse_or(&mut self) -> Result<Predicate, FilterError> {
+        let mut predicates = vec![self.parse_and()?];
         while self.eat("||") {
-            predicates.push(self.all()?);
+            predicates.push(self.parse_and()?);
         }
         Ok(combine(predicates, Predicate::Any))
     }
 
-    fn all(&mut self) -> Result<Predicate, FilterError> {
-        let mut predicates = vec![self.single()?];
+    fn parse_and(&mut self) -> Result<Predicate, FilterError> {
+        let mut predicates = vec![self.parse_unary()?];
         while self.eat("&&") {
-            predicates.push(self.single()?);
+            predicates.push(self.parse_unary()?);
         }
         Ok(combine(predicates, Predicate::All))
     }
 
-    fn single(&mut self) -> Result<Predicate, FilterError> {
+    fn parse_unary(&mut self) -> Result<Predicate, FilterError> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
             return Err(self.expected("at most 32 levels of nesting"));
         }
         let predicate = if self.eat("!") {
-            Predicate::Not(Box::new(self.single()?))
+            Predicate::Not(Box::new(self.parse_unary()?))
         } else if self.eat("(") {
-            let predicate = self.any()?;
+            let predicate = self.parse_or()?;
             if !self.eat(")") {
                 return Err(self.expected("&&, || or )"));
             }
             predicate
         } else {
-            self.test()?
+            self.parse_comparison()?
         };
         self.depth -= 1;
         Ok(predicate)
     }
 
-    fn test(&mut self) -> Result<Predicate, FilterError> {
+    fn parse_comparison(&mut self) -> Result<Predicate, FilterError> {
         let selector = self.selector()?;
         if self.eat("!=") {
-            return Ok(Predicate::Not(Box::new(Predicate::Compares(selector, Operator::Equal, self.literal()?))));
+            return Ok(Predicate::Not(Box::new(Predicate::Compare(selector, Operator::Equal, self.literal()?))));
         }
         // Longer operators must be tried first.
-        const SIGNS: [(&str, Operator); 5] = [
+        const OPERATORS: [(&str, Operator); 5] = [
             ("==", Operator::Equal),
             ("<=", Operator::LessOrEqual),
             (">=", Operator::GreaterOrEqual),
             ("<", Operator::Less),
             (">", Operator::Greater),
         ];
-        let operator = SIGNS.into_iter().find_map(|(sign, operator)| self.eat(sign).then_some(operator));
+        let operator = OPERATORS.into_iter().find_map(|(token, operator)| self.eat(token).then_some(operator));
         let operator = operator.or_else(|| self.eat_word("contains").then_some(Operator::Contains));
         let Some(operator) = operator else {
             return match self.rest().chars().next() {
@@ -185,18 +185,18 @@ impl<'a> Parser<'a> {
             };
         };
         self.rest();
-        let start = self.at;
+        let start = self.position;
         let literal = self.literal()?;
-        let wrong = match (operator, &literal) {
+        let expected_text = match (operator, &literal) {
             (Operator::Equal, _) | (_, Value::String(_)) => {
-                return Ok(Predicate::Compares(selector, operator, literal));
+                return Ok(Predicate::Compare(selector, operator, literal));
             }
             (Operator::Contains, _) => "a quoted string",
-            (_, Value::Number(_)) => return Ok(Predicate::Compares(selector, operator, literal)),
+            (_, Value::Number(_)) => return Ok(Predicate::Compare(selector, operator, literal)),
             _ => "a number or a quoted string",
         };
-        self.at = start;
-        Err(self.expected(wrong))
+        self.position = start;
+        Err(self.expected(expected_text))
     }
 
     fn selector(&mut self) -> Result<Selector, FilterError> {
@@ -222,15 +222,15 @@ impl<'a> Parser<'a> {
 
     /// Parses `.name`, `.*`, `['name']`, `[0]` or `[*]`. Leading whitespace is not allowed.
     fn step(&mut self) -> Result<Option<Step>, FilterError> {
-        let rest = &self.text[self.at..];
+        let rest = &self.text[self.position..];
         if let Some(after) = rest.strip_prefix('.') {
-            self.at += 1;
+            self.position += 1;
             if after.starts_with('*') {
-                self.at += 1;
+                self.position += 1;
                 return Ok(Some(Step::Wildcard));
             }
             let name = &after[..after.find(|c| !is_name_char(c)).unwrap_or(after.len())];
-            self.at += name.len();
+            self.position += name.len();
             return match name {
                 "" => Err(self.expected("a name or *")),
                 name => Ok(Some(Step::Name(name.to_owned()))),
@@ -239,10 +239,10 @@ impl<'a> Parser<'a> {
         if !rest.starts_with('[') {
             return Ok(None);
         }
-        self.at += 1;
+        self.position += 1;
         let step = match self.rest().chars().next() {
             Some('*') => {
-                self.at += 1;
+                self.position += 1;
                 Step::Wildcard
             }
             Some('"' | '\'') => Step::Name(self.quoted()?),
@@ -264,15 +264,15 @@ impl<'a> Parser<'a> {
                 return Ok(value);
             }
         }
-        let start = self.at;
+        let start = self.position;
         let number = self.take_while_in("+-.0123456789eE").parse::<Number>();
-        number.map(Value::Number).map_err(|_| Parser { at: start, ..*self }.expected(EXPECTED))
+        number.map(Value::Number).map_err(|_| Parser { position: start, ..*self }.expected(EXPECTED))
     }
 
     fn take_while_in(&mut self, allowed: &str) -> &'a str {
         let rest = self.rest();
         let found = &rest[..rest.find(|c| !allowed.contains(c)).unwrap_or(rest.len())];
-        self.at += found.len();
+        self.position += found.len();
         found
     }
 
@@ -294,13 +294,13 @@ impl<'a> Parser<'a> {
                     json.push('"');
                     let text =
                         serde_json::from_str(&json).map_err(|_| self.expected("a string with valid JSON escapes"));
-                    self.at += index + character.len_utf8();
+                    self.position += index + character.len_utf8();
                     return text;
                 }
                 character => json.push(character),
             }
         }
-        self.at = self.text.len();
+        self.position = self.text.len();
         Err(self.expected("a closing quote"))
     }
 }
@@ -310,12 +310,12 @@ fn is_name_char(character: char) -> bool {
     character.is_alphanumeric() || ['_', '-'].contains(&character)
 }
 
-fn combine(mut predicates: Vec<Predicate>, several: fn(Vec<Predicate>) -> Predicate) -> Predicate {
+fn combine(mut predicates: Vec<Predicate>, make_group: fn(Vec<Predicate>) -> Predicate) -> Predicate {
     match (predicates.len(), predicates.pop()) {
         (1, Some(only)) => only,
         (_, last) => {
             predicates.extend(last);
-            several(predicates)
+            make_group(predicates)
         }
     }
 }
@@ -339,7 +339,7 @@ mod tests {
     #[test]
     fn selectors_and_strings_follow_jsonpath() {
         let read = |text| match Filter::parse(text).unwrap().0 {
-            Predicate::Compares(selector, _, literal) => (selector.part, selector.path, literal),
+            Predicate::Compare(selector, _, literal) => (selector.part, selector.path, literal),
             other => panic!("{text}: {other:?}"),
         };
         let name = |name: &str| Step::Name(name.to_owned());
@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn invalid_filter_is_rejected_with_its_position() {
-        for (text, wrong) in [
+        for (text, expected_text) in [
             ("", "$ or value, key, headers, ! or ( at character 1"),
             ("$.a = 1", "==, !=, <, <=, >, >= or contains at character 5"),
             ("ä", "$ or value, key, headers, ! or ( at character 1"),
@@ -373,7 +373,7 @@ mod tests {
         ] {
             assert_eq!(
                 Filter::parse(text).unwrap_err().to_string(),
-                format!("Invalid filter: expected {wrong}"),
+                format!("Invalid filter: expected {expected_text}"),
                 "{text}"
             );
         }

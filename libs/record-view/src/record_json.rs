@@ -28,14 +28,14 @@ fn write<V: Versioned>(bytes: &Bytes, decodes_embedded: bool) -> Result<String, 
     let mut decoder = Decoder::new(bytes.clone());
     let version = decoder.i16()?;
     let is_flexible = V::FLEXIBLE_FROM.is_some_and(|first| version >= first);
-    let mut walk = Walk { decoder, version, is_flexible, decodes_embedded, protocol_type: None };
+    let mut converter = JsonConverter { decoder, version, is_flexible, decodes_embedded, protocol_type: None };
     let mut text = String::new();
-    walk.structure(&mut text, V::INFO)?;
+    converter.structure(&mut text, V::INFO)?;
     Ok(text)
 }
 
 /// A field-by-field cursor over one message.
-struct Walk {
+struct JsonConverter {
     decoder: Decoder,
     version: i16,
     is_flexible: bool,
@@ -43,7 +43,7 @@ struct Walk {
     protocol_type: Option<String>,
 }
 
-impl Walk {
+impl JsonConverter {
     fn structure(&mut self, out: &mut String, info: &StructInfo) -> Result<(), DecodeError> {
         let all = fields(info);
         let mut written: Vec<Option<String>> = vec![None; all.len()];
@@ -68,7 +68,7 @@ impl Walk {
         let present = all.iter().zip(written).filter_map(|(field, text)| Some((field, text?)));
         for (index, (field, text)) in present.enumerate() {
             let comma = if index > 0 { "," } else { "" };
-            out.push_str(&format!("{comma}\"{}\":{text}", camel(field.name)));
+            out.push_str(&format!("{comma}\"{}\":{text}", to_camel_case(field.name)));
         }
         out.push('}');
         Ok(())
@@ -132,11 +132,11 @@ impl Walk {
         Ok(())
     }
 
-    fn length(&mut self, is_wide: bool) -> Result<Option<usize>, DecodeError> {
+    fn length(&mut self, is_int32: bool) -> Result<Option<usize>, DecodeError> {
         if self.is_flexible {
             return Ok((self.decoder.uvarint()? as usize).checked_sub(1));
         }
-        let length = if is_wide { self.decoder.i32()? } else { self.decoder.i16()?.into() };
+        let length = if is_int32 { self.decoder.i32()? } else { self.decoder.i16()?.into() };
         Ok(usize::try_from(length).ok())
     }
 
@@ -157,7 +157,7 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn camel(name: &str) -> String {
+fn to_camel_case(name: &str) -> String {
     let mut parts = name.split('_');
     let mut text = parts.next().unwrap_or_default().to_string();
     for part in parts {

@@ -8,7 +8,7 @@ use super::attributes::{CONTROL, DELETE_HORIZON, LOG_APPEND_TIME, TRANSACTIONAL}
 use super::batch::MAGIC_V2;
 use super::compression::Encoder;
 use super::patch::renew_crc;
-use super::varint::{put, size_of};
+use super::varint::{put_varint, varint_size};
 use super::{Batch, Codec, HEADER_LEN, Header, LOG_OVERHEAD, Record, TimestampType, compress};
 
 const NO_TIMESTAMP: i64 = -1;
@@ -181,18 +181,18 @@ impl BatchBuilder {
     ) -> Result<BytesMut, OffsetOutOfOrder> {
         assert!(self.is_empty(), "build_from takes all records of the batch");
         let mut size_bytes = 0;
-        self.clone().stream(records.clone(), |piece| size_bytes += piece.len())?;
+        self.clone().stream_records(records.clone(), |piece| size_bytes += piece.len())?;
         if size_bytes == 0 {
             return Ok(self.build());
         }
         let mut encoder = Encoder::new(self.codec, self.level, size_bytes, vec![0; HEADER_LEN]);
-        self.stream(records, |piece| encoder.write(piece))?;
+        self.stream_records(records, |piece| encoder.write(piece))?;
         self.buffer = bytes::Bytes::from(encoder.finish()).into();
         Ok(self.finish())
     }
 
     /// Passes the encoded records to `write` instead of keeping them.
-    fn stream<'r>(
+    fn stream_records<'r>(
         &mut self,
         records: impl Iterator<Item = Record<'r>>,
         mut write: impl FnMut(&[u8]),
@@ -210,10 +210,10 @@ impl BatchBuilder {
         for record in records {
             self.write_fields_before_key(&self.record_prefix(&record)?);
             for field in [record.key, record.value] {
-                put(&mut self.buffer, field.map_or(-1, |bytes| bytes.len() as i64));
+                put_varint(&mut self.buffer, field.map_or(-1, |bytes| bytes.len() as i64));
                 put_bytes(&mut self.buffer, field.unwrap_or_default());
             }
-            put(&mut self.buffer, record.headers.count as i64);
+            put_varint(&mut self.buffer, record.headers.count as i64);
             put_bytes(&mut self.buffer, record.headers.bytes);
         }
         write(&self.buffer);
@@ -239,11 +239,11 @@ impl BatchBuilder {
 
     /// Writes a record up to and including its header count.
     fn write_prefix(&mut self, record: RecordPrefix<'_>) {
-        let rest_bytes = self.write_fields_before_key(&record);
-        self.buffer.reserve(rest_bytes);
+        let record_length = self.write_fields_before_key(&record);
+        self.buffer.reserve(record_length);
         put_nullable_bytes(&mut self.buffer, record.key);
         put_nullable_bytes(&mut self.buffer, record.value);
-        put(&mut self.buffer, record.header_count as i64);
+        put_varint(&mut self.buffer, record.header_count as i64);
     }
 
     /// Writes the fields before the key and counts the record. Returns its length.
@@ -251,16 +251,16 @@ impl BatchBuilder {
         let base_timestamp = self.base_timestamp(record.timestamp);
         let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);
         let length = 1
-            + size_of(timestamp_delta)
-            + size_of(record.offset_delta)
+            + varint_size(timestamp_delta)
+            + varint_size(record.offset_delta)
             + nullable_bytes_size(record.key)
             + nullable_bytes_size(record.value)
-            + size_of(record.header_count as i64)
+            + varint_size(record.header_count as i64)
             + record.header_bytes;
-        put(&mut self.buffer, length as i64);
+        put_varint(&mut self.buffer, length as i64);
         self.buffer.put_u8(0);
-        put(&mut self.buffer, timestamp_delta);
-        put(&mut self.buffer, record.offset_delta);
+        put_varint(&mut self.buffer, timestamp_delta);
+        put_varint(&mut self.buffer, record.offset_delta);
 
         self.max_timestamp = match self.record_count {
             0 => record.timestamp.max(NO_TIMESTAMP),
@@ -350,15 +350,15 @@ struct RecordPrefix<'a> {
 
 /// How many bytes [`put_nullable_bytes`] writes.
 fn nullable_bytes_size(bytes: Option<&[u8]>) -> usize {
-    bytes.map_or(1, |bytes| size_of(bytes.len() as i64) + bytes.len())
+    bytes.map_or(1, |bytes| varint_size(bytes.len() as i64) + bytes.len())
 }
 
 /// Writes a length and the bytes, or -1 for null.
 fn put_nullable_bytes(out: &mut BytesMut, bytes: Option<&[u8]>) {
     match bytes {
-        None => put(out, -1),
+        None => put_varint(out, -1),
         Some(bytes) => {
-            put(out, bytes.len() as i64);
+            put_varint(out, bytes.len() as i64);
             out.extend_from_slice(bytes);
         }
     }

@@ -16,8 +16,8 @@ mod control;
 pub mod legacy;
 pub mod patch;
 mod record;
+mod record_source;
 mod rewrite;
-mod source;
 mod varint;
 mod walk;
 

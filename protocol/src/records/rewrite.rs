@@ -8,8 +8,8 @@ use super::attributes::{LOG_APPEND_TIME, TRANSACTIONAL};
 use super::batch::{ATTRIBUTES, BATCH_LENGTH};
 use super::compression::{Encoder, Stream};
 use super::patch::{renew_crc, write};
-use super::source::{ReadError, Source, TRUNCATED, Uncompressed, byte, varint, varlong};
-use super::varint::{put, size_of};
+use super::record_source::{ReadError, RecordSource, TRUNCATED, Uncompressed, byte, varint, varlong};
+use super::varint::{put_varint, varint_size};
 use super::{Batch, BatchError, Codec, HEADER_LEN, LOG_OVERHEAD, WalkSummary};
 
 /// The maximum size of a record's length, attributes, timestamp delta and offset delta.
@@ -50,12 +50,12 @@ pub fn rewrite(
 }
 
 fn copy(batch: &Batch<'_>, summary: &WalkSummary, encoder: Encoder, max_bytes: usize) -> Result<Encoder, RewriteError> {
-    let mut copy = RecordCopier { encoder, max_bytes };
+    let mut copier = RecordCopier { encoder, max_bytes };
     match Stream::new(batch.codec(), batch.body(), summary.uncompressed_bytes) {
-        Some(stream) => copy.copy_all(stream, batch, summary)?,
-        None => copy.copy_all(Uncompressed::new(batch.body()), batch, summary)?,
+        Some(stream) => copier.copy_all(stream, batch, summary)?,
+        None => copier.copy_all(Uncompressed::new(batch.body()), batch, summary)?,
     }
-    Ok(copy.encoder)
+    Ok(copier.encoder)
 }
 
 struct RecordCopier {
@@ -66,7 +66,7 @@ struct RecordCopier {
 impl RecordCopier {
     fn copy_all(
         &mut self,
-        mut source: impl Source,
+        mut source: impl RecordSource,
         batch: &Batch<'_>,
         summary: &WalkSummary,
     ) -> Result<(), RewriteError> {
@@ -81,7 +81,7 @@ impl RecordCopier {
     }
 
     /// Copies a record up to its offset delta, which it sets to `index`. Returns the length of the rest of the record.
-    fn copy_prefix(&mut self, source: &mut impl Source, index: u32) -> Result<usize, ReadError> {
+    fn copy_prefix(&mut self, source: &mut impl RecordSource, index: u32) -> Result<usize, ReadError> {
         let length = varint(source)? as usize;
         let start = source.position();
         byte(source)?;
@@ -90,20 +90,25 @@ impl RecordCopier {
         let read = source.position() - start;
         let rest = length.checked_sub(read).ok_or(TRUNCATED)?;
 
-        let length = 1 + size_of(timestamp_delta) + size_of(offset_delta) + rest;
+        let length = 1 + varint_size(timestamp_delta) + varint_size(offset_delta) + rest;
         let mut prefix = [0; MAX_PREFIX_BYTES];
         let mut free = &mut prefix[..];
-        put(&mut free, length as i64);
+        put_varint(&mut free, length as i64);
         free.put_u8(0);
-        put(&mut free, timestamp_delta);
-        put(&mut free, offset_delta);
+        put_varint(&mut free, timestamp_delta);
+        put_varint(&mut free, offset_delta);
         let unused = free.len();
         self.encoder.write(&prefix[..MAX_PREFIX_BYTES - unused]);
         Ok(rest)
     }
 
     /// Copies `length` bytes, failing as soon as the output exceeds the limit.
-    fn copy_bytes(&mut self, source: &mut impl Source, mut length: usize, index: u32) -> Result<(), RewriteError> {
+    fn copy_bytes(
+        &mut self,
+        source: &mut impl RecordSource,
+        mut length: usize,
+        index: u32,
+    ) -> Result<(), RewriteError> {
         loop {
             let rest = source.rest();
             let piece = &rest[..length.min(rest.len())];

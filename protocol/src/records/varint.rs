@@ -68,7 +68,7 @@ impl<'a> Cursor<'a> {
 }
 
 /// Appends `value` as a minimal varlong. For a 32-bit value, the encoding equals that of a varint.
-pub(super) fn put(out: &mut impl BufMut, value: i64) {
+pub(super) fn put_varint(out: &mut impl BufMut, value: i64) {
     let mut raw = zig_zag(value);
     while raw >= 0x80 {
         out.put_u8(raw as u8 | 0x80);
@@ -77,8 +77,8 @@ pub(super) fn put(out: &mut impl BufMut, value: i64) {
     out.put_u8(raw as u8);
 }
 
-/// How many bytes [`put`] writes.
-pub(super) fn size_of(value: i64) -> usize {
+/// How many bytes [`put_varint`] writes.
+pub(super) fn varint_size(value: i64) -> usize {
     let bits = 64 - (zig_zag(value) | 1).leading_zeros() as usize;
     bits.div_ceil(7)
 }
@@ -92,14 +92,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn varints_round_trip_and_match_size_of() {
+    fn varints_round_trip_and_match_their_computed_size() {
         let mut values: Vec<i64> =
             (0..63).map(|bit| 1 << bit).flat_map(|power: i64| [power, power - 1, -power]).collect();
         values.extend([0, i64::MIN, i64::MAX, i64::from(i32::MIN), i64::from(i32::MAX)]);
         for value in values {
             let mut bytes = Vec::new();
-            put(&mut bytes, value);
-            assert_eq!(bytes.len(), size_of(value), "{value}");
+            put_varint(&mut bytes, value);
+            assert_eq!(bytes.len(), varint_size(value), "{value}");
             let mut cursor = Cursor { rest: &bytes };
             assert_eq!(cursor.varlong(), Some(value));
             assert!(cursor.rest.is_empty());

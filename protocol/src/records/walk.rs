@@ -1,7 +1,7 @@
 //! Streams over every record of a batch without retaining any, regardless of their size.
 
 use super::compression::Stream;
-use super::source::{ReadError, Source, Uncompressed, byte, skip, varint, varlong};
+use super::record_source::{ReadError, RecordSource, Uncompressed, byte, skip, varint, varlong};
 use super::varint::Cursor;
 use super::{Batch, BatchError};
 
@@ -63,7 +63,7 @@ pub fn walk_records(
 }
 
 fn walk(
-    mut source: impl Source,
+    mut source: impl RecordSource,
     base_timestamp: i64,
     count: u32,
     mut visit: impl FnMut(&RecordOutline),
@@ -121,7 +121,7 @@ fn skip_buffered_nullable(record: &mut Cursor<'_>) -> Option<bool> {
     }
 }
 
-fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<RecordOutline, ReadError> {
+fn read(source: &mut impl RecordSource, base_timestamp: i64, index: u32) -> Result<RecordOutline, ReadError> {
     let length = usize::try_from(varint(source)?).map_err(|_| ReadError::Malformed("its length is negative"))?;
     let start = source.position();
     // No record attributes are defined, and Kafka ignores the byte.
@@ -149,7 +149,7 @@ fn read(source: &mut impl Source, base_timestamp: i64, index: u32) -> Result<Rec
 }
 
 /// Skips a nullable field and returns whether it was non-null. As in Kafka, any negative length means null.
-fn skip_nullable(source: &mut impl Source) -> Result<bool, ReadError> {
+fn skip_nullable(source: &mut impl RecordSource) -> Result<bool, ReadError> {
     match usize::try_from(varint(source)?) {
         Ok(length) => skip(source, length).map(|()| true),
         Err(_) => Ok(false),

@@ -41,13 +41,13 @@ fn seeds(all: Range<u64>) -> Range<u64> {
 
 /// Runs `check` on mutated inputs, and returns how often it returned true.
 fn run(corpus: &[Vec<u8>], all: Range<u64>, mut check: impl FnMut(&[u8]) -> bool) -> u64 {
-    let mut found = 0;
+    let mut accepted = 0;
     for seed in seeds(all) {
         let mut random = fastrand::Rng::with_seed(seed);
         let case = Case { seed, input: mutated(corpus, &mut random) };
-        found += u64::from(check(&case.input));
+        accepted += u64::from(check(&case.input));
     }
-    found
+    accepted
 }
 
 /// Returns a corpus input with a few mutations: mostly small edits, sometimes a splice from another input.
@@ -84,24 +84,33 @@ fn mutated(corpus: &[Vec<u8>], random: &mut fastrand::Rng) -> Vec<u8> {
 fn mutated_requests_pass_fuzz_checks() {
     let corpus = corpus::requests();
     assert!(corpus.iter().all(|frame| checks::check_request(frame)), "every corpus entry is a request");
-    let read = run(&corpus, FRAMES, checks::check_request);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} frames decoded");
+    let decoded_count = run(&corpus, FRAMES, checks::check_request);
+    assert!(
+        env::var_os("OTTLA_SEED").is_some() || decoded_count > FRAMES.end / 10,
+        "only {decoded_count} frames decoded"
+    );
 }
 
 #[test]
 fn mutated_responses_pass_fuzz_checks() {
     let corpus = corpus::responses();
     assert!(corpus.iter().all(|frame| checks::check_response(frame)), "every corpus entry is a response");
-    let read = run(&corpus, FRAMES, checks::check_response);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > FRAMES.end / 10, "only {read} frames decoded");
+    let decoded_count = run(&corpus, FRAMES, checks::check_response);
+    assert!(
+        env::var_os("OTTLA_SEED").is_some() || decoded_count > FRAMES.end / 10,
+        "only {decoded_count} frames decoded"
+    );
 }
 
 #[test]
 fn mutated_batches_pass_fuzz_checks() {
     let corpus = corpus::batches();
     assert!(corpus.iter().all(|run| checks::check_batches(run) > 0), "every corpus entry has batches");
-    let read = run(&corpus, BATCHES, |bytes| checks::check_batches(bytes) > 0);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > BATCHES.end / 10, "only {read} frames decoded");
+    let decoded_count = run(&corpus, BATCHES, |bytes| checks::check_batches(bytes) > 0);
+    assert!(
+        env::var_os("OTTLA_SEED").is_some() || decoded_count > BATCHES.end / 10,
+        "only {decoded_count} frames decoded"
+    );
 }
 
 #[test]
@@ -111,6 +120,9 @@ fn mutated_message_sets_pass_fuzz_checks() {
         corpus.len() > 16 && corpus.iter().all(|set| checks::check_messages(set)),
         "every corpus entry is a message set"
     );
-    let read = run(&corpus, MESSAGES, checks::check_messages);
-    assert!(env::var_os("OTTLA_SEED").is_some() || read > MESSAGES.end / 20, "only {read} frames decoded");
+    let decoded_count = run(&corpus, MESSAGES, checks::check_messages);
+    assert!(
+        env::var_os("OTTLA_SEED").is_some() || decoded_count > MESSAGES.end / 20,
+        "only {decoded_count} frames decoded"
+    );
 }

@@ -254,20 +254,20 @@ fn walk_records_matches_java() {
     for golden in Golden::all() {
         let mut null_keys = Vec::new();
         let mut count = 0;
-        let walked = walk_records(&golden.batch(), MAX_BYTES, |record| {
+        let summary = walk_records(&golden.batch(), MAX_BYTES, |record| {
             count += 1;
             if !record.has_key {
                 null_keys.push(record.index);
             }
         });
-        let walked = walked.unwrap();
-        // A gap at the front, or between records.
+        let summary = summary.unwrap();
+        // Compaction left an offset gap before or between the records.
         let has_gap = ["compacted_to_b_and_d", "compacted_to_d"].contains(&golden.name);
-        assert_eq!((count, walked.is_in_order), (golden.number::<u32>("records"), !has_gap), "{}", golden.name);
-        assert!(walked.is_common, "{}", golden.name);
-        let is_stamped = golden.batch().timestamp_type() == TimestampType::LogAppendTime;
-        if count > 0 && !is_stamped {
-            assert_eq!(walked.max_timestamp, golden.number::<i64>("max_timestamp"), "{}", golden.name);
+        assert_eq!((count, summary.is_in_order), (golden.number::<u32>("records"), !has_gap), "{}", golden.name);
+        assert!(summary.is_common, "{}", golden.name);
+        let is_log_append_time = golden.batch().timestamp_type() == TimestampType::LogAppendTime;
+        if count > 0 && !is_log_append_time {
+            assert_eq!(summary.max_timestamp, golden.number::<i64>("max_timestamp"), "{}", golden.name);
         }
         let expected: Vec<u32> = (0u32..)
             .zip(&golden.records)

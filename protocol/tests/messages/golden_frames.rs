@@ -9,7 +9,7 @@ use bytes::Bytes;
 use protocol::frame::{self, RequestHeader};
 use protocol::messages;
 use protocol::wire::{DecodeError, Decoder, Encoder};
-use test_support::golden::Golden;
+use test_support::golden::GoldenFrame;
 
 type Recode = fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>;
 
@@ -23,7 +23,7 @@ fn recoded(recode: Recode, bytes: &Bytes, version: i16) -> Result<Bytes, String>
     }
 }
 
-fn recode_fn(golden: &Golden) -> Option<Recode> {
+fn recode_fn(golden: &GoldenFrame) -> Option<Recode> {
     match golden.kind {
         "request" => Some(golden.api().recode_request),
         "response" => Some(golden.api().recode_response),
@@ -35,7 +35,7 @@ fn recode_fn(golden: &Golden) -> Option<Recode> {
 fn bodies_reencode_to_kafka_bytes() {
     let mut differences = Vec::new();
     let mut bodies = 0;
-    for golden in Golden::all() {
+    for golden in GoldenFrame::all() {
         let Some(recode) = recode_fn(&golden) else { continue };
         for version in golden.versions.clone() {
             bodies += 1;
@@ -51,7 +51,7 @@ fn bodies_reencode_to_kafka_bytes() {
 
 #[test]
 fn kafka_headers_are_decoded() {
-    for golden in Golden::all() {
+    for golden in GoldenFrame::all() {
         let version = *golden.versions.start();
         if golden.kind == "request_header" {
             let expected = RequestHeader {
@@ -84,7 +84,7 @@ fn encoded_frames_use_kafka_header_bytes() {
         encoder.into_bytes()
     }
 
-    fn check<R: Request<Response: Default> + Default>(golden: &[Golden]) {
+    fn check<R: Request<Response: Default> + Default>(golden: &[GoldenFrame]) {
         for version in R::VERSIONS {
             let header = |kind| {
                 let header = golden.iter().find(|g| g.key == R::KEY && g.kind == kind && g.versions.contains(&version));
@@ -98,7 +98,7 @@ fn encoded_frames_use_kafka_header_bytes() {
             assert!(response[4..] == expected, "{} v{version}", R::NAME);
         }
     }
-    let golden: Vec<Golden> = Golden::all().collect();
+    let golden: Vec<GoldenFrame> = GoldenFrame::all().collect();
     check::<ProduceRequest>(&golden);
     check::<FetchRequest>(&golden);
     check::<MetadataRequest>(&golden);
@@ -112,7 +112,7 @@ fn encoded_frames_use_kafka_header_bytes() {
 
 #[test]
 fn golden_frames_cover_every_api_version() {
-    let present: BTreeSet<(i16, i16, &str, &str)> = Golden::all()
+    let present: BTreeSet<(i16, i16, &str, &str)> = GoldenFrame::all()
         .flat_map(|golden| golden.versions.clone().map(move |version| (golden.key, version, golden.kind, golden.value)))
         .collect();
     for api in messages::ALL {
@@ -135,7 +135,7 @@ fn golden_frames_cover_every_api_version() {
 #[test]
 fn golden_frames_rarely_match_another_version() {
     let (mut passed, mut tried) = (0, 0);
-    for golden in Golden::all().filter(|golden| golden.value == "full") {
+    for golden in GoldenFrame::all().filter(|golden| golden.value == "full") {
         let Some(recode) = recode_fn(&golden) else { continue };
         for version in golden.api().versions.clone().filter(|version| !golden.versions.contains(version)) {
             tried += 1;

@@ -14,7 +14,7 @@ const LARGE_LIMITS: UpLimits = UpLimits { max_message_bytes: MAX_BYTES, max_unco
 /// A golden message set and, for a down-conversion, its source batches.
 #[derive(Default)]
 struct Golden<'t> {
-    is_down: bool,
+    is_down_conversion: bool,
     name: &'t str,
     from: Vec<&'t str>,
     records: Vec<&'t str>,
@@ -26,7 +26,7 @@ fn all() -> Vec<Golden<'static>> {
     for line in GOLDEN.lines().filter(|line| !line.is_empty()) {
         let (kind, rest) = line.split_once(' ').unwrap();
         if kind == "set" || kind == "down" {
-            all.push(Golden { is_down: kind == "down", name: rest, ..Golden::default() });
+            all.push(Golden { is_down_conversion: kind == "down", name: rest, ..Golden::default() });
             continue;
         }
         let golden = all.last_mut().unwrap();
@@ -52,7 +52,7 @@ fn text(bytes: Option<&[u8]>) -> String {
 #[test]
 fn java_message_sets_up_convert_to_one_batch_with_the_same_codec() {
     let mut seen = 0;
-    for golden in all().into_iter().filter(|golden| !golden.is_down) {
+    for golden in all().into_iter().filter(|golden| !golden.is_down_conversion) {
         let name = golden.name;
         let converted = up_convert(&golden.bytes, None, LARGE_LIMITS);
         if name.ends_with("log_append_time") {
@@ -79,10 +79,10 @@ fn java_message_sets_up_convert_to_one_batch_with_the_same_codec() {
 #[test]
 fn down_conversion_matches_java() {
     let mut seen = 0;
-    for golden in all().into_iter().filter(|golden| golden.is_down) {
+    for golden in all().into_iter().filter(|golden| golden.is_down_conversion) {
         let [magic, first, batch] = golden.from[..] else { panic!("{}", golden.name) };
         let format = if magic == "0" { MessageFormat::V0 } else { MessageFormat::V1 };
-        let set = down(&from_hex(batch), format, first.parse().unwrap());
+        let set = down_converted(&from_hex(batch), format, first.parse().unwrap());
         let (actual, java) = (outer_messages(&set), outer_messages(&golden.bytes));
         assert_eq!(actual.len(), java.len(), "{}", golden.name);
         for (actual, java) in actual.iter().zip(&java) {
@@ -107,7 +107,7 @@ fn outer_messages(set: &[u8]) -> Vec<Message<'_>> {
     messages
 }
 
-fn down(batches: &[u8], format: MessageFormat, first_offset: i64) -> Vec<u8> {
+fn down_converted(batches: &[u8], format: MessageFormat, first_offset: i64) -> Vec<u8> {
     let mut set = Vec::new();
     down_convert(batches, &conversion(format, first_offset, MAX_BYTES), &mut set).unwrap();
     set
@@ -145,7 +145,7 @@ fn down_and_up_conversion_round_trip() {
         }
         let original = builder.build();
 
-        let set = down(&original, format, base_offset);
+        let set = down_converted(&original, format, base_offset);
         let converted = up_convert(&set, None, LARGE_LIMITS).unwrap().unwrap();
         let batch = Batch::parse(&converted.batch).unwrap();
         assert_eq!(batch.codec(), codec);
@@ -164,7 +164,7 @@ fn down_and_up_conversion_round_trip() {
 fn down_conversion_returns_whole_messages_and_at_least_one() {
     for codec in [Codec::None, Codec::Gzip] {
         let concatenated = [batch(0, codec, 3), batch(3, codec, 3)].concat();
-        let whole = down(&concatenated, MessageFormat::V1, 0);
+        let whole = down_converted(&concatenated, MessageFormat::V1, 0);
         let sizes: Vec<usize> = outer_messages(&whole).iter().map(Message::size_bytes).collect();
         for max_bytes in 0..whole.len() + 2 {
             let mut set = Vec::new();
@@ -191,7 +191,7 @@ fn down_conversion_returns_whole_messages_and_at_least_one() {
 #[test]
 fn down_conversion_starts_at_fetch_offset_but_keeps_wrappers_whole() {
     let offsets = |codec| -> Vec<i64> {
-        let set = down(&batch(10, codec, 4), MessageFormat::V0, 12);
+        let set = down_converted(&batch(10, codec, 4), MessageFormat::V0, 12);
         outer_messages(&set).iter().map(|message| message.offset).collect()
     };
     assert_eq!(offsets(Codec::None), [12, 13]);
@@ -218,7 +218,7 @@ fn down_conversion_skips_markers_and_rejects_a_leading_zstd_batch() {
 
 #[test]
 fn invalid_message_sets_return_specific_errors() {
-    let plain = down(&batch(0, Codec::None, 2), MessageFormat::V1, 0);
+    let plain = down_converted(&batch(0, Codec::None, 2), MessageFormat::V1, 0);
     let (first, _) = plain.split_at(plain.len() / 2);
     let up = |set: &[u8]| {
         up_convert(set, None, LARGE_LIMITS).map(|converted| converted.map_or(0, |found| found.record_count))
@@ -235,10 +235,10 @@ fn invalid_message_sets_return_specific_errors() {
     assert_eq!(up(&changed(16, 2)), Err(MessageError::UnsupportedMagic(2)));
     assert_eq!(up(&changed(8, 0x80)), Err(MessageError::InvalidSize(i32::MIN + first.len() as i32 - 12)));
 
-    let wrapper = down(&batch(0, Codec::Gzip, 2), MessageFormat::V0, 0);
+    let wrapper = down_converted(&batch(0, Codec::Gzip, 2), MessageFormat::V0, 0);
     let mixed = [first, &wrapper[..]].concat();
     assert!(matches!(up(&mixed), Err(MessageError::Invalid(_))));
-    let both = [&wrapper[..], &down(&batch(0, Codec::None, 2), MessageFormat::V0, 0)].concat();
+    let both = [&wrapper[..], &down_converted(&batch(0, Codec::None, 2), MessageFormat::V0, 0)].concat();
     assert_eq!(up(&both), Ok(4));
 
     let small = UpLimits { max_message_bytes: first.len() - 1, ..LARGE_LIMITS };

@@ -72,14 +72,14 @@ fn round_trip<M: FillMessage>(version: i16, seed: u64) -> usize {
 
 #[test]
 fn every_message_version_round_trips() {
-    let mut found = RoundTrips::default();
-    visit_all(&mut found);
-    assert_eq!(found.messages, 2 * messages::ALL.len() + protocol::internal::ALL.len());
+    let mut round_trips = RoundTrips::default();
+    visit_all(&mut round_trips);
+    assert_eq!(round_trips.messages, 2 * messages::ALL.len() + protocol::internal::ALL.len());
     let declared: usize = messages::ALL.iter().map(|api| 2 * api.versions.clone().count()).sum();
-    assert!(found.layouts > declared, "{} layouts of {declared}", found.layouts);
-    let average = found.bytes / found.layouts / seeds().count();
+    assert!(round_trips.layouts > declared, "{} layouts of {declared}", round_trips.layouts);
+    let average = round_trips.bytes / round_trips.layouts / seeds().count();
     assert!((50..5_000).contains(&average), "a filled message has {average} bytes");
-    println!("{} messages, {} layouts, {average} bytes on average", found.messages, found.layouts);
+    println!("{} messages, {} layouts, {average} bytes on average", round_trips.messages, round_trips.layouts);
 }
 
 /// Default values must round-trip too, and most broker tests send them.

@@ -9,7 +9,7 @@ use std::env;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use crate::schema::{Schema, SchemaField, Type, snake_case};
+use crate::schema::{FieldType, Schema, SchemaField, snake_case};
 use protocol::field::{FieldInfo, Kind, StructInfo};
 use protocol::{internal, messages};
 
@@ -51,7 +51,7 @@ fn releases(test: &str) -> Option<Vec<BTreeMap<String, Schema>>> {
     Some(RELEASES.iter().map(|release| crate::schema::read_all(&dir.join(release))).collect())
 }
 
-fn declared() -> Vec<DeclaredMessage> {
+fn declared_messages() -> Vec<DeclaredMessage> {
     let apis = messages::ALL.iter().flat_map(|api| {
         [api.request, api.response].map(|info| DeclaredMessage {
             info,
@@ -75,7 +75,7 @@ fn declared() -> Vec<DeclaredMessage> {
 fn messages_match_kafka_schemas() {
     let Some(releases) = releases("messages_match_kafka_schemas") else { return };
     let mut differences = Vec::new();
-    for message in declared() {
+    for message in declared_messages() {
         let mut released: Vec<i16> = Vec::new();
         for (release, schemas) in RELEASES.iter().zip(&releases) {
             let Some(schema) = schemas.get(message.info.name) else { continue };
@@ -111,7 +111,7 @@ fn every_kafka_api_is_declared_or_inter_broker() {
                 Some(api) => assert_eq!(api.request.name, schema.name),
                 None => assert!(INTER_BROKER_APIS.contains(&key), "{} ({key}) is not declared", schema.name),
             }
-            assert_eq!(format!("{}Request", messages::api_name(key)), renamed(&schema.name));
+            assert_eq!(format!("{}Request", messages::api_name(key)), current_name(&schema.name));
         }
     }
     let newest = releases.last().expect("there are releases");
@@ -123,7 +123,7 @@ fn every_kafka_api_is_declared_or_inter_broker() {
     }
 }
 
-fn renamed(name: &str) -> &str {
+fn current_name(name: &str) -> &str {
     if FORMER_NAMES.contains(&name) { "ListConfigResourcesRequest" } else { name }
 }
 
@@ -196,12 +196,12 @@ fn compare_field(ours: &FieldInfo, kafka: &SchemaField, version: i16, context: &
     compare_kind(&ours.kind, &kafka.kind, version, context, differences);
 }
 
-fn compare_kind(ours: &Kind, kafka: &Type, version: i16, context: &str, differences: &mut Vec<String>) {
+fn compare_kind(ours: &Kind, kafka: &FieldType, version: i16, context: &str, differences: &mut Vec<String>) {
     match (ours, kafka) {
-        (Kind::Primitive(ours), Type::Primitive(kafka)) if ours == kafka => {}
-        (Kind::Array(ours), Type::Array(kafka)) => compare_kind(ours, kafka, version, context, differences),
+        (Kind::Primitive(ours), FieldType::Primitive(kafka)) if ours == kafka => {}
+        (Kind::Array(ours), FieldType::Array(kafka)) => compare_kind(ours, kafka, version, context, differences),
         // If a request and its response use the same name for different structs, this crate prefixes one of them.
-        (Kind::Struct(ours), Type::Struct(name, fields)) if ours.name.ends_with(name.as_str()) => {
+        (Kind::Struct(ours), FieldType::Struct(name, fields)) if ours.name.ends_with(name.as_str()) => {
             compare_struct(ours, fields, version, context, differences);
         }
         _ => differences.push(format!("{context}: {ours:?}, in Kafka {kafka:?}")),
@@ -211,8 +211,8 @@ fn compare_kind(ours: &Kind, kafka: &Type, version: i16, context: &str, differen
 #[test]
 fn schema_comparison_detects_differences() {
     let Some(releases) = releases("schema_comparison_detects_differences") else { return };
-    let heartbeat = declared().into_iter().find(|message| message.info.name == "HeartbeatRequest").unwrap();
-    let found = |change: &dyn Fn(&mut Schema)| {
+    let heartbeat = declared_messages().into_iter().find(|message| message.info.name == "HeartbeatRequest").unwrap();
+    let count_differences = |change: &dyn Fn(&mut Schema)| {
         let mut schema = releases[1]["HeartbeatRequest"].clone();
         change(&mut schema);
         let mut differences = Vec::new();
@@ -221,14 +221,14 @@ fn schema_comparison_detects_differences() {
         }
         differences.len()
     };
-    assert_eq!(found(&|_| {}), 0);
-    assert_eq!(found(&|schema| schema.api_key = Some(13)), 5);
-    assert_eq!(found(&|schema| schema.flexible.first = 3), 1);
-    assert_eq!(found(&|schema| schema.fields.swap(0, 1)), 5);
-    assert_eq!(found(&|schema| schema.fields[3].versions.first = 2), 1);
-    assert_eq!(found(&|schema| schema.fields[3].nullable.first = 4), 1);
-    assert_eq!(found(&|schema| schema.fields[1].default = Some("-1".to_owned())), 5);
-    assert_eq!(found(&|schema| schema.fields[1].kind = Type::Primitive("int64".to_owned())), 5);
-    assert_eq!(found(&|schema| schema.fields[3].tag_as(0, 4)), 1);
-    assert_eq!(found(&|schema| schema.fields.truncate(3)), 2);
+    assert_eq!(count_differences(&|_| {}), 0);
+    assert_eq!(count_differences(&|schema| schema.api_key = Some(13)), 5);
+    assert_eq!(count_differences(&|schema| schema.flexible.first = 3), 1);
+    assert_eq!(count_differences(&|schema| schema.fields.swap(0, 1)), 5);
+    assert_eq!(count_differences(&|schema| schema.fields[3].versions.first = 2), 1);
+    assert_eq!(count_differences(&|schema| schema.fields[3].nullable.first = 4), 1);
+    assert_eq!(count_differences(&|schema| schema.fields[1].default = Some("-1".to_owned())), 5);
+    assert_eq!(count_differences(&|schema| schema.fields[1].kind = FieldType::Primitive("int64".to_owned())), 5);
+    assert_eq!(count_differences(&|schema| schema.fields[3].tag_as(0, 4)), 1);
+    assert_eq!(count_differences(&|schema| schema.fields.truncate(3)), 2);
 }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use crate::handles::RaftHandles;
 use crate::node::Node;
 use crate::runtime::jitter;
-use crate::transport::connection_pool::Target;
+use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{Reply, Request};
 use crate::types::{Membership, RaftId, Vote, is_quorum};
 
@@ -28,18 +28,18 @@ const TIMEOUT_DOUBLINGS_MAX: u32 = 3;
 
 /// Starts an election after the leader's process has exited. Every voter does so immediately, which is the only way to
 /// end openraft's leader lease early. The voter with the highest id wins if its log is as long as the others'.
-pub(crate) async fn on_leader_exit(node: &Node, core: &RaftHandles) {
-    if node.elections.may_lead(core) && core.raft.trigger().elect().await.is_ok() {
+pub(crate) async fn on_leader_exit(node: &Node, handles: &RaftHandles) {
+    if node.elections.may_lead(handles) && handles.raft.trigger().elect().await.is_ok() {
         node.elections.on_direct_election();
     }
 }
 
 /// Campaigns whenever this node is a voter without a leader. Returns when openraft has stopped.
-pub(crate) async fn run(node: &Arc<Node>, core: &RaftHandles) {
-    let (elections, mut metrics, mut failures) = (&node.elections, core.raft.metrics(), 0);
+pub(crate) async fn run(node: &Arc<Node>, handles: &RaftHandles) {
+    let (elections, mut metrics, mut failures) = (&node.elections, handles.raft.metrics(), 0);
     loop {
         let eligible = metrics.wait_for(|metrics| {
-            metrics.state != ServerState::Leader && metrics.membership_config.voter_ids().any(|id| id == core.id)
+            metrics.state != ServerState::Leader && metrics.membership_config.voter_ids().any(|id| id == handles.id)
         });
         let Ok(membership) = eligible.await.map(|metrics| Arc::clone(&metrics.membership_config)) else { return };
         if Instant::now() < elections.campaign_at() {
@@ -47,85 +47,88 @@ pub(crate) async fn run(node: &Arc<Node>, core: &RaftHandles) {
                 () = sleep_until(elections.campaign_at()) => {}
                 () = elections.rescheduled.notified() => {}
             }
-            if core.wal.vote().committed {
+            if handles.wal.vote().committed {
                 failures = 0;
             }
             continue;
         }
         // Waits until openraft is responsive, so that a node with a hung disk does not collect votes.
-        if core.raft.with_raft_state(|_| ()).await.is_err() {
+        if handles.raft.with_raft_state(|_| ()).await.is_err() {
             return;
         }
         if failures > 0 || membership.voter_ids().count() > 1 {
             let backoff = (FIRST_BACKOFF * (1 << failures.min(10))).min(elections.backoff_max);
-            sleep(FIRST_BACKOFF / 10 + jitter(backoff + node.flush_allowance())).await;
+            sleep(FIRST_BACKOFF / 10 + jitter(backoff + node.election_flush_allowance())).await;
         }
         // A campaign would undo an election that is about to succeed.
         drop(node.connections.votes_in_flight.write().await);
-        let Ok(state) = core.raft.with_raft_state(|state| state.server_state).await else { return };
+        let Ok(state) = handles.raft.with_raft_state(|state| state.server_state).await else { return };
         if state == ServerState::Leader || Instant::now() < elections.campaign_at() {
             continue;
         }
-        let wait = elections.election_timeout * (1 << failures.min(TIMEOUT_DOUBLINGS_MAX)) + node.flush_allowance();
-        let has_won = elections.may_lead(core) && campaign(node, core, &membership, wait).await;
+        let vote_timeout =
+            elections.election_timeout * (1 << failures.min(TIMEOUT_DOUBLINGS_MAX)) + node.election_flush_allowance();
+        let has_won = elections.may_lead(handles) && campaign(node, handles, &membership, vote_timeout).await;
         failures = if has_won { 0 } else { failures + 1 };
     }
 }
 
 /// Returns whether this node was elected.
-async fn campaign(node: &Node, core: &RaftHandles, membership: &Membership, wait: Duration) -> bool {
-    let vote = Vote::new(core.wal.vote().leader_id.term + 1, core.id);
-    let request = VoteRequest::new(vote, core.wal.last_log_id());
+async fn campaign(node: &Node, handles: &RaftHandles, membership: &Membership, vote_timeout: Duration) -> bool {
+    let vote = Vote::new(handles.wal.vote().leader_id.term + 1, handles.id);
+    let request = VoteRequest::new(vote, handles.wal.last_log_id());
     node.elections.set_candidacy(Some(request.clone()));
-    let has_majority = collect_votes(node, core, membership, &request, wait).await;
-    let is_started = has_majority && core.wal.vote() < vote && core.raft.trigger().elect().await.is_ok();
+    let has_majority = collect_votes(node, handles, membership, &request, vote_timeout).await;
+    let is_started = has_majority && handles.wal.vote() < vote && handles.raft.trigger().elect().await.is_ok();
     node.elections.set_candidacy(None);
     // `with_raft_state` returns once this node's own vote is durable.
-    if !is_started || core.raft.with_raft_state(|_| ()).await.is_err() {
+    if !is_started || handles.raft.with_raft_state(|_| ()).await.is_err() {
         return false;
     }
-    let mut metrics = core.raft.metrics();
+    let mut metrics = handles.raft.metrics();
     let decided = metrics.wait_for(|metrics| metrics.vote > vote && metrics.current_leader.is_some());
-    matches!(timeout(wait, decided).await, Ok(Ok(metrics)) if metrics.current_leader == Some(core.id))
+    matches!(timeout(vote_timeout, decided).await, Ok(Ok(metrics)) if metrics.current_leader == Some(handles.id))
 }
 
 /// Returns whether a majority has durably voted for `request`.
 async fn collect_votes(
     node: &Node,
-    core: &RaftHandles,
+    handles: &RaftHandles,
     membership: &Membership,
     request: &VoteRequest<RaftId>,
-    wait: Duration,
+    vote_timeout: Duration,
 ) -> bool {
     let mut calls = JoinSet::new();
-    for (id, member) in membership.nodes().filter(|(id, _)| **id != core.id) {
+    for (id, member) in membership.nodes().filter(|(id, _)| **id != handles.id) {
         if membership.voter_ids().any(|voter| voter == *id) {
-            let (id, call) =
-                (*id, node.connections.call(Target::Member(member.clone()), Request::Vote(request.clone()), wait));
+            let (id, call) = (
+                *id,
+                node.connections.call(CallTarget::Member(member.clone()), Request::Vote(request.clone()), vote_timeout),
+            );
             calls.spawn(async move { (id, call.await) });
         }
     }
-    let (mut granted, mut deadline) = (BTreeSet::from([core.id]), Instant::now() + wait);
+    let (mut granted, mut deadline) = (BTreeSet::from([handles.id]), Instant::now() + vote_timeout);
     while !is_quorum(membership.membership().get_joint_config(), |id| granted.contains(&id)) {
         let Ok(Some(Ok((id, response)))) = timeout_at(deadline, calls.join_next()).await else { return false };
         match response.map(|response| response.reply) {
             Ok(Reply::Vote(vote)) if vote.vote_granted => granted.extend([id]),
-            Ok(Reply::Vote(vote)) if is_outdated(request, &vote) => {
+            Ok(Reply::Vote(vote)) if is_term_outdated(request, &vote) => {
                 // Adopt the term with its lowest possible vote, which cannot depose a leader of that term.
                 let adopted = VoteRequest::new(Vote::new(vote.vote.leader_id.term, 0), request.last_log_id);
-                let _ = core.raft.vote(adopted).await;
+                let _ = handles.raft.vote(adopted).await;
                 return false;
             }
             // The missing voter may be the unresponsive leader. A retry is cheap, and this voter's lease may have
             // expired by then.
-            Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.flush_allowance()),
+            Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.election_flush_allowance()),
             Err(_) => {}
         }
     }
     true
 }
 
-/// Whether a voter refused only because it has seen a later term.
-fn is_outdated(request: &VoteRequest<RaftId>, response: &VoteResponse<RaftId>) -> bool {
+/// Whether a voter rejected the request only because it has seen a later term.
+fn is_term_outdated(request: &VoteRequest<RaftId>, response: &VoteResponse<RaftId>) -> bool {
     response.vote > request.vote && response.last_log_id <= request.last_log_id
 }

@@ -13,36 +13,37 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::handles::RaftHandles;
 use crate::node::Node;
-use crate::transport::connection_pool::Target;
+use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{Reply, Request};
 use crate::types::Vote;
 
 /// Sends keepalives whenever this node leads. Returns when openraft has stopped.
-pub(crate) async fn run(node: &Node, core: &RaftHandles) {
-    let (interval, mut metrics) = (node.lease / 3, core.raft.metrics());
+pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
+    let (interval, mut metrics) = (node.lease_duration / 3, handles.raft.metrics());
     while metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.is_ok() {
         sleep(interval / 2).await;
-        send(node, core, interval).await;
+        send_keepalives(node, handles, interval).await;
     }
 }
 
-async fn send(node: &Node, core: &RaftHandles, interval: Duration) {
-    let (vote, membership, idle_times) = (core.wal.vote(), core.membership(), node.leader_lease.idle_times());
-    let is_overdue = |id: &_| *id != core.id && idle_times.get(id).is_none_or(|idle| *idle > interval);
+async fn send_keepalives(node: &Node, handles: &RaftHandles, interval: Duration) {
+    let (vote, membership, idle_times) = (handles.wal.vote(), handles.membership(), node.leader_lease.idle_times());
+    let is_overdue = |id: &_| *id != handles.id && idle_times.get(id).is_none_or(|idle| *idle > interval);
     let overdue =
         membership.voter_ids().filter(is_overdue).filter_map(|id| Some((id, membership.membership().get_node(&id)?)));
     let overdue: Vec<_> =
         overdue.filter(|(_, member)| node.connections.metadata_version(member) >= MetadataVersion::V2).collect();
     if overdue.is_empty()
         || !vote.committed
-        || vote.leader_id.node_id != core.id
-        || !is_responsive(node, core, interval).await
+        || vote.leader_id.node_id != handles.id
+        || !is_responsive(node, handles, interval).await
     {
         return;
     }
     let sent_at = Instant::now();
-    let call =
-        |member: &_| node.connections.call(Target::Member(Clone::clone(member)), Request::Keepalive(vote), interval);
+    let call = |member: &_| {
+        node.connections.call(CallTarget::Member(Clone::clone(member)), Request::Keepalive(vote), interval)
+    };
     let calls: Vec<_> = overdue.into_iter().map(|(id, member)| (id, call(member))).collect();
     for (id, call) in calls {
         if let Ok(Ok(response)) = timeout_at(sent_at + interval, call).await
@@ -54,20 +55,20 @@ async fn send(node: &Node, core: &RaftHandles, interval: Duration) {
 }
 
 /// Whether openraft responds, or waits for a flush that is not overdue.
-async fn is_responsive(node: &Node, core: &RaftHandles, limit: Duration) -> bool {
-    match core.wal.flush_state().flushing_since {
-        Some(_) => !is_stalled(node, core),
-        None => timeout(limit / 2, core.raft.with_raft_state(|_| ())).await.is_ok(),
+async fn is_responsive(node: &Node, handles: &RaftHandles, limit: Duration) -> bool {
+    match handles.wal.flush_state().flushing_since {
+        Some(_) => !is_stalled(node, handles),
+        None => timeout(limit / 2, handles.raft.with_raft_state(|_| ())).await.is_ok(),
     }
 }
 
-fn is_stalled(node: &Node, core: &RaftHandles) -> bool {
-    core.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
+fn is_stalled(node: &Node, handles: &RaftHandles) -> bool {
+    handles.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
 }
 
 /// Renews the lease of `leader` if this node has voted for it, and for no later candidate.
-pub(crate) fn handle(node: &Node, core: &RaftHandles, leader: Vote) -> Reply {
-    if core.wal.vote().leader_id != leader.leader_id || is_stalled(node, core) || node.has_failed() {
+pub(crate) fn handle_keepalive(node: &Node, handles: &RaftHandles, leader: Vote) -> Reply {
+    if handles.wal.vote().leader_id != leader.leader_id || is_stalled(node, handles) || node.has_failed() {
         return Reply::Rejected(format!("node {} does not follow that leader", node.me.node_id));
     }
     node.elections.renew_leader_lease();

@@ -1,7 +1,7 @@
 //! The checks that a peer's Raft request passes before openraft sees it.
 //!
 //! openraft assumes that no node ever loses data. When that assumption has failed unnoticed, a leader may lack committed
-//! entries, and openraft would keep this node's entries and append the leader's behind them. This node stops instead.
+//! entries, and openraft would keep this node's entries and append the leader's after them. This node stops instead.
 
 use std::io;
 use std::path::Path;
@@ -18,19 +18,19 @@ use crate::runtime::blocking;
 use crate::snapshot;
 use crate::transport::framed_stream::{FILE_CHUNK, FramedStream};
 use crate::transport::message::Reply;
-use crate::types::{LogId, SnapshotFile, SnapshotMeta, Vote, diverge, node_id};
+use crate::types::{LogId, SnapshotFile, SnapshotMeta, Vote, log_ids_conflict, node_id};
 
-pub(crate) async fn handle(node: &Node, core: &RaftHandles, request: PeerRequest) -> Reply {
-    let Ok(_slot) = node.raft_requests.try_acquire() else {
+pub(crate) async fn handle(node: &Node, handles: &RaftHandles, request: PeerRequest) -> Reply {
+    let Ok(_permit) = node.raft_request_permits.try_acquire() else {
         return Reply::Rejected(format!("node {} is waiting for its disk", node.me.node_id));
     };
-    if let Some(reason) = rejection_reason(node, core, &request) {
+    if let Some(reason) = rejection_reason(node, handles, &request) {
         return Reply::Rejected(reason);
     }
-    let reply = serve(&core.raft, request).await;
+    let reply = serve(&handles.raft, request).await;
     match &reply {
         PeerReply::Vote(Ok(response)) if response.vote_granted => {
-            node.elections.on_vote_granted(node.flush_allowance())
+            node.elections.on_vote_granted(node.election_flush_allowance())
         }
         PeerReply::AppendEntries(Ok(AppendEntriesResponse::HigherVote(_))) => {}
         PeerReply::AppendEntries(Ok(_)) => node.elections.renew_leader_lease(),
@@ -39,33 +39,33 @@ pub(crate) async fn handle(node: &Node, core: &RaftHandles, request: PeerRequest
     reply.into()
 }
 
-fn rejection_reason(node: &Node, core: &RaftHandles, request: &PeerRequest) -> Option<String> {
+fn rejection_reason(node: &Node, handles: &RaftHandles, request: &PeerRequest) -> Option<String> {
     if node.has_failed() {
         return Some(format!("node {} is stopping", node.me.node_id));
     }
     match request {
-        PeerRequest::Vote(_) if node.is_active_controller(core) => {
+        PeerRequest::Vote(_) if node.is_active_controller(handles) => {
             Some("the voter is the active controller".to_owned())
         }
         PeerRequest::Vote(request) => node.elections.vote_rejection_reason(request).map(str::to_owned),
         PeerRequest::AppendEntries(request) => {
             let entries = request.entries.iter().map(|entry| entry.log_id);
-            check_history(node, core, request.vote, request.prev_log_id.into_iter().chain(entries))
+            check_history(node, handles, request.vote, request.prev_log_id.into_iter().chain(entries))
         }
-        PeerRequest::Snapshot { vote, meta, .. } => check_history(node, core, *vote, meta.last_log_id.into_iter()),
+        PeerRequest::Snapshot { vote, meta, .. } => check_history(node, handles, *vote, meta.last_log_id.into_iter()),
     }
 }
 
 /// Stops the node if the current leader has an entry that cannot be in one log with this node's committed entry.
 fn check_history(
     node: &Node,
-    core: &RaftHandles,
+    handles: &RaftHandles,
     leader: Vote,
     mut log_ids: impl Iterator<Item = LogId>,
 ) -> Option<String> {
     // A deposed leader may have uncommitted entries that diverge. openraft rejects its requests.
-    let committed = core.wal.committed().filter(|_| leader >= core.wal.vote())?;
-    log_ids.find(|log_id| diverge(committed, *log_id))?;
+    let committed = handles.wal.committed().filter(|_| leader >= handles.wal.vote())?;
+    log_ids.find(|log_id| log_ids_conflict(committed, *log_id))?;
     let reason = lost_entries_message(node_id(leader.leader_id.node_id), committed);
     node.fail(reason.clone());
     Some(reason)
@@ -85,16 +85,16 @@ pub(crate) fn lost_entries_message(controller_id: i32, committed: LogId) -> Stri
 /// Receives the file that follows a snapshot request, and installs it.
 pub(crate) async fn receive_snapshot(
     node: &Node,
-    core: &RaftHandles,
+    handles: &RaftHandles,
     vote: Vote,
     meta: SnapshotMeta,
-    wire: &mut FramedStream,
+    framed: &mut FramedStream,
 ) -> io::Result<Reply> {
     let SnapshotFile { path } = snapshot::temp_file_for_receiving(&node.dir.join(METADATA_DIR));
-    let reply = match receive_file(node, &path, wire).await {
+    let reply = match receive_file(node, &path, framed).await {
         Ok(()) => {
             let file = SnapshotFile { path: path.clone() };
-            Ok(handle(node, core, PeerRequest::Snapshot { vote, meta, file }).await)
+            Ok(handle(node, handles, PeerRequest::Snapshot { vote, meta, file }).await)
         }
         Err(error) => Err(error),
     };
@@ -105,12 +105,12 @@ pub(crate) async fn receive_snapshot(
     reply
 }
 
-async fn receive_file(node: &Node, path: &Path, wire: &mut FramedStream) -> io::Result<()> {
+async fn receive_file(node: &Node, path: &Path, framed: &mut FramedStream) -> io::Result<()> {
     let (disk, created) = (Arc::clone(&node.disk), path.to_owned());
     let file = blocking(move || disk.open(&created, true)).await??;
     let mut position = 0;
     loop {
-        let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
+        let message = framed.receive(MAX_RECORD_BYTES).await?.ok_or(io::ErrorKind::UnexpectedEof)?;
         if message.kind() != FILE_CHUNK {
             return Err(io::ErrorKind::InvalidData.into());
         }

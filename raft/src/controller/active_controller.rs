@@ -18,17 +18,17 @@ use crate::types::{Proposal, node_id};
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the active controller whenever this node is the leader.
-pub(crate) async fn run(node: Arc<Node>, core: RaftHandles, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run(node: Arc<Node>, handles: RaftHandles, mut stop: watch::Receiver<bool>) {
     let work = async {
         loop {
-            let mut metrics = core.raft.metrics();
+            let mut metrics = handles.raft.metrics();
             let elected = metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await;
             let Ok(leader) = elected.map(|metrics| metrics.vote.leader_id) else { return };
             let deposed =
                 metrics.wait_for(|metrics| metrics.state != ServerState::Leader || metrics.vote.leader_id != leader);
             tokio::select! {
                 _ = deposed => {}
-                () = controller_loop(&node, &core) => {}
+                () = controller_loop(&node, &handles) => {}
             }
             node.broker_sessions.deactivate();
             tokio::time::sleep(LEADERSHIP_CHECK_INTERVAL).await;
@@ -41,14 +41,14 @@ pub(crate) async fn run(node: Arc<Node>, core: RaftHandles, mut stop: watch::Rec
 }
 
 /// The active controller's main loop. Returns if this node turns out not to be the leader.
-async fn controller_loop(node: &Arc<Node>, core: &RaftHandles) {
-    let replaced = core.published.image().controller_id().filter(|id| *id != node.me.node_id);
-    if !announce_election(node, core).await {
+async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
+    let previous_controller_id = handles.published.image().controller_id().filter(|id| *id != node.me.node_id);
+    if !announce_election(node, handles).await {
         return;
     }
-    tracing::info!(replaced, "this node is the active controller");
-    node.broker_sessions.activate(&core.published.image(), replaced);
-    failure_detector::probe_all_members(node, core);
+    tracing::info!(replaced = previous_controller_id, "this node is the active controller");
+    node.broker_sessions.activate(&handles.published.image(), previous_controller_id);
+    failure_detector::probe_all_members(node, handles);
     // At most one heartbeat interval is counted between two checks, so check more often than that.
     let mut interval =
         tokio::time::interval(node.broker_sessions.heartbeat_interval().max(Duration::from_millis(2)) / 2);
@@ -60,17 +60,17 @@ async fn controller_loop(node: &Arc<Node>, core: &RaftHandles) {
         }
         // Without a majority, heartbeats may not be reaching this node, and a proposal could commit long after it
         // became obsolete.
-        if !node.is_active_controller(core) {
+        if !node.is_active_controller(handles) {
             continue;
         }
-        if let Some(command) = version_upgrade(node, core)
-            && core.proposals.propose(command).await.is_ok()
+        if let Some(command) = version_upgrade(node, handles)
+            && handles.proposals.propose(command).await.is_ok()
         {
-            tracing::info!(version = core.published.image().metadata_version().0, "metadata version raised");
+            tracing::info!(version = handles.published.image().metadata_version().0, "metadata version raised");
         }
-        for command in node.broker_sessions.decide(&core.published.image()) {
+        for command in node.broker_sessions.poll_commands(&handles.published.image()) {
             log_decision(&command);
-            let proposals = core.proposals.clone();
+            let proposals = handles.proposals.clone();
             // The commands are valid in any order.
             tokio::spawn(async move { proposals.propose(command).await });
         }
@@ -93,28 +93,28 @@ fn log_decision(command: &Command) {
 }
 
 /// Commits `ControllerElected`. Once that is applied locally, so are all earlier entries.
-async fn announce_election(node: &Node, core: &RaftHandles) -> bool {
+async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     let mut commands = Vec::new();
-    if let (None, Some(cluster_id)) = (core.published.image().cluster_id(), node.cluster_id()) {
+    if let (None, Some(cluster_id)) = (handles.published.image().cluster_id(), node.cluster_id()) {
         commands.push(Command::ClusterCreated { cluster_id: cluster_id.clone(), features: BTreeMap::new() });
     }
-    commands.extend(version_upgrade(node, core));
+    commands.extend(version_upgrade(node, handles));
     commands.push(Command::ControllerElected {
-        controller_id: node_id(core.id),
+        controller_id: node_id(handles.id),
         min_insync_replicas: node.min_insync_replicas,
         unclean_leader_election: node.unclean_leader_election,
     });
-    core.raft.client_write(Proposal(commands.into())).await.is_ok()
+    handles.raft.client_write(Proposal(commands.into())).await.is_ok()
 }
 
 /// The command that raises the metadata version, once every member has announced support for a newer one.
-fn version_upgrade(node: &Node, core: &RaftHandles) -> Option<Command> {
-    let current = core.published.image().metadata_version();
+fn version_upgrade(node: &Node, handles: &RaftHandles) -> Option<Command> {
+    let current = handles.published.image().metadata_version();
     if current >= MetadataVersion::LATEST {
         return None;
     }
-    let membership = core.membership();
-    let others = membership.nodes().filter(|(id, _)| **id != core.id);
+    let membership = handles.membership();
+    let others = membership.nodes().filter(|(id, _)| **id != handles.id);
     let supported = others.map(|(_, member)| node.connections.metadata_version(member));
     let supported = supported.fold(MetadataVersion::LATEST, Ord::min);
     (supported > current).then_some(Command::RaiseMetadataVersion(supported))

@@ -8,12 +8,12 @@ use state::cluster::{Command, CommandResult};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::time::Instant;
 
-use crate::description::QuorumDescription;
 use crate::error::ProposeError;
 use crate::handles::RaftHandles;
 use crate::node::Node;
 use crate::proposals::ProposalOutcome;
-use crate::transport::connection_pool::Target;
+use crate::quorum_description::QuorumDescription;
+use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{CallError, Reply, Request};
 use crate::types::{Member, RaftId, node_id};
 
@@ -25,28 +25,28 @@ const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 impl Node {
     /// Proposes a command through the leader, and waits until this node's image includes it.
     pub(crate) async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
-        let core = self.core().ok_or(ProposeError::Stopped)?;
+        let handles = self.handles().ok_or(ProposeError::Stopped)?;
         let deadline = Instant::now() + self.propose_timeout;
         let mut last_error = ProposeError::NotLeader { leader_id: None };
         while Instant::now() < deadline {
-            if core.raft.metrics().borrow().running_state.is_err() {
+            if handles.raft.metrics().borrow().running_state.is_err() {
                 return Err(ProposeError::Stopped);
             }
             let Some((id, leader)) = self.leader() else {
-                self.await_new_leader(core, None, deadline).await;
+                self.await_new_leader(handles, None, deadline).await;
                 // A node that has just joined learns the leader's id before its address.
                 tokio::time::sleep(self.retry_backoff).await;
                 continue;
             };
             let proposed = async {
-                if id == core.id {
-                    self.propose_as_leader(core, command.clone()).await
+                if id == handles.id {
+                    self.propose_as_leader(handles, command.clone()).await
                 } else {
-                    self.forward_proposal(core, leader, command.clone()).await
+                    self.forward_proposal(handles, leader, command.clone()).await
                 }
             };
             let leader_changed = async {
-                self.await_new_leader(core, Some(id), deadline).await;
+                self.await_new_leader(handles, Some(id), deadline).await;
                 tokio::time::sleep_until(deadline.min(Instant::now() + DEPOSED_LEADER_GRACE)).await;
             };
             let proposed = tokio::select! {
@@ -55,7 +55,7 @@ impl Node {
             };
             match proposed {
                 Ok(ProposalOutcome { applied, index }) => {
-                    return self.wait_until_applied(core, applied, index, deadline).await;
+                    return self.wait_until_applied(handles, applied, index, deadline).await;
                 }
                 Err(ProposeError::NotLeader { leader_id }) => last_error = ProposeError::NotLeader { leader_id },
                 Err(ProposeError::OutcomeUnknown) if command.is_idempotent() => {
@@ -70,9 +70,13 @@ impl Node {
 
     /// Proposes a command on the leader. For a client's command, also waits for the brokers to apply it, so that a new
     /// topic, for example, is visible on all of them.
-    async fn propose_as_leader(&self, core: &RaftHandles, command: Command) -> Result<ProposalOutcome, ProposeError> {
+    async fn propose_as_leader(
+        &self,
+        handles: &RaftHandles,
+        command: Command,
+    ) -> Result<ProposalOutcome, ProposeError> {
         let is_client_command = command.is_client_initiated();
-        let outcome = core.proposals.propose(command).await?;
+        let outcome = handles.proposals.propose(command).await?;
         if is_client_command {
             self.broker_sessions.wait_for_propagation(outcome.index).await;
         }
@@ -81,12 +85,12 @@ impl Node {
 
     async fn wait_until_applied(
         &self,
-        core: &RaftHandles,
+        handles: &RaftHandles,
         applied: CommandResult,
         index: u64,
         deadline: Instant,
     ) -> Result<CommandResult, ProposeError> {
-        let mut images = core.published.subscribe();
+        let mut images = handles.published.subscribe();
         let visible = images.wait_for(|image| image.applied_index() >= index);
         match tokio::time::timeout_at(deadline, visible).await {
             Ok(Ok(_)) => Ok(applied),
@@ -96,8 +100,8 @@ impl Node {
     }
 
     /// Waits until there is a leader other than `previous`.
-    async fn await_new_leader(&self, core: &RaftHandles, previous: Option<RaftId>, deadline: Instant) {
-        let mut metrics = core.raft.metrics();
+    async fn await_new_leader(&self, handles: &RaftHandles, previous: Option<RaftId>, deadline: Instant) {
+        let mut metrics = handles.raft.metrics();
         let changed = metrics.wait_for(|metrics| {
             metrics.running_state.is_err() || metrics.current_leader.is_some_and(|leader| Some(leader) != previous)
         });
@@ -107,13 +111,13 @@ impl Node {
 
     async fn forward_proposal(
         &self,
-        core: &RaftHandles,
+        handles: &RaftHandles,
         leader: Member,
         command: Command,
     ) -> Result<ProposalOutcome, ProposeError> {
         // The command stays in memory until the reply arrives, so it counts against the budget.
-        let _permit = core.proposals.reserve(&command)?;
-        let call = self.connections.call(Target::Member(leader), Request::Propose(command), self.propose_timeout);
+        let _permit = handles.proposals.reserve(&command)?;
+        let call = self.connections.call(CallTarget::Member(leader), Request::Propose(command), self.propose_timeout);
         match call.await.map(|response| response.reply) {
             Ok(Reply::Proposed(Err(ProposeError::Stopped))) => Err(ProposeError::OutcomeUnknown),
             Ok(Reply::Proposed(outcome)) => outcome,
@@ -127,25 +131,25 @@ impl Node {
         }
     }
 
-    pub(crate) async fn handle_propose(&self, core: &RaftHandles, command: Command) -> Reply {
+    pub(crate) async fn handle_propose(&self, handles: &RaftHandles, command: Command) -> Reply {
         match self.leader() {
-            Some((id, _)) if id == core.id => match self.propose_as_leader(core, command).await {
-                Err(ProposeError::NotLeader { .. }) => self.not_leader(core),
+            Some((id, _)) if id == handles.id => match self.propose_as_leader(handles, command).await {
+                Err(ProposeError::NotLeader { .. }) => self.not_leader(handles),
                 outcome => Reply::Proposed(outcome),
             },
-            _ => self.not_leader(core),
+            _ => self.not_leader(handles),
         }
     }
 
     /// Sends a broker heartbeat to the active controller.
     pub(crate) async fn heartbeat(&self, heartbeat: Heartbeat) -> Result<BrokerHeartbeatResponse, ErrorCode> {
-        let core = self.core().ok_or(ErrorCode::NOT_CONTROLLER)?;
+        let handles = self.handles().ok_or(ErrorCode::NOT_CONTROLLER)?;
         let (id, leader) = self.leader().ok_or(ErrorCode::NOT_CONTROLLER)?;
-        if id == core.id {
-            return self.handle_heartbeat(core, &heartbeat);
+        if id == handles.id {
+            return self.handle_heartbeat(handles, &heartbeat);
         }
         let timeout = self.broker_sessions.heartbeat_interval();
-        let call = self.connections.call(Target::Member(leader), Request::Heartbeat(heartbeat), timeout);
+        let call = self.connections.call(CallTarget::Member(leader), Request::Heartbeat(heartbeat), timeout);
         match tokio::time::timeout(timeout, call).await {
             Ok(Ok(response)) => match response.reply {
                 Reply::Heartbeat(result) => result.map_err(ErrorCode),
@@ -159,22 +163,25 @@ impl Node {
     /// because another node may be the leader by now.
     pub(crate) fn handle_heartbeat(
         &self,
-        core: &RaftHandles,
+        handles: &RaftHandles,
         heartbeat: &Heartbeat,
     ) -> Result<BrokerHeartbeatResponse, ErrorCode> {
-        let result = self.broker_sessions.record_heartbeat(&core.published.image(), heartbeat);
-        if self.is_active_controller(core) { result } else { Err(ErrorCode::NOT_CONTROLLER) }
+        let result = self.broker_sessions.record_heartbeat(&handles.published.image(), heartbeat);
+        if self.is_active_controller(handles) { result } else { Err(ErrorCode::NOT_CONTROLLER) }
     }
 
     /// Returns the leader's commit index as of this call.
     pub(crate) async fn leader_commit_index(&self) -> Result<u64, String> {
-        let Some(core) = self.core() else { return Err("this node is starting".to_owned()) };
+        let Some(handles) = self.handles() else { return Err("this node is starting".to_owned()) };
         let Some((id, leader)) = self.leader() else { return Err("no active controller".to_owned()) };
-        let reply = if id == core.id {
-            self.handle_commit_index(core).await
+        let reply = if id == handles.id {
+            self.handle_commit_index(handles).await
         } else {
-            let call =
-                self.connections.call(Target::Member(leader), Request::CommitIndex, self.connections.request_timeout);
+            let call = self.connections.call(
+                CallTarget::Member(leader),
+                Request::CommitIndex,
+                self.connections.request_timeout,
+            );
             call.await.map_err(|error| error.to_string())?.reply
         };
         match reply {
@@ -184,12 +191,12 @@ impl Node {
         }
     }
 
-    pub(crate) async fn handle_commit_index(&self, core: &RaftHandles) -> Reply {
-        if self.leader().is_none_or(|(id, _)| id != core.id) {
-            return self.not_leader(core);
+    pub(crate) async fn handle_commit_index(&self, handles: &RaftHandles) -> Reply {
+        if self.leader().is_none_or(|(id, _)| id != handles.id) {
+            return self.not_leader(handles);
         }
         // Confirms leadership with a majority.
-        match core.raft.get_read_log_id().await {
+        match handles.raft.get_read_log_id().await {
             Ok((log_id, _)) => Reply::CommitIndex(log_id.map_or(0, |log_id| log_id.index)),
             Err(error) => Reply::Rejected(error.to_string()),
         }
@@ -197,12 +204,12 @@ impl Node {
 
     /// Requests the quorum description from the leader. `None` if there is no active controller, or it does not
     /// respond.
-    pub(crate) async fn describe(&self, core: &RaftHandles) -> Option<QuorumDescription> {
+    pub(crate) async fn describe(&self, handles: &RaftHandles) -> Option<QuorumDescription> {
         let (id, leader) = self.leader()?;
-        let reply = if id == core.id {
-            self.handle_describe(core)
+        let reply = if id == handles.id {
+            self.handle_describe(handles)
         } else {
-            self.connections.call(Target::Member(leader), Request::Describe, DESCRIBE_TIMEOUT).await.ok()?.reply
+            self.connections.call(CallTarget::Member(leader), Request::Describe, DESCRIBE_TIMEOUT).await.ok()?.reply
         };
         match reply {
             Reply::Described(description) => Some(description),
@@ -210,14 +217,14 @@ impl Node {
         }
     }
 
-    pub(crate) fn handle_describe(&self, core: &RaftHandles) -> Reply {
-        if !self.is_active_controller(core) {
-            return self.not_leader(core);
+    pub(crate) fn handle_describe(&self, handles: &RaftHandles) -> Reply {
+        if !self.is_active_controller(handles) {
+            return self.not_leader(handles);
         }
         // A controller-only node sends no broker heartbeats, so its last response to replication counts.
         let mut idle_times: BTreeMap<i32, Duration> =
             self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect();
         idle_times.extend(self.broker_sessions.idle_times());
-        Reply::Described(QuorumDescription::from_leader(core, &idle_times))
+        Reply::Described(QuorumDescription::from_leader(handles, &idle_times))
     }
 }

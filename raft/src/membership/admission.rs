@@ -1,17 +1,17 @@
 //! Decides whether a restarted node may take part in the quorum with the log it has.
 //!
 //! The decision is made before openraft starts, from the reports of the node itself and of its peers, so a stale node never
-//! votes or leads on the strength of its own log. The functions here are pure; `startup.rs` carries the decision out.
+//! votes or leads based only on its own log. The functions here are pure; `startup.rs` carries the decision out.
 
 use std::collections::BTreeSet;
 
 use crate::consensus::raft_requests::lost_entries_message;
 use crate::meta_properties::is_same_directory;
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
-use crate::types::{LogId, Member, RaftId, diverge, generation, is_quorum, node_id};
+use crate::types::{LogId, Member, RaftId, generation, is_quorum, log_ids_conflict, node_id};
 use crate::wal::WalPosition;
 
-const RECOVER: &str =
+const RECOVERY_HINT: &str =
     "if the missing data cannot be restored, run `ottla cluster recover` on the node with the newest data";
 
 /// A node and the state that it reports.
@@ -22,7 +22,7 @@ pub(super) struct NodeReport {
 }
 
 /// The inputs of the admission decision.
-pub(super) struct Evidence<'a> {
+pub(super) struct AdmissionInputs<'a> {
     pub(super) own: &'a NodeReport,
     pub(super) peers: &'a [NodeReport],
     /// Whether every node of the configured list responded.
@@ -32,12 +32,12 @@ pub(super) struct Evidence<'a> {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Decision {
+pub(super) enum AdmissionDecision {
     /// Start with the stored log and identity.
     Resume {
         has_controller: bool,
     },
-    /// Set the log aside and join through this controller as a learner of a new generation.
+    /// Move the log aside and join through this controller as a learner of a new generation.
     Rejoin(Member),
     /// Every voter is present, and too many are stale to elect a leader without them. Start as the voter `id` in a later `term`
     /// than any node has seen, and elect only a node that has `longest_log`.
@@ -48,7 +48,7 @@ pub(super) enum Decision {
         longest_log: LogId,
     },
     /// The node could resume, but an absent node may still contradict it.
-    AwaitAbsent,
+    AwaitAbsentPeers,
     Wait(String),
     Stop(String),
 }
@@ -111,8 +111,8 @@ pub(super) fn rollback_evidence(
     })
 }
 
-pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
-    let Evidence { own, peers, .. } = *evidence;
+pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
+    let AdmissionInputs { own, peers, .. } = *inputs;
     if let Some(controller) = peers.iter().find(|peer| peer.is_active_controller()) {
         return decide_with_controller(own, controller);
     }
@@ -121,83 +121,85 @@ pub(super) fn decide(evidence: &Evidence<'_>) -> Decision {
     let voters = longest.status().map_or(&[][..], |status| &status.voters);
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
     // Only observers can detect a rollback of a sole voter.
-    let is_complete = evidence.is_list_complete
+    let is_complete = inputs.is_list_complete
         && match longest.is_sole_voter() {
             true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
             false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
         };
     if own.health() == LogHealth::Intact {
         return match is_quorum(voters, |id| report_of(id).is_some()) {
-            true if is_complete || evidence.grace_expired => Decision::Resume { has_controller: false },
-            true => Decision::AwaitAbsent,
-            false => Decision::Wait(format!("a majority of the voters must be running; {RECOVER}")),
+            true if is_complete || inputs.grace_expired => AdmissionDecision::Resume { has_controller: false },
+            true => AdmissionDecision::AwaitAbsentPeers,
+            false => AdmissionDecision::Wait(format!("a majority of the voters must be running; {RECOVERY_HINT}")),
         };
     }
     let is_intact = |id: RaftId| {
-        let is_that_member = |report: &NodeReport| {
+        let has_same_directory = |report: &NodeReport| {
             longest.info.members.get(&id).is_some_and(|member| member.directory_id == report.member.directory_id)
         };
-        report_of(id).is_some_and(|report| report.health() == LogHealth::Intact && is_that_member(report))
+        report_of(id).is_some_and(|report| report.health() == LogHealth::Intact && has_same_directory(report))
     };
     if is_quorum(voters, is_intact) {
-        return Decision::Wait(
+        return AdmissionDecision::Wait(
             "this node's metadata is stale, and the other voters have not elected a controller yet".to_owned(),
         );
     }
-    if !evidence.is_list_complete || !voters.iter().flatten().all(|id| report_of(*id).is_some()) {
-        return Decision::Wait(format!(
+    if !inputs.is_list_complete || !voters.iter().flatten().all(|id| report_of(*id).is_some()) {
+        return AdmissionDecision::Wait(format!(
             "this node's data directory is a copy, out of date or damaged, so it does not vote until every voter is running \
-             or the others have elected a controller; {RECOVER}"
+             or the others have elected a controller; {RECOVERY_HINT}"
         ));
     }
-    if !is_complete && !evidence.grace_expired {
-        return Decision::AwaitAbsent;
+    if !is_complete && !inputs.grace_expired {
+        return AdmissionDecision::AwaitAbsentPeers;
     }
-    rebuild(evidence, longest).unwrap_or_else(|reason| Decision::Wait(format!("{reason}; {RECOVER}")))
+    rebuild(inputs, longest).unwrap_or_else(|reason| AdmissionDecision::Wait(format!("{reason}; {RECOVERY_HINT}")))
 }
 
-fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Decision {
+fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> AdmissionDecision {
     let (node_id, controller_id) = (own.member.node_id, controller.member.node_id);
     if let (Some(committed), Some(status)) = (own.committed(), controller.status()) {
         let is_too_short = status.last_log_id.is_none_or(|last| last.index < committed.index);
-        if is_too_short || status.last_log_id.iter().chain(&status.committed).any(|id| diverge(committed, *id)) {
-            return Decision::Stop(lost_entries_message(controller_id, committed));
+        if is_too_short || status.last_log_id.iter().chain(&status.committed).any(|id| log_ids_conflict(committed, *id))
+        {
+            return AdmissionDecision::Stop(lost_entries_message(controller_id, committed));
         }
     }
     let generations = || controller.generations(node_id).map(|(_, member)| member.directory_id.as_str());
-    let own_id = own.member.directory_id.as_str();
+    let own_directory_id = own.member.directory_id.as_str();
     if own.committed().is_some() && generations().next().is_none() {
-        return Decision::Stop(format!(
+        return AdmissionDecision::Stop(format!(
             "the active controller, node {controller_id}, has no record of node.id={node_id}, although this node has \
              been a member: the controllers have lost their data. This node's files are unchanged. Restore the \
              controllers' data directories, or empty this node's data directory to join them"
         ));
     }
-    let is_member = generations().any(|id| id == own_id);
-    if !is_member && generations().next().is_some() && !generations().any(|id| is_same_directory(id, own_id)) {
-        return Decision::Stop(format!(
+    let is_member = generations().any(|id| id == own_directory_id);
+    if !is_member && generations().next().is_some() && !generations().any(|id| is_same_directory(id, own_directory_id))
+    {
+        return AdmissionDecision::Stop(format!(
             "node {controller_id} has registered another data directory for node.id={node_id}, which replaced this \
              one: use that directory, or an empty one"
         ));
     }
     match is_member && own.health() == LogHealth::Intact {
-        true => Decision::Resume { has_controller: true },
-        false => Decision::Rejoin(controller.member.clone()),
+        true => AdmissionDecision::Resume { has_controller: true },
+        false => AdmissionDecision::Rejoin(controller.member.clone()),
     }
 }
 
 /// Decides once every voter has reported. The longest log is accepted, unless a node shows that more was committed or
 /// a voter's last log position is unknown.
-fn rebuild(evidence: &Evidence<'_>, longest: &NodeReport) -> Result<Decision, String> {
-    let all = || evidence.peers.iter().chain([evidence.own]);
+fn rebuild(inputs: &AdmissionInputs<'_>, longest: &NodeReport) -> Result<AdmissionDecision, String> {
+    let all = || inputs.peers.iter().chain([inputs.own]);
     let voters: BTreeSet<RaftId> =
         longest.status().into_iter().flat_map(|status| status.voters.iter().flatten()).copied().collect();
     let is_voter = |report: &&NodeReport| voters.iter().any(|id| node_id(*id) == report.member.node_id);
-    let is_unbounded = |report: &&NodeReport| {
+    let has_unknown_log_end = |report: &&NodeReport| {
         let is_member = longest.info.members.values().any(|member| member.directory_id == report.member.directory_id);
         report.status().is_none() || report.health() == LogHealth::Lost || !(report.info.has_log || is_member)
     };
-    if let Some(report) = all().filter(is_voter).find(is_unbounded) {
+    if let Some(report) = all().filter(is_voter).find(has_unknown_log_end) {
         return Err(format!(
             "no majority of the voters is intact, and the last log position of node {} is unknown",
             report.member.node_id
@@ -206,14 +208,15 @@ fn rebuild(evidence: &Evidence<'_>, longest: &NodeReport) -> Result<Decision, St
     let Some(longest_log) = all().filter(is_voter).filter_map(NodeReport::last_log_id).max() else {
         return Err("no voter has a readable metadata log".to_owned());
     };
-    let is_beyond = |committed: LogId| committed.index > longest_log.index || diverge(committed, longest_log);
-    if let Some(report) = all().find(|report| report.committed().is_some_and(is_beyond)) {
+    let is_missing_from_longest_log =
+        |committed: LogId| committed.index > longest_log.index || log_ids_conflict(committed, longest_log);
+    if let Some(report) = all().find(|report| report.committed().is_some_and(is_missing_from_longest_log)) {
         return Err(format!("node {} had committed metadata that no voter can read", report.member.node_id));
     }
-    let own = longest.generations(evidence.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
-    let (id, member) = own.ok_or("this node is not a voter, and the voters have not elected a controller")?;
+    let own_voter = longest.generations(inputs.own.member.node_id).filter(|(id, _)| voters.contains(id)).last();
+    let (id, member) = own_voter.ok_or("this node is not a voter, and the voters have not elected a controller")?;
     let term = all().filter_map(|report| Some(report.status()?.term)).max().unwrap_or(0) + 1;
-    Ok(Decision::Rebuild { id: *id, member: member.clone(), term, longest_log })
+    Ok(AdmissionDecision::Rebuild { id: *id, member: member.clone(), term, longest_log })
 }
 
 #[cfg(test)]

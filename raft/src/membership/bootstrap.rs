@@ -17,7 +17,7 @@ use crate::directory;
 use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::node::Node;
-use crate::transport::connection_pool::Target;
+use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{CallError, HandshakeRejected, Reply, Request};
 use crate::types::{Member, RaftId, generation, raft_id};
 use crate::wal::WalPosition;
@@ -38,10 +38,10 @@ pub(super) enum BootstrapDecision {
 impl Node {
     /// Polls the other nodes until the bootstrap decision can be made.
     pub(super) async fn decide_bootstrap(&self) -> Result<BootstrapDecision, RaftError> {
-        let mut progress = WaitReporter::new(self);
+        let mut wait_reporter = WaitReporter::new(self);
         loop {
             let round = self.poll_peers().await;
-            for (_, error) in &round.missing {
+            for (_, error) in &round.failures {
                 if let CallError::HandshakeRejected(reason @ HandshakeRejected::ClusterMismatch(_)) = error {
                     return Err(reason.clone().into());
                 }
@@ -49,20 +49,20 @@ impl Node {
             round.check_not_rejected()?;
             let member_id = self.me.member_id().to_string();
             let mut statuses = round.responses.iter().filter_map(|(_, info)| info.status.as_ref());
-            if statuses
-                .any(|status| status.peer_positions.get(&member_id).is_some_and(|at| *at > WalPosition::default()))
-            {
+            if statuses.any(|status| {
+                status.peer_positions.get(&member_id).is_some_and(|position| *position > WalPosition::default())
+            }) {
                 return Ok(BootstrapDecision::HadLog);
             }
-            if let Some(decision) = self.join(&round, &mut progress).await? {
+            if let Some(decision) = self.join(&round, &mut wait_reporter).await? {
                 return Ok(decision);
             }
             if !round.responses.iter().any(|(_, info)| info.has_log)
-                && let Some(decision) = self.bootstrap_cluster(&round, &mut progress).await?
+                && let Some(decision) = self.bootstrap_cluster(&round, &mut wait_reporter).await?
             {
                 return Ok(decision);
             }
-            progress.report(&round);
+            wait_reporter.report(&round);
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -71,7 +71,7 @@ impl Node {
     async fn join(
         &self,
         round: &PollRound,
-        progress: &mut WaitReporter,
+        wait_reporter: &mut WaitReporter,
     ) -> Result<Option<BootstrapDecision>, RaftError> {
         for (peer, info) in round.responses.iter().filter(|(_, info)| info.has_log) {
             let Some(cluster_id) = &info.cluster_id else { continue };
@@ -83,7 +83,7 @@ impl Node {
                 None => match self.request_join(&peer.member()).await {
                     Ok(id) => id,
                     Err(reason) => {
-                        progress.reason = Some(reason);
+                        wait_reporter.reason = Some(reason);
                         continue;
                     }
                 },
@@ -98,13 +98,13 @@ impl Node {
 
     /// Sends a join request and returns the Raft id that the leader assigned to this node.
     pub(super) async fn request_join(&self, peer: &Member) -> Result<RaftId, String> {
-        let mut target = Target::Member(peer.clone());
+        let mut target = CallTarget::Member(peer.clone());
         // The first peer may redirect to the leader.
         for _ in 0..2 {
             let call = self.connections.call(target, Request::Join(self.me.member()), JOIN_TIMEOUT);
             match call.await.map(|response| response.reply) {
                 Ok(Reply::Joined(id)) => return Ok(id),
-                Ok(Reply::NotLeader(Some(leader))) => target = Target::Member(leader),
+                Ok(Reply::NotLeader(Some(leader))) => target = CallTarget::Member(leader),
                 Ok(Reply::NotLeader(None)) => return Err("the cluster has no active controller".to_owned()),
                 Ok(Reply::Rejected(reason)) => return Err(reason),
                 Ok(_) => return Err("unexpected response type".to_owned()),
@@ -118,21 +118,21 @@ impl Node {
     async fn bootstrap_cluster(
         &self,
         round: &PollRound,
-        progress: &mut WaitReporter,
+        wait_reporter: &mut WaitReporter,
     ) -> Result<Option<BootstrapDecision>, RaftError> {
-        if !round.missing.is_empty() {
+        if !round.failures.is_empty() {
             return Ok(None);
         }
         if !round.is_self_listed {
-            progress.reason = Some(
+            wait_reporter.reason = Some(
                 "this node is not in the list of nodes, and the listed nodes have not bootstrapped a cluster yet"
                     .to_owned(),
             );
             return Ok(None);
         }
         let own_list = self.node_info().unwrap_or_default().nodes;
-        if let Some((peer, _)) = round.responses.iter().find(|(_, info)| info.nodes != own_list) {
-            progress.reason = Some(format!(
+        if let Some((peer, _)) = round.responses.iter().find(|(_, peer_cluster_id)| peer_cluster_id.nodes != own_list) {
+            wait_reporter.reason = Some(format!(
                 "node {} has a different list of nodes: set the same controller.quorum.bootstrap.servers on all nodes",
                 peer.node_id
             ));
@@ -142,34 +142,35 @@ impl Node {
         let others = round.responses.iter().map(|(peer, _)| peer.member());
         let members: BTreeMap<RaftId, Member> =
             others.chain([me.clone()]).map(|member| (raft_id(member.node_id, 0), member)).collect();
-        if members.len() < self.connections.list().len() {
+        if members.len() < self.connections.configured_voters().len() {
             let reason = "two entries in the list of nodes have the same node.id: give each node a unique node.id, and list \
                  each node once";
-            progress.reason = Some(reason.to_owned());
+            wait_reporter.reason = Some(reason.to_owned());
             return Ok(None);
         }
         if let Some(first) = members.values().next().filter(|first| **first != me) {
-            progress.reason =
+            wait_reporter.reason =
                 Some(format!("waiting for node {} to bootstrap the cluster; see its log for the cause", first.node_id));
             return Ok(None);
         }
-        let info = || round.responses.iter().find_map(|(_, info)| info.cluster_id.clone());
-        let cluster_id = match self.me.cluster_id.get().cloned().or_else(info) {
+        let peer_cluster_id =
+            || round.responses.iter().find_map(|(_, peer_cluster_id)| peer_cluster_id.cluster_id.clone());
+        let cluster_id = match self.me.cluster_id.get().cloned().or_else(peer_cluster_id) {
             Some(cluster_id) => cluster_id,
             None => random_uuid()?.to_string(),
         };
         self.persist_cluster_id(&cluster_id, 0).await?;
         for (peer, _) in &round.responses {
             let request = Request::PrepareBootstrap { cluster_id: cluster_id.clone() };
-            let call = self.connections.call(Target::Member(peer.member()), request, JOIN_TIMEOUT);
+            let call = self.connections.call(CallTarget::Member(peer.member()), request, JOIN_TIMEOUT);
             match call.await.map(|response| response.reply) {
                 Ok(Reply::Ack) => {}
                 Ok(Reply::Rejected(reason)) => {
-                    progress.reason = Some(reason);
+                    wait_reporter.reason = Some(reason);
                     return Ok(None);
                 }
                 _ => {
-                    progress.reason = Some(format!("node {} has not confirmed the bootstrap yet", peer.node_id));
+                    wait_reporter.reason = Some(format!("node {} has not confirmed the bootstrap yet", peer.node_id));
                     return Ok(None);
                 }
             }
@@ -181,10 +182,11 @@ impl Node {
 
     /// Persists the cluster id and this node's identity in the data directory.
     async fn persist_cluster_id(&self, cluster_id: &str, generation: u32) -> Result<(), RaftError> {
-        let own = self.me.cluster_id.get_or_init(|| cluster_id.to_owned());
-        if own != cluster_id {
-            let reason =
-                format!("this node belongs to cluster {own}, but the other nodes belong to cluster {cluster_id}");
+        let own_cluster_id = self.me.cluster_id.get_or_init(|| cluster_id.to_owned());
+        if own_cluster_id != cluster_id {
+            let reason = format!(
+                "this node belongs to cluster {own_cluster_id}, but the other nodes belong to cluster {cluster_id}"
+            );
             return Err(RaftError::Config(reason));
         }
         let (disk, dir) = (Arc::clone(&self.disk), self.dir.clone());
@@ -193,7 +195,7 @@ impl Node {
             generation,
             member_id: Some(self.me.member_id()).filter(|member_id| *member_id != directory_id),
             recovery: self.me.recovery().unwrap_or_default(),
-            ..MetaProperties::new(own.clone(), node_id, directory_id)
+            ..MetaProperties::new(own_cluster_id.clone(), node_id, directory_id)
         };
         let written = crate::runtime::blocking(move || directory::write_identity(&*disk, &dir, &properties)).await;
         written.map_err(|error| RaftError::NotStarted(error.to_string()))?

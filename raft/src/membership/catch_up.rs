@@ -7,7 +7,7 @@ use std::time::Duration;
 use state::cluster::{BrokerIncarnation, Command};
 use tokio::time::{sleep, timeout};
 
-use super::consistency_monitor::{self, DISPUTES_MAX, ImageComparison};
+use super::consistency_monitor::{self, ImageComparison, MISMATCHES_MAX};
 use super::peer_poll::WaitReporter;
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
@@ -26,14 +26,14 @@ const FIRST_PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 impl Node {
     /// Returns when the image includes everything committed before the call, and no earlier generation of this node is
     /// still a voter.
-    pub(crate) async fn catch_up(&self, core: &RaftHandles) -> Result<(), RaftError> {
+    pub(crate) async fn catch_up(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let reason = Mutex::new(None);
         let steps = async {
-            self.await_committed(core, &reason).await?;
-            self.verify_image(core).await?;
+            self.await_committed(handles, &reason).await?;
+            self.verify_image(handles).await?;
             *lock(&reason) = Some("this node has not been promoted back to voter yet".to_owned());
-            self.await_promotion(core).await;
-            self.fence_brokers_of_original_cluster(core).await
+            self.await_promotion(handles).await;
+            self.fence_brokers_of_original_cluster(handles).await
         };
         tokio::select! {
             caught_up = steps => caught_up,
@@ -42,12 +42,12 @@ impl Node {
         }
     }
 
-    async fn await_committed(&self, core: &RaftHandles, reason: &Mutex<Option<String>>) -> Result<(), RaftError> {
+    async fn await_committed(&self, handles: &RaftHandles, reason: &Mutex<Option<String>>) -> Result<(), RaftError> {
         loop {
             match self.leader_commit_index().await {
                 Ok(index) => {
                     *lock(reason) = Some(format!("this node has not replicated metadata log entry {index} yet"));
-                    let mut images = core.published.subscribe();
+                    let mut images = handles.published.subscribe();
                     let caught_up = images.wait_for(|image| image.applied_index() >= index);
                     if timeout(LOG_POLL_INTERVAL, caught_up).await.is_ok() {
                         return Ok(());
@@ -55,27 +55,29 @@ impl Node {
                 }
                 Err(error) => *lock(reason) = Some(error),
             }
-            core.raft.metrics().borrow().running_state.clone().map_err(RaftError::not_started)?;
+            handles.raft.metrics().borrow().running_state.clone().map_err(RaftError::not_started)?;
             sleep(RETRY_BACKOFF).await;
         }
     }
 
     /// Detects a diverged image before the broker acts on it. If the metadata changes too fast to compare, the monitor
     /// compares it later.
-    async fn verify_image(&self, core: &RaftHandles) -> Result<(), RaftError> {
+    async fn verify_image(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let mut comparison = ImageComparison::Unknown;
-        for _ in 0..DISPUTES_MAX {
+        for _ in 0..MISMATCHES_MAX {
             let round = self.poll_peers_within(COMPARISON_TIMEOUT).await;
-            comparison = consistency_monitor::compare_images(self, core, &round).await;
+            comparison = consistency_monitor::compare_images(self, handles, &round).await;
             let has_comparable_peer = round.responses.iter().any(|(_, info)| info.status.is_some());
-            if matches!(comparison, ImageComparison::Equal | ImageComparison::Outvoted) || !has_comparable_peer {
+            if matches!(comparison, ImageComparison::Equal | ImageComparison::DiffersFromMajority)
+                || !has_comparable_peer
+            {
                 break;
             }
             sleep(RETRY_BACKOFF).await;
         }
         match comparison {
             ImageComparison::Equal | ImageComparison::Unknown => Ok(()),
-            ImageComparison::Disputed | ImageComparison::Outvoted => {
+            ImageComparison::DiffersFromController | ImageComparison::DiffersFromMajority => {
                 Err(RaftError::Mismatch { path: self.dir.clone(), reason: consistency_monitor::divergence_message() })
             }
         }
@@ -83,22 +85,22 @@ impl Node {
 
     /// Waits until this node has replaced its earlier generation as a voter. Until then, one more node failure could
     /// cost the quorum its majority.
-    async fn await_promotion(&self, core: &RaftHandles) {
-        let mut metrics = core.raft.metrics();
-        let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(core.id);
+    async fn await_promotion(&self, handles: &RaftHandles) {
+        let mut metrics = handles.raft.metrics();
+        let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(handles.id);
         let is_committed =
             |metrics: &openraft::RaftMetrics<_, _>| *metrics.membership_config.log_id() <= metrics.last_applied;
         let _ = metrics
             .wait_for(|metrics| !metrics.membership_config.voter_ids().any(is_predecessor) && is_committed(metrics))
             .await;
-        let membership = core.membership();
+        let membership = handles.membership();
         let is_member =
             |address: Address| membership.nodes().any(|(_, member)| member.address.as_ref() == Some(&address));
         let is_listed = self.connections.is_listed(&self.me.address);
-        if is_listed && self.connections.list().iter().map(Address::from).all(is_member) {
+        if is_listed && self.connections.configured_voters().iter().map(Address::from).all(is_member) {
             let is_voter = metrics.wait_for(|metrics| {
                 let configs = metrics.membership_config.membership().get_joint_config();
-                configs.iter().all(|voters| voters.contains(&core.id)) && is_committed(metrics)
+                configs.iter().all(|voters| voters.contains(&handles.id)) && is_committed(metrics)
             });
             let _ = timeout(FIRST_PROMOTION_TIMEOUT, is_voter).await;
         }
@@ -107,12 +109,12 @@ impl Node {
     /// Fences the broker registrations that a copy of a cluster, running at other addresses, inherits from the
     /// original. Fenced brokers lead no partitions, so neither this broker nor its clients connect to the original
     /// cluster.
-    async fn fence_brokers_of_original_cluster(&self, core: &RaftHandles) -> Result<(), RaftError> {
+    async fn fence_brokers_of_original_cluster(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let stored = self.stored_membership();
         if !self.is_relocated(&stored) {
             return Ok(());
         }
-        let image = core.published.image();
+        let image = handles.published.image();
         for (_, member) in
             stored.nodes().filter(|(_, member)| self.connections.advertised(&member.directory_id) != member.address)
         {
@@ -132,15 +134,15 @@ impl Node {
 
     /// Logs what the node is waiting for. Returns only if a peer rejects this node permanently.
     async fn log_progress(&self, reason: &Mutex<Option<String>>) -> RaftError {
-        let mut progress = WaitReporter::new(self);
+        let mut wait_reporter = WaitReporter::new(self);
         loop {
             sleep(LOG_POLL_INTERVAL).await;
             let round = self.poll_peers().await;
             if let Err(error) = round.check_not_rejected() {
                 return error;
             }
-            progress.reason.clone_from(&*lock(reason));
-            progress.report(&round);
+            wait_reporter.reason.clone_from(&*lock(reason));
+            wait_reporter.report(&round);
         }
     }
 }

@@ -14,7 +14,7 @@ use super::peer_poll::PollRound;
 use crate::config::METADATA_DIR;
 use crate::handles::RaftHandles;
 use crate::node::Node;
-use crate::transport::connection_pool::Target;
+use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, Request};
 use crate::types::{is_quorum, node_id};
 
@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 /// A node that differs from the controller, with no majority to settle it, stops after this many comparisons in a row.
-pub(super) const DISPUTES_MAX: u32 = 5;
+pub(super) const MISMATCHES_MAX: u32 = 5;
 
 /// The result of comparing images.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,32 +33,32 @@ pub(super) enum ImageComparison {
     /// No relevant peer was at the same entry.
     Unknown,
     /// The controller's image differs, and no majority says which one is right.
-    Disputed,
+    DiffersFromController,
     /// A majority agrees on another image.
-    Outvoted,
+    DiffersFromMajority,
 }
 
 /// Polls the peers until this node must stop.
-pub(crate) async fn run(node: &Node, core: &RaftHandles) {
-    let mut disputes = 0;
+pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
+    let mut mismatches = 0;
     loop {
         let round = node.poll_peers().await;
-        for (_, error) in &round.missing {
+        for (_, error) in &round.failures {
             if let CallError::HandshakeRejected(HandshakeRejected::Fenced(reason)) = error {
                 return node.fail(reason.clone());
             }
         }
-        disputes = match compare_images(node, core, &round).await {
+        mismatches = match compare_images(node, handles, &round).await {
             ImageComparison::Equal => 0,
-            ImageComparison::Unknown => disputes,
-            ImageComparison::Disputed => disputes + 1,
-            ImageComparison::Outvoted => DISPUTES_MAX,
+            ImageComparison::Unknown => mismatches,
+            ImageComparison::DiffersFromController => mismatches + 1,
+            ImageComparison::DiffersFromMajority => MISMATCHES_MAX,
         };
-        if disputes >= DISPUTES_MAX {
+        if mismatches >= MISMATCHES_MAX {
             return node.fail(divergence_message());
         }
         let has_controller =
-            node.is_active_controller(core) || round.responses.iter().any(|(_, info)| info.leader.is_some());
+            node.is_active_controller(handles) || round.responses.iter().any(|(_, info)| info.leader.is_some());
         sleep(if has_controller { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
     }
 }
@@ -73,39 +73,39 @@ pub(super) fn divergence_message() -> String {
 }
 
 /// Compares this node's image with those of the voters that have applied exactly the same entries.
-pub(super) async fn compare_images(node: &Node, core: &RaftHandles, round: &PollRound) -> ImageComparison {
-    let index = core.published.image().applied_index();
+pub(super) async fn compare_images(node: &Node, handles: &RaftHandles, round: &PollRound) -> ImageComparison {
+    let index = handles.published.image().applied_index();
     let at_index = |info: &NodeInfo| info.status.as_ref().is_some_and(|status| status.applied_index == index);
     let peers: Vec<_> = round.responses.iter().filter(|(_, info)| index > 0 && at_index(info)).collect();
     if peers.is_empty() {
         return ImageComparison::Unknown;
     }
-    let Some(own) = node.image_hashes.hash_at(core, index).await else { return ImageComparison::Unknown };
-    let mut hashes = BTreeMap::from([(node.me.node_id, own)]);
+    let Some(own_hash) = node.image_hashes.hash_at(handles, index).await else { return ImageComparison::Unknown };
+    let mut hashes = BTreeMap::from([(node.me.node_id, own_hash)]);
     for (peer, _) in peers {
         let request = Request::ImageHash { index };
         let response =
-            node.connections.call(Target::Member(peer.member()), request, node.connections.request_timeout).await;
+            node.connections.call(CallTarget::Member(peer.member()), request, node.connections.request_timeout).await;
         if let Ok(Reply::ImageHash(Some(hash))) = response.map(|response| response.reply) {
             hashes.insert(peer.node_id, hash);
         }
     }
-    let membership = core.membership();
+    let membership = handles.membership();
     let has_majority =
         |hash: &u32| is_quorum(membership.membership().get_joint_config(), |id| hashes.get(&node_id(id)) == Some(hash));
     let controller_hash = node.leader().and_then(|(_, controller)| hashes.get(&controller.node_id));
     match (hashes.values().find(|hash| has_majority(hash)), controller_hash) {
-        (Some(hash), _) if *hash != own => ImageComparison::Outvoted,
-        (None, Some(hash)) if *hash != own => ImageComparison::Disputed,
+        (Some(hash), _) if *hash != own_hash => ImageComparison::DiffersFromMajority,
+        (None, Some(hash)) if *hash != own_hash => ImageComparison::DiffersFromController,
         (None, None) => ImageComparison::Unknown,
         _ => ImageComparison::Equal,
     }
 }
 
 /// Saves the peers' log positions whenever they change. Never returns.
-pub(crate) async fn save_positions_periodically(node: &Arc<Node>, core: &RaftHandles) {
+pub(crate) async fn save_positions_periodically(node: &Arc<Node>, handles: &RaftHandles) {
     loop {
-        node.save_positions(core).await;
+        node.save_peer_state(handles).await;
         sleep(SAVE_INTERVAL).await;
     }
 }

@@ -9,9 +9,9 @@ use tokio::time::{Instant, timeout};
 
 use crate::config::MemberAddress;
 use crate::error::RaftError;
-use crate::meta_properties::Recovery;
+use crate::meta_properties::RecoveryId;
 use crate::node::Node;
-use crate::transport::connection_pool::{CallResponse, Target};
+use crate::transport::connection_pool::{CallResponse, CallTarget};
 use crate::transport::handshake::Hello;
 use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, Request};
 use crate::types::Address;
@@ -24,7 +24,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct PollRound {
     pub(super) responses: Vec<(Hello, NodeInfo)>,
     /// The nodes that did not respond, with the errors.
-    pub(super) missing: Vec<(Address, CallError)>,
+    pub(super) failures: Vec<(Address, CallError)>,
     /// Whether this node is in the configured list.
     pub(super) is_self_listed: bool,
     /// Whether every other node of the configured list responded.
@@ -33,13 +33,13 @@ pub(super) struct PollRound {
 
 impl PollRound {
     /// The latest recovery among the nodes that responded.
-    pub(super) fn recovery(&self) -> Recovery {
+    pub(super) fn recovery(&self) -> RecoveryId {
         self.responses.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
     }
 
     /// Fails if a peer says that this node must not run.
     pub(super) fn check_not_rejected(&self) -> Result<(), RaftError> {
-        let rejection = self.missing.iter().find_map(|(_, error)| match error {
+        let rejection = self.failures.iter().find_map(|(_, error)| match error {
             CallError::HandshakeRejected(reason @ (HandshakeRejected::Duplicate(_) | HandshakeRejected::Fenced(_))) => {
                 Some(reason.clone())
             }
@@ -73,16 +73,16 @@ impl Node {
         let is_self = |listed: &MemberAddress| {
             listed.node_id == Some(self.me.node_id) || Address::from(listed) == self.me.address
         };
-        let list = self.connections.list();
+        let list = self.connections.configured_voters();
         addresses.extend(list.iter().filter(|listed| !is_self(listed)).map(Address::from));
         let call = |address: Address| {
-            let call = self.connections.call(Target::Address(address.clone()), Request::NodeInfo, limit);
+            let call = self.connections.call(CallTarget::Address(address.clone()), Request::NodeInfo, limit);
             (address, timeout(limit, call))
         };
         let calls: Vec<_> = addresses.into_iter().map(call).collect();
         let mut round = PollRound {
             responses: Vec::new(),
-            missing: Vec::new(),
+            failures: Vec::new(),
             is_self_listed: list.iter().any(is_self),
             is_list_complete: true,
         };
@@ -90,7 +90,7 @@ impl Node {
             let error = match call.await.unwrap_or_else(|_| Err(CallError::NoResponse(io::ErrorKind::TimedOut.into())))
             {
                 // The configured list uses a different host name for this node.
-                Ok(CallResponse { peer, .. }) if self.me.is_myself(&peer) => {
+                Ok(CallResponse { peer, .. }) if self.me.is_own_process(&peer) => {
                     round.is_self_listed = true;
                     continue;
                 }
@@ -105,7 +105,7 @@ impl Node {
                 Err(error) => error,
             };
             round.is_list_complete &= !self.connections.is_listed(&address);
-            round.missing.push((address, error));
+            round.failures.push((address, error));
         }
         // A node without a log can reach fenced nodes too, and must not join them.
         let recovery = round.recovery();
@@ -134,7 +134,7 @@ impl WaitReporter {
             return;
         }
         self.log_at = Instant::now() + LOG_INTERVAL;
-        let missing = round.missing.iter().map(|(address, error)| format!("{address}: {error}"));
+        let missing = round.failures.iter().map(|(address, error)| format!("{address}: {error}"));
         let reasons: Vec<String> = reason.into_iter().chain(missing).collect();
         tracing::warn!("waiting for other nodes of the metadata quorum: {}", reasons.join("; "));
     }

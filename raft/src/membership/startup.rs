@@ -12,7 +12,7 @@ use openraft::storage::RaftLogStorage;
 use storage::LogDir;
 use tokio::time::{Instant, sleep};
 
-use super::admission::{self, Decision, Evidence, NodeReport};
+use super::admission::{self, AdmissionDecision, AdmissionInputs, NodeReport};
 use super::bootstrap::BootstrapDecision;
 use super::peer_poll::WaitReporter;
 use crate::config::QuorumConfig;
@@ -33,15 +33,15 @@ use crate::wal::{Checkpoint, WalPosition};
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last node may be
 /// the only one that can contradict a restored directory.
-const GRACE: Duration = Duration::from_secs(3);
+const ABSENT_PEER_GRACE: Duration = Duration::from_secs(3);
 
 /// A node that may start openraft.
-pub(crate) struct Admitted {
+pub(crate) struct AdmittedNode {
     pub(crate) opened: OpenedDirectory,
     /// The initial voters, if this node bootstraps the cluster.
     pub(crate) initial_voters: Option<BTreeMap<RaftId, Member>>,
     /// Whether the node bootstraps the cluster or continues with its own log.
-    pub(crate) is_original: bool,
+    pub(crate) keeps_own_log: bool,
 }
 
 /// The state of a data directory at startup.
@@ -54,7 +54,11 @@ struct StoredState {
 
 impl Node {
     /// Returns when this node may start openraft. `is_formatted` says whether the directory has `meta.properties`.
-    pub(crate) async fn start_up(&self, config: &Arc<QuorumConfig>, is_formatted: bool) -> Result<Admitted, RaftError> {
+    pub(crate) async fn start_up(
+        &self,
+        config: &Arc<QuorumConfig>,
+        is_formatted: bool,
+    ) -> Result<AdmittedNode, RaftError> {
         let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
         let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
         if summary.committed.is_none() && summary.last_log_id.is_none() {
@@ -62,12 +66,12 @@ impl Node {
             self.me.set_recovery(None);
         }
         let was_member = summary.was_member();
-        self.set_summary(summary);
+        self.set_log_summary(summary);
         let pending = match &stored {
             Some(stored) => self.members_without_secret(config, stored).await?,
             None => NodeIds::new(),
         };
-        self.me.rollout.load(pending);
+        self.me.secret_rollout.load(pending);
         let decision = if was_member { BootstrapDecision::HadLog } else { self.decide_bootstrap().await? };
         match (decision, stored) {
             (BootstrapDecision::HadLog, Some(mut stored)) => {
@@ -82,7 +86,7 @@ impl Node {
                 let opened = run_blocking(config, OpenedDirectory::open).await?;
                 let initial_voters =
                     if let BootstrapDecision::Bootstrap(voters) = decision { Some(voters) } else { None };
-                Ok(Admitted { opened, is_original: initial_voters.is_some(), initial_voters })
+                Ok(AdmittedNode { opened, keeps_own_log: initial_voters.is_some(), initial_voters })
             }
         }
     }
@@ -95,8 +99,9 @@ impl Node {
         })
         .await?;
         self.connections.peer_positions.load(positions);
-        if let Some(MetadataLog { wal, machine }) = &mut stored.log {
-            let membership = StorageHelper::new(wal, machine).get_membership().await.map_err(RaftError::not_started)?;
+        if let Some(MetadataLog { wal, state_machine }) = &mut stored.log {
+            let membership =
+                StorageHelper::new(wal, state_machine).get_membership().await.map_err(RaftError::not_started)?;
             let membership = membership.effective();
             stored.summary.membership =
                 Arc::new(Membership::new(*membership.log_id(), membership.membership().clone()));
@@ -125,11 +130,11 @@ impl Node {
     }
 
     /// Polls the peers until this node is admitted or must stop.
-    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: StoredState) -> Result<Admitted, RaftError> {
-        let (mut progress, mut grace_start) = (WaitReporter::new(self), None);
+    async fn readmit(&self, config: &Arc<QuorumConfig>, mut stored: StoredState) -> Result<AdmittedNode, RaftError> {
+        let (mut wait_reporter, mut grace_start) = (WaitReporter::new(self), None);
         let next_member_id = stored.directory.state.meta.next_member_id()?;
         loop {
-            self.set_summary(stored.summary.clone());
+            self.set_log_summary(stored.summary.clone());
             let round = self.poll_peers_and_observers().await;
             round.check_not_rejected()?;
             let peers: Vec<NodeReport> = round
@@ -141,36 +146,36 @@ impl Node {
             if self.check_rollback(&mut stored, &own, &peers).await? {
                 continue;
             }
-            let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= GRACE);
-            let evidence =
-                Evidence { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
-            match admission::decide(&evidence) {
-                Decision::Resume { has_controller } => {
+            let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= ABSENT_PEER_GRACE);
+            let inputs =
+                AdmissionInputs { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
+            match admission::decide(&inputs) {
+                AdmissionDecision::Resume { has_controller } => {
                     // Raft guarantees this only if no voter has been rolled back unnoticed.
-                    self.elections.require_log(peers.iter().filter_map(NodeReport::committed).max());
+                    self.elections.set_min_log_id(peers.iter().filter_map(NodeReport::committed).max());
                     return self.resume(stored, has_controller);
                 }
-                Decision::Rejoin(controller) => {
+                AdmissionDecision::Rejoin(controller) => {
                     self.me.set_member_id(next_member_id);
                     match self.request_join(&controller).await {
                         Ok(id) => {
                             self.me.set_recovery(Some(round.recovery()));
                             return self.rejoin(config, stored, id).await;
                         }
-                        Err(reason) => progress.reason = Some(reason),
+                        Err(reason) => wait_reporter.reason = Some(reason),
                     }
                     self.me.set_member_id(stored.directory.state.meta.member_id());
                 }
-                Decision::Rebuild { id, member, term, longest_log } => {
-                    self.elections.require_log(Some(longest_log));
+                AdmissionDecision::Rebuild { id, member, term, longest_log } => {
+                    self.elections.set_min_log_id(Some(longest_log));
                     self.me.set_member_id(member.directory_id.parse().map_err(RaftError::not_started)?);
                     return self.rebuild(config, stored, Vote::new(term, id)).await;
                 }
-                Decision::AwaitAbsent => grace_start = grace_start.or(Some(Instant::now())),
-                Decision::Wait(reason) => (progress.reason, grace_start) = (Some(reason), None),
-                Decision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
+                AdmissionDecision::AwaitAbsentPeers => grace_start = grace_start.or(Some(Instant::now())),
+                AdmissionDecision::Wait(reason) => (wait_reporter.reason, grace_start) = (Some(reason), None),
+                AdmissionDecision::Stop(reason) => return Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
             }
-            progress.report(&round);
+            wait_reporter.report(&round);
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -196,7 +201,7 @@ impl Node {
         Ok(true)
     }
 
-    fn resume(&self, stored: StoredState, has_controller: bool) -> Result<Admitted, RaftError> {
+    fn resume(&self, stored: StoredState, has_controller: bool) -> Result<AdmittedNode, RaftError> {
         let StoredState { directory, log, .. } = stored;
         let log = log.ok_or_else(|| RaftError::not_started("the metadata log is damaged"))?;
         if !has_controller || node_id(log.wal.vote().leader_id.node_id) == self.me.node_id {
@@ -206,7 +211,7 @@ impl Node {
             // The previous process may have promised the controller not to vote for a while.
             self.elections.renew_leader_lease();
         }
-        Ok(Admitted { opened: OpenedDirectory::new(directory, log), initial_voters: None, is_original: true })
+        Ok(AdmittedNode { opened: OpenedDirectory::new(directory, log), initial_voters: None, keeps_own_log: true })
     }
 
     async fn rejoin(
@@ -214,11 +219,11 @@ impl Node {
         config: &Arc<QuorumConfig>,
         mut stored: StoredState,
         id: RaftId,
-    ) -> Result<Admitted, RaftError> {
+    ) -> Result<AdmittedNode, RaftError> {
         tracing::info!(generation = generation(id), "rejoining the metadata quorum as a learner");
         stored.log = None;
         let opened = self.reopen_as(config, stored, id).await?;
-        Ok(Admitted { opened, initial_voters: None, is_original: false })
+        Ok(AdmittedNode { opened, initial_voters: None, keeps_own_log: false })
     }
 
     async fn rebuild(
@@ -226,17 +231,17 @@ impl Node {
         config: &Arc<QuorumConfig>,
         stored: StoredState,
         vote: Vote,
-    ) -> Result<Admitted, RaftError> {
+    ) -> Result<AdmittedNode, RaftError> {
         tracing::warn!(
             "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
         );
         let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
         // Supersedes every vote that this node may have forgotten.
         opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
-        Ok(Admitted { opened, initial_voters: None, is_original: false })
+        Ok(AdmittedNode { opened, initial_voters: None, keeps_own_log: false })
     }
 
-    /// Writes this node's current identity to the directory. A log that is not open is set aside, and an empty one begins.
+    /// Writes this node's current identity to the directory. A log that is not open is moved aside and recreated.
     async fn reopen_as(
         &self,
         config: &Arc<QuorumConfig>,
@@ -297,8 +302,8 @@ impl StoredState {
         let summary = match &log {
             Some(log) if log.has_entries() => {
                 let health = if directory.state.is_stale { LogHealth::Stale } else { LogHealth::Intact };
-                let last_log_id = log.wal.last_log_id().max(log.machine.last_applied());
-                let committed = log.wal.committed().max(log.machine.last_applied());
+                let last_log_id = log.wal.last_log_id().max(log.state_machine.last_applied());
+                let committed = log.wal.committed().max(log.state_machine.last_applied());
                 LogSummary { health, last_log_id, committed, ..LogSummary::from_wal(&log.wal) }
             }
             Some(log) => {

@@ -32,7 +32,7 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
     let Some(mut opened) = run_blocking(&Arc::new(config), open).await?.filter(MetadataLog::has_entries) else {
         return Ok(None);
     };
-    let state = StorageHelper::new(&mut opened.wal, &mut opened.machine)
+    let state = StorageHelper::new(&mut opened.wal, &mut opened.state_machine)
         .get_membership()
         .await
         .map_err(RaftError::not_started)?;

@@ -2,7 +2,7 @@
 //!
 //! openraft times out a batch after one heartbeat interval and resends it. A large command would never complete that
 //! way, and the member would start an election in the meantime. A batch therefore stays in flight after the timeout.
-//! When openraft resends it, the lane returns the original batch's result, or sends an empty heartbeat and reports no
+//! When openraft resends it, the replicator returns the original batch's result, or sends an empty heartbeat and reports no
 //! progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +14,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::Instant;
 
 use super::{
-    PeerError, PeerLink, PeerReply, PeerRequest, PendingReply, as_deposing, deposing_vote, unexpected_response,
+    PeerError, PeerLink, PeerReply, PeerRequest, PendingReply, step_down_vote, to_step_down_vote, unexpected_response,
     unreachable,
 };
 use crate::leader_lease::LeaderLease;
@@ -30,16 +30,16 @@ pub(super) struct Replicator {
     link: PeerLink,
     leader_lease: Arc<LeaderLease>,
     /// The batch in flight.
-    batch: Option<InFlight>,
+    batch: Option<InFlightAppend>,
     /// The empty heartbeat in flight alongside the batch.
-    heartbeat: Option<InFlight>,
+    heartbeat: Option<InFlightAppend>,
     last_reply_at: Instant,
 }
 
-struct InFlight {
+struct InFlightAppend {
     vote: Vote,
-    previous: Option<LogId>,
-    last: Option<LogId>,
+    prev_log_id: Option<LogId>,
+    last_log_id: Option<LogId>,
     sent_at: Instant,
     /// Never locked. The mutex only provides the `Sync` bound that openraft requires.
     reply: Mutex<PendingReply>,
@@ -52,10 +52,10 @@ impl Replicator {
 
     /// Sends a batch, or waits for the one in flight. Returns before `timeout` elapses.
     pub(super) async fn append(&mut self, request: Request, timeout: Duration) -> Response {
-        let (vote, previous) = (request.vote, request.prev_log_id);
+        let (vote, prev_log_id) = (request.vote, request.prev_log_id);
         let response = self.exchange(request, timeout).await?;
         if response == AppendEntriesResponse::Conflict
-            && previous <= self.leader_lease.matched(vote.leader_id, self.link.target)
+            && prev_log_id <= self.leader_lease.matched(vote.leader_id, self.link.target)
         {
             // openraft cannot lower a follower's progress within a term. A higher vote makes this leader step down, and the
             // next one finds out how much every follower has.
@@ -63,10 +63,12 @@ impl Replicator {
                 node = self.link.member.node_id,
                 "a follower has lost metadata that it acknowledged; starting a new term"
             );
-            return Ok(AppendEntriesResponse::HigherVote(deposing_vote(vote.leader_id.term)));
+            return Ok(AppendEntriesResponse::HigherVote(step_down_vote(vote.leader_id.term)));
         }
         Ok(match response {
-            AppendEntriesResponse::HigherVote(higher) => AppendEntriesResponse::HigherVote(as_deposing(vote, higher)),
+            AppendEntriesResponse::HigherVote(higher) => {
+                AppendEntriesResponse::HigherVote(to_step_down_vote(vote, higher))
+            }
             response => response,
         })
     }
@@ -77,8 +79,8 @@ impl Replicator {
     }
 
     async fn exchange(&mut self, request: Request, timeout: Duration) -> Response {
-        let (vote, previous) = (request.vote, request.prev_log_id);
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let (vote, prev_log_id) = (request.vote, request.prev_log_id);
+        let last_log_id = request.entries.last().map(|entry| entry.log_id).or(prev_log_id);
         let mut timeout = timeout * 4 / 5;
         if self.batch.is_some() {
             timeout /= 2;
@@ -87,21 +89,23 @@ impl Replicator {
             };
             // Ignore a failure or the result of a different batch; sending this request reveals the member's state.
             if let Ok(PeerReply::AppendEntries(Ok(response))) = reply
-                && (sent.vote, sent.previous) == (vote, previous)
+                && (sent.vote, sent.prev_log_id) == (vote, prev_log_id)
             {
                 self.record_response(&sent, &response);
                 match response {
-                    AppendEntriesResponse::Success if sent.last < last && sent.last > previous => {
-                        return Ok(AppendEntriesResponse::PartialSuccess(sent.last));
+                    AppendEntriesResponse::Success
+                        if sent.last_log_id < last_log_id && sent.last_log_id > prev_log_id =>
+                    {
+                        return Ok(AppendEntriesResponse::PartialSuccess(sent.last_log_id));
                     }
-                    AppendEntriesResponse::Success if sent.last < last => {}
+                    AppendEntriesResponse::Success if sent.last_log_id < last_log_id => {}
                     response => return Ok(response),
                 }
             }
         }
         let sent_at = Instant::now();
         let reply = Mutex::new(self.link.send(PeerRequest::AppendEntries(request)));
-        self.batch = Some(InFlight { vote, previous, last, sent_at, reply });
+        self.batch = Some(InFlightAppend { vote, prev_log_id, last_log_id, sent_at, reply });
         match wait_for_reply(&mut self.batch, timeout).await {
             Some((sent, reply)) => self.handle_reply(&sent, reply),
             None => Err(self.timeout_error(timeout)),
@@ -110,7 +114,7 @@ impl Replicator {
 
     /// Sends a heartbeat to the member while a batch is in flight.
     async fn send_heartbeat(&mut self, request: &Request, timeout: Duration) -> Response {
-        let (vote, previous) = (request.vote, request.prev_log_id);
+        let (vote, prev_log_id) = (request.vote, request.prev_log_id);
         if self.last_reply_at.elapsed() > REPLY_TIMEOUT {
             (self.batch, self.heartbeat) = (None, None);
             self.last_reply_at = Instant::now();
@@ -119,25 +123,27 @@ impl Replicator {
         if self.heartbeat.is_none() {
             let sent_at = Instant::now();
             let (entries, leader_commit) = (Vec::new(), request.leader_commit);
-            let empty = Request { vote, prev_log_id: previous, entries, leader_commit };
+            let empty = Request { vote, prev_log_id, entries, leader_commit };
             let reply = Mutex::new(self.link.send(PeerRequest::AppendEntries(empty)));
-            self.heartbeat = Some(InFlight { vote, previous, last: previous, sent_at, reply });
+            self.heartbeat = Some(InFlightAppend { vote, prev_log_id, last_log_id: prev_log_id, sent_at, reply });
         }
         let Some((sent, reply)) = wait_for_reply(&mut self.heartbeat, timeout).await else {
             return Err(self.timeout_error(timeout));
         };
         match self.handle_reply(&sent, reply)? {
             // The reply is to an earlier heartbeat, which does not match the current request.
-            _ if (sent.vote, sent.previous) != (vote, previous) => Err(self.timeout_error(timeout)),
+            _ if (sent.vote, sent.prev_log_id) != (vote, prev_log_id) => Err(self.timeout_error(timeout)),
             AppendEntriesResponse::Success if request.entries.is_empty() => Ok(AppendEntriesResponse::Success),
-            AppendEntriesResponse::Success if previous.is_some() => Ok(AppendEntriesResponse::PartialSuccess(previous)),
+            AppendEntriesResponse::Success if prev_log_id.is_some() => {
+                Ok(AppendEntriesResponse::PartialSuccess(prev_log_id))
+            }
             AppendEntriesResponse::Success => Err(self.timeout_error(timeout)),
             response => Ok(response),
         }
     }
 
     #[expect(clippy::result_large_err, reason = "openraft wants it so")]
-    fn handle_reply(&mut self, sent: &InFlight, reply: std::io::Result<PeerReply>) -> Response {
+    fn handle_reply(&mut self, sent: &InFlightAppend, reply: std::io::Result<PeerReply>) -> Response {
         match reply {
             Ok(PeerReply::AppendEntries(Ok(response))) => {
                 self.record_response(sent, &response);
@@ -150,27 +156,27 @@ impl Replicator {
         }
     }
 
-    fn record_response(&mut self, sent: &InFlight, response: &AppendEntriesResponse<RaftId>) {
+    fn record_response(&mut self, sent: &InFlightAppend, response: &AppendEntriesResponse<RaftId>) {
         self.last_reply_at = Instant::now();
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.leader_lease.record_ack(sent.vote.leader_id, self.link.target, sent.sent_at);
         }
         if *response == AppendEntriesResponse::Success {
-            self.record_match(sent.vote, sent.last);
+            self.record_match(sent.vote, sent.last_log_id);
         }
     }
 
-    fn timeout_error(&self, timeout_error: Duration) -> PeerError<RaftError<RaftId>> {
+    fn timeout_error(&self, timeout: Duration) -> PeerError<RaftError<RaftId>> {
         let id = self.link.target;
-        RPCError::Timeout(Timeout { action: RPCTypes::AppendEntries, id, target: id, timeout: timeout_error })
+        RPCError::Timeout(Timeout { action: RPCTypes::AppendEntries, id, target: id, timeout: timeout })
     }
 }
 
 /// Waits for the reply and takes the request out of `sent`. On timeout or cancellation, the request stays in flight.
 async fn wait_for_reply(
-    sent: &mut Option<InFlight>,
+    sent: &mut Option<InFlightAppend>,
     timeout: Duration,
-) -> Option<(InFlight, std::io::Result<PeerReply>)> {
+) -> Option<(InFlightAppend, std::io::Result<PeerReply>)> {
     let reply = sent.as_mut()?.reply.get_mut().unwrap_or_else(PoisonError::into_inner);
     let reply = tokio::time::timeout(timeout, reply).await.ok()?;
     sent.take().map(|sent| (sent, reply))

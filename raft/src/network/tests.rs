@@ -45,17 +45,17 @@ struct TestCluster {
 
 impl TestCluster {
     async fn start() -> TestCluster {
-        let mut nodes = TestCluster {
+        let mut cluster = TestCluster {
             dir: tempfile::tempdir().unwrap(),
             transport: MemoryTransport::default(),
             running: BTreeMap::new(),
         };
         for node_id in 1..=3 {
-            nodes.open(node_id).await;
+            cluster.open(node_id).await;
         }
-        let members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (raft_id(id, 0), nodes.member(id))).collect();
-        nodes.running[&1].raft().initialize(members).await.unwrap();
-        nodes
+        let members: BTreeMap<RaftId, Member> = (1..=3).map(|id| (raft_id(id, 0), cluster.member(id))).collect();
+        cluster.running[&1].raft().initialize(members).await.unwrap();
+        cluster
     }
 
     fn member(&self, node_id: i32) -> Member {
@@ -110,7 +110,7 @@ impl TestCluster {
     }
 
     /// Waits until every running node has the value.
-    async fn converge(&self, value: u32) {
+    async fn wait_for_value(&self, value: u32) {
         for (node_id, quorum) in &self.running {
             let mut images = quorum.watch_image();
             let value = value.to_string();
@@ -124,47 +124,47 @@ impl TestCluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_survive_leader_loss_and_the_old_leader_rejoins() {
-    let mut nodes = TestCluster::start().await;
-    let first = nodes.propose(1).await;
-    nodes.converge(1).await;
-    let follower = nodes.running.values().find(|quorum| quorum.leader_id() != Some(quorum.status().node_id)).unwrap();
+    let mut cluster = TestCluster::start().await;
+    let first = cluster.propose(1).await;
+    cluster.wait_for_value(1).await;
+    let follower = cluster.running.values().find(|quorum| quorum.leader_id() != Some(quorum.status().node_id)).unwrap();
     let command =
         Command::ControllerElected { controller_id: 9, min_insync_replicas: None, unclean_leader_election: false };
     assert_eq!(follower.propose(command).await, Err(ProposeError::NotLeader { leader_id: Some(first) }));
 
-    nodes.stop(first).await;
-    let second = nodes.propose(2).await;
+    cluster.stop(first).await;
+    let second = cluster.propose(2).await;
     assert_ne!(first, second);
-    nodes.converge(2).await;
-    nodes.open(first).await;
-    nodes.converge(2).await;
-    nodes.propose(3).await;
-    nodes.converge(3).await;
-    let images: Vec<_> = nodes.running.values().map(Quorum::image).collect();
+    cluster.wait_for_value(2).await;
+    cluster.open(first).await;
+    cluster.wait_for_value(2).await;
+    cluster.propose(3).await;
+    cluster.wait_for_value(3).await;
+    let images: Vec<_> = cluster.running.values().map(Quorum::image).collect();
     assert!(images.iter().all(|image| *image == images[0]));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_behind_the_purged_log_receives_a_snapshot() {
-    let mut nodes = TestCluster::start().await;
-    let leader = nodes.propose(0).await;
+    let mut cluster = TestCluster::start().await;
+    let leader = cluster.propose(0).await;
     let lagging = if leader == 1 { 2 } else { 1 };
-    nodes.stop(lagging).await;
+    cluster.stop(lagging).await;
     let mut value = 0;
-    while nodes.running[&leader].status().purged_index.is_none_or(|purged| purged < 30) {
+    while cluster.running[&leader].status().purged_index.is_none_or(|purged| purged < 30) {
         value += 1;
-        nodes.propose(value).await;
-        assert!(value < 5_000, "the log was never purged: {:?}", nodes.running[&leader].status());
+        cluster.propose(value).await;
+        assert!(value < 5_000, "the log was never purged: {:?}", cluster.running[&leader].status());
     }
-    nodes.open(lagging).await;
-    nodes.converge(value).await;
-    assert!(nodes.transport.snapshots.load(Ordering::Relaxed) > 0);
+    cluster.open(lagging).await;
+    cluster.wait_for_value(value).await;
+    assert!(cluster.transport.snapshots.load(Ordering::Relaxed) > 0);
 
     // The node can restart from the snapshot that it received.
-    nodes.stop(lagging).await;
-    nodes.open(lagging).await;
-    nodes.propose(value + 1).await;
-    nodes.converge(value + 1).await;
+    cluster.stop(lagging).await;
+    cluster.open(lagging).await;
+    cluster.propose(value + 1).await;
+    cluster.wait_for_value(value + 1).await;
 }
 
 fn batch(previous: Option<u64>, first: u64) -> AppendEntriesRequest<TypeConfig> {

@@ -59,8 +59,8 @@ impl BrokerSessions {
     }
 
     /// Records that a broker's connection closed and the broker did not respond to a probe.
-    pub(crate) fn record_disconnect(&self, incarnation: BrokerIncarnation, is_refused: bool) {
-        self.with_sessions(|sessions, now_ms| match is_refused {
+    pub(crate) fn record_disconnect(&self, incarnation: BrokerIncarnation, is_connection_refused: bool) {
+        self.with_sessions(|sessions, now_ms| match is_connection_refused {
             true => sessions.on_connection_refused(now_ms, incarnation),
             false => sessions.on_disconnected(now_ms, incarnation),
         });
@@ -85,7 +85,7 @@ impl BrokerSessions {
     }
 
     /// Returns the commands that the state of the sessions calls for.
-    pub(crate) fn decide(&self, image: &Image) -> Vec<Command> {
+    pub(crate) fn poll_commands(&self, image: &Image) -> Vec<Command> {
         let commands = self.with_sessions(|sessions, now_ms| {
             sessions.on_image(now_ms, image.applied_index(), image);
             sessions.poll_commands(now_ms)
@@ -93,8 +93,9 @@ impl BrokerSessions {
         commands.unwrap_or_default()
     }
 
-    pub(crate) fn activate(&self, image: &Image, replaced: Option<i32>) {
-        let sessions = Sessions::new(self.now_ms(), self.liveness, image.applied_index(), image, replaced);
+    pub(crate) fn activate(&self, image: &Image, previous_controller_id: Option<i32>) {
+        let sessions =
+            Sessions::new(self.now_ms(), self.liveness, image.applied_index(), image, previous_controller_id);
         let mut current = lock(&self.sessions);
         self.propagated.send_replace(sessions.min_applied_index());
         *current = Some(sessions);

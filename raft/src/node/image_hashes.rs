@@ -20,16 +20,16 @@ pub(crate) struct ImageHashes(Mutex<Option<CachedHash>>);
 struct CachedHash {
     index: u64,
     hash: u32,
-    next_at: Instant,
+    next_hash_at: Instant,
 }
 
 impl ImageHashes {
     /// The hash of the image after entry `index`, if that is the current image and hashing is not rate-limited.
-    pub(crate) async fn hash_at(&self, core: &RaftHandles, index: u64) -> Option<u32> {
-        let (last, image, started) = (*lock(&self.0), core.published.image(), Instant::now());
+    pub(crate) async fn hash_at(&self, handles: &RaftHandles, index: u64) -> Option<u32> {
+        let (last, image, started) = (*lock(&self.0), handles.published.image(), Instant::now());
         match last {
             Some(last) if last.index == index => return Some(last.hash),
-            Some(last) if started < last.next_at => return None,
+            Some(last) if started < last.next_hash_at => return None,
             _ if image.applied_index() != index => return None,
             _ => {}
         }
@@ -39,7 +39,7 @@ impl ImageHashes {
         })
         .await
         .ok()?;
-        *lock(&self.0) = Some(CachedHash { index, hash, next_at: Instant::now() + elapsed * HASH_DUTY_DIVISOR });
+        *lock(&self.0) = Some(CachedHash { index, hash, next_hash_at: Instant::now() + elapsed * HASH_DUTY_DIVISOR });
         Some(hash)
     }
 }

@@ -4,7 +4,7 @@
 //! `failure_detector.rs` do, and `server/` starts them.
 
 mod broker_sessions;
-mod elections;
+mod election_timers;
 mod image_hashes;
 mod log_summary;
 
@@ -19,7 +19,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 
 use self::broker_sessions::BrokerSessions;
-use self::elections::Elections;
+use self::election_timers::ElectionTimers;
 use self::image_hashes::ImageHashes;
 pub(crate) use self::log_summary::LogSummary;
 use crate::config::{METADATA_DIR, MultiNodeConfig, QuorumConfig};
@@ -29,8 +29,8 @@ use crate::leader_lease::LeaderLease;
 use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::mutex::lock;
 use crate::network::Network;
-use crate::transport::connection_pool::Connections;
-use crate::transport::handshake::{Identity, Role};
+use crate::transport::connection_pool::ConnectionPool;
+use crate::transport::handshake::{MemberIdentity, NodeIdentity};
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus, Reply};
 use crate::transport::raft_transport::TcpTransport;
 use crate::transport::secret_rollout::SecretRollout;
@@ -41,16 +41,16 @@ const RAFT_REQUESTS_IN_PROGRESS_MAX: usize = 32;
 
 /// This node's state in a multi-node quorum.
 pub(crate) struct Node {
-    pub(crate) me: Arc<Identity>,
-    pub(crate) connections: Arc<Connections>,
+    pub(crate) me: Arc<NodeIdentity>,
+    pub(crate) connections: Arc<ConnectionPool>,
     pub(crate) leader_lease: Arc<LeaderLease>,
     pub(crate) broker_sessions: BrokerSessions,
     pub(crate) disk: Arc<dyn Disk>,
     /// The data directory.
     pub(crate) dir: PathBuf,
     pub(crate) propose_timeout: Duration,
-    /// How long a member refuses to vote after accepting a message from the leader.
-    pub(crate) lease: Duration,
+    /// How long a member rejects vote requests after accepting a message from the leader.
+    pub(crate) lease_duration: Duration,
     pub(crate) min_insync_replicas: Option<i32>,
     pub(crate) unclean_leader_election: bool,
     /// Serializes join requests.
@@ -59,10 +59,10 @@ pub(crate) struct Node {
     pub(crate) probing: Mutex<BTreeMap<String, bool>>,
     /// Notified when a node arrives, because the membership may need to change.
     pub(crate) node_arrived: Notify,
-    pub(crate) elections: Elections,
+    pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,
     /// Limits the Raft requests that wait for openraft.
-    pub(crate) raft_requests: Semaphore,
+    pub(crate) raft_request_permits: Semaphore,
     pub(crate) retry_backoff: Duration,
     pub(crate) disk_stall_timeout: Duration,
     pub(crate) wait_reason: watch::Sender<Option<String>>,
@@ -70,36 +70,39 @@ pub(crate) struct Node {
     failure: watch::Sender<Option<String>>,
     /// The log's state at startup. `None` until the directory is open, so that no peer mistakes the log for an empty
     /// one.
-    stored: Mutex<Option<LogSummary>>,
+    startup_summary: Mutex<Option<LogSummary>>,
     /// Unset until the node has been admitted and openraft has started.
-    core: OnceLock<RaftHandles>,
+    handles: OnceLock<RaftHandles>,
 }
 
 impl Node {
-    /// Creates the state of a starting node. `identity` is `None` if the data directory is not formatted.
+    /// Creates the state of a starting node. `meta` is `None` if the data directory is not formatted.
     pub(crate) fn new(
         config: &QuorumConfig,
         multi_node: MultiNodeConfig,
-        identity: Option<&MetaProperties>,
+        meta: Option<&MetaProperties>,
     ) -> Result<Node, RaftError> {
         let (host, port) = multi_node.advertised;
-        let cluster_id = identity.map(|identity| identity.cluster_id.clone()).or_else(|| config.cluster_id.clone());
-        let directory_id = identity.map_or_else(random_uuid, |identity| Ok(identity.directory_id))?;
-        let member_id = identity.map_or(directory_id, MetaProperties::member_id);
-        let me = Arc::new(Identity {
+        let cluster_id = meta.map(|meta| meta.cluster_id.clone()).or_else(|| config.cluster_id.clone());
+        let directory_id = meta.map_or_else(random_uuid, |meta| Ok(meta.directory_id))?;
+        let member_id = meta.map_or(directory_id, MetaProperties::member_id);
+        let me = Arc::new(NodeIdentity {
             node_id: config.node_id,
             directory_id,
             instance: random_uuid()?,
-            role: watch::Sender::new(Role { member_id, recovery: identity.map(|identity| identity.recovery.clone()) }),
+            member_identity: watch::Sender::new(MemberIdentity {
+                member_id,
+                recovery: meta.map(|meta| meta.recovery.clone()),
+            }),
             address: Address { host, port },
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: multi_node.secret,
-            peer_check: multi_node.peer_check,
-            rollout: SecretRollout::new(),
+            peer_check: multi_node.peer_authn,
+            secret_rollout: SecretRollout::new(),
             outbound_nonces: Mutex::default(),
             tls: multi_node.tls.map(Arc::new),
         });
-        let connections = Arc::new(Connections::new(Arc::clone(&me), config, multi_node.nodes));
+        let connections = Arc::new(ConnectionPool::new(Arc::clone(&me), config, multi_node.voters));
         Ok(Node {
             me,
             connections,
@@ -108,21 +111,21 @@ impl Node {
             disk: Arc::clone(&config.disk),
             dir: config.dir.clone(),
             propose_timeout: Duration::from_millis(config.propose_timeout_ms),
-            lease: Duration::from_millis(config.election_timeout_max_ms),
+            lease_duration: Duration::from_millis(config.election_timeout_max_ms),
             min_insync_replicas: config.min_insync_replicas,
             unclean_leader_election: config.unclean_leader_election,
             join_lock: tokio::sync::Mutex::default(),
             probing: Mutex::default(),
             node_arrived: Notify::new(),
-            elections: Elections::new(config),
+            elections: ElectionTimers::new(config),
             image_hashes: ImageHashes::default(),
-            raft_requests: Semaphore::new(RAFT_REQUESTS_IN_PROGRESS_MAX),
+            raft_request_permits: Semaphore::new(RAFT_REQUESTS_IN_PROGRESS_MAX),
             retry_backoff: Duration::from_millis(config.retry_backoff_ms),
             disk_stall_timeout: Duration::from_millis(config.disk_stall_timeout_ms),
             wait_reason: config.wait_reason.clone(),
             failure: watch::Sender::new(None),
-            stored: Mutex::default(),
-            core: OnceLock::new(),
+            startup_summary: Mutex::default(),
+            handles: OnceLock::new(),
         })
     }
 
@@ -135,9 +138,9 @@ impl Node {
         self.me.cluster_id.get()
     }
 
-    /// Hands over openraft once it has started. From then on, this node serves Raft requests.
-    pub(crate) fn set_core(&self, core: RaftHandles) {
-        let _ = self.core.set(core);
+    /// Stores the handles once openraft has started. From then on, this node serves Raft requests.
+    pub(crate) fn set_handles(&self, handles: RaftHandles) {
+        let _ = self.handles.set(handles);
     }
 
     /// Records that this node must stop, after which it rejects Raft requests. The first reason is kept.
@@ -155,11 +158,11 @@ impl Node {
         failure.wait_for(Option::is_some).await.ok().and_then(|reason| reason.clone()).unwrap_or_default()
     }
 
-    pub(crate) async fn save_positions(&self, core: &RaftHandles) {
+    pub(crate) async fn save_peer_state(&self, handles: &RaftHandles) {
         if self.me.secret.is_some() {
-            self.me.rollout.save(&self.disk, &self.dir.join(METADATA_DIR)).await;
+            self.me.secret_rollout.save(&self.disk, &self.dir.join(METADATA_DIR)).await;
         }
-        let membership = core.membership();
+        let membership = handles.membership();
         let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
         // A learner that has no log yet does not know the members.
         if membership.log_id().is_some() {
@@ -168,12 +171,13 @@ impl Node {
     }
 
     /// How much longer than usual an election takes: the candidate and its voters each flush a vote.
-    pub(crate) fn flush_allowance(&self) -> Duration {
-        self.core().map_or(Duration::ZERO, |core| core.wal.flush_state().flush_time().min(self.disk_stall_timeout) * 2)
+    pub(crate) fn election_flush_allowance(&self) -> Duration {
+        self.handles()
+            .map_or(Duration::ZERO, |handles| handles.wal.flush_state().flush_time().min(self.disk_stall_timeout) * 2)
     }
 
-    pub(crate) fn core(&self) -> Option<&RaftHandles> {
-        self.core.get()
+    pub(crate) fn handles(&self) -> Option<&RaftHandles> {
+        self.handles.get()
     }
 
     /// Closes the idle connections, so that peers detect this node's shutdown immediately.
@@ -182,31 +186,36 @@ impl Node {
     }
 
     /// Sets what this node reports about its log until openraft runs.
-    pub(crate) fn set_summary(&self, summary: LogSummary) {
-        *lock(&self.stored) = Some(summary);
+    pub(crate) fn set_log_summary(&self, summary: LogSummary) {
+        *lock(&self.startup_summary) = Some(summary);
     }
 
     /// Marks the log as intact once this node has all committed entries.
     pub(crate) fn mark_intact(&self) {
-        if let Some(stored) = lock(&self.stored).as_mut() {
-            stored.health = LogHealth::Intact;
+        if let Some(startup_summary) = lock(&self.startup_summary).as_mut() {
+            startup_summary.health = LogHealth::Intact;
         }
     }
 
     /// The membership that was in the log at startup.
     pub(crate) fn stored_membership(&self) -> Arc<Membership> {
-        lock(&self.stored).as_ref().map(|stored| Arc::clone(&stored.membership)).unwrap_or_default()
+        lock(&self.startup_summary)
+            .as_ref()
+            .map(|startup_summary| Arc::clone(&startup_summary.membership))
+            .unwrap_or_default()
     }
 
     /// Returns this node's view of the cluster, or `None` until its directory is open.
     pub(crate) fn node_info(&self) -> Option<NodeInfo> {
-        let (stored, core) = (lock(&self.stored).clone()?, self.core());
-        let was_member = stored.was_member();
-        let log = match core {
-            Some(core) => {
-                LogSummary { health: stored.health, membership: core.membership(), ..LogSummary::from_wal(&core.wal) }
-            }
-            None => stored,
+        let (startup_summary, handles) = (lock(&self.startup_summary).clone()?, self.handles());
+        let was_member = startup_summary.was_member();
+        let log = match handles {
+            Some(handles) => LogSummary {
+                health: startup_summary.health,
+                membership: handles.membership(),
+                ..LogSummary::from_wal(&handles.wal)
+            },
+            None => startup_summary,
         };
         let members: BTreeMap<RaftId, Member> =
             log.membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
@@ -214,30 +223,30 @@ impl Node {
             |member: &Member| Some((member.directory_id.clone(), self.connections.advertised(&member.directory_id)?));
         let status = NodeStatus {
             health: log.health,
-            is_active_controller: core.is_some_and(|core| self.is_active_controller(core)),
+            is_active_controller: handles.is_some_and(|handles| self.is_active_controller(handles)),
             term: log.term,
             last_log_id: log.last_log_id,
             committed: log.committed,
-            applied_index: core.map_or(0, |core| core.published.image().applied_index()),
+            applied_index: handles.map_or(0, |handles| handles.published.image().applied_index()),
             voters: log.membership.membership().get_joint_config().clone(),
             peer_positions: self.connections.peer_positions.positions(),
             addresses: members.values().filter_map(announced).collect(),
         };
-        let mut nodes: Vec<Address> = self.connections.list().iter().map(Address::from).collect();
+        let mut nodes: Vec<Address> = self.connections.configured_voters().iter().map(Address::from).collect();
         nodes.sort_unstable();
         Some(NodeInfo {
             has_log: was_member || log.was_member(),
             cluster_id: self.cluster_id().cloned(),
             nodes,
             members,
-            leader: core.and_then(|core| core.raft.metrics().borrow().current_leader),
+            leader: handles.and_then(|handles| handles.raft.metrics().borrow().current_leader),
             status: Some(status),
         })
     }
 
     /// The leader, as far as this node knows.
     pub(crate) fn leader(&self) -> Option<(RaftId, Member)> {
-        let metrics = self.core()?.raft.metrics();
+        let metrics = self.handles()?.raft.metrics();
         let metrics = metrics.borrow();
         let id = metrics.current_leader?;
         let member = metrics.membership_config.membership().get_node(&id)?;
@@ -246,17 +255,17 @@ impl Node {
 
     /// Whether this node is the leader and holds the lease: a majority accepted it so recently that no other leader
     /// can exist.
-    pub(crate) fn is_active_controller(&self, core: &RaftHandles) -> bool {
-        let metrics = core.raft.metrics();
+    pub(crate) fn is_active_controller(&self, handles: &RaftHandles) -> bool {
+        let metrics = handles.raft.metrics();
         let metrics = metrics.borrow();
         let now = Instant::now();
         let last =
-            self.leader_lease.last_majority_ack(metrics.vote.leader_id, core.id, &metrics.membership_config, now);
-        metrics.state == ServerState::Leader && last.is_some_and(|last| now - last < self.lease)
+            self.leader_lease.last_majority_ack(metrics.vote.leader_id, handles.id, &metrics.membership_config, now);
+        metrics.state == ServerState::Leader && last.is_some_and(|last| now - last < self.lease_duration)
     }
 
     /// The reply that redirects a request to the leader.
-    pub(crate) fn not_leader(&self, core: &RaftHandles) -> Reply {
-        Reply::NotLeader(self.leader().filter(|(id, _)| *id != core.id).map(|(_, leader)| leader))
+    pub(crate) fn not_leader(&self, handles: &RaftHandles) -> Reply {
+        Reply::NotLeader(self.leader().filter(|(id, _)| *id != handles.id).map(|(_, leader)| leader))
     }
 }

@@ -46,7 +46,7 @@ fn acknowledged_writes_survive_crashes_in_order() {
 /// The open state of one process run.
 struct OpenLog {
     directory: Directory,
-    machine: StateMachine,
+    state_machine: StateMachine,
     wal: WalStore,
     writer: WriterThread,
 }
@@ -67,13 +67,13 @@ impl CrashTest {
     async fn run(mut self) -> u64 {
         let mut states = 0;
         for _ in 0..PROCESS_RUNS {
-            self.disk.fail_after(self.rng.u64(..150));
+            self.disk.fail_power_after(self.rng.u64(..150));
             // Any error here comes from the injected power loss.
             let _ = self.run_process().await;
             crash(&self.disk, &mut self.rng);
             while self.rng.u32(..3) == 0 {
                 // Fail again during recovery.
-                self.disk.fail_after(self.rng.u64(..20));
+                self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 crash(&self.disk, &mut self.rng);
             }
@@ -92,12 +92,12 @@ impl CrashTest {
     fn open(&mut self) -> Result<OpenLog, RaftError> {
         let disk = Arc::new(self.disk.clone());
         let directory = Directory::open(&QuorumConfig { disk: disk.clone(), ..QuorumConfig::new("/data", 1) })?;
-        let known = self.cluster_id.get_or_insert_with(|| directory.state.meta.cluster_id.clone());
-        assert_eq!(*known, directory.state.meta.cluster_id, "the cluster id changed");
-        let machine = StateMachine::open(disk.clone(), directory.dir.clone())?;
+        let first_seen = self.cluster_id.get_or_insert_with(|| directory.state.meta.cluster_id.clone());
+        assert_eq!(*first_seen, directory.state.meta.cluster_id, "the cluster id changed");
+        let state_machine = StateMachine::open(disk.clone(), directory.dir.clone())?;
         let (wal, writer) = WalStore::recover(disk, directory.dir.clone(), FILE_BYTES_MAX)?;
-        check_no_gap(directory.dir.clone(), &wal, &machine)?;
-        Ok(OpenLog { directory, machine, wal, writer })
+        check_no_gap(directory.dir.clone(), &wal, &state_machine)?;
+        Ok(OpenLog { directory, state_machine, wal, writer })
     }
 
     async fn run_process(&mut self) -> Result<(), BoxError> {
@@ -160,15 +160,15 @@ impl CrashTest {
     async fn snapshot(&mut self, open: &mut OpenLog) -> Result<(), BoxError> {
         self.history.commit_all();
         self.catch_up(open).await;
-        open.machine.get_snapshot_builder().await.build_snapshot().await?;
-        self.history.record_snapshot(open.machine.last_applied());
+        open.state_machine.get_snapshot_builder().await.build_snapshot().await?;
+        self.history.record_snapshot(open.state_machine.last_applied());
         Ok(())
     }
 
     /// Applies the committed entries that are not applied yet.
     async fn catch_up(&self, open: &mut OpenLog) {
-        let entries = self.history.committed_after(open.machine.last_applied());
-        open.machine.apply(entries).await.unwrap();
+        let entries = self.history.committed_after(open.state_machine.last_applied());
+        open.state_machine.apply(entries).await.unwrap();
     }
 
     /// Recovers after a failure, checks the state against the model, and drops lost writes from the model.
@@ -183,7 +183,7 @@ impl CrashTest {
         assert_eq!(state.last_log_id, found.last(), "the last log id differs");
         let committed = open.wal.read_committed().await.unwrap();
         assert!(committed <= state.last_log_id, "committed {committed:?} is past the log end {:?}", state.last_log_id);
-        let snapshot = open.machine.last_applied();
+        let snapshot = open.state_machine.last_applied();
         assert!(
             snapshot >= self.history.snapshot(),
             "{:?} is the newest snapshot, not {snapshot:?}",
@@ -192,8 +192,8 @@ impl CrashTest {
         self.history.check_recovered(found, snapshot);
         self.catch_up(&mut open).await;
         let mut expected = self.history.image();
-        expected.set_applied_index(open.machine.last_applied().map_or(0, |last| last.index));
-        assert_eq!(*open.machine.published().image(), expected, "the image differs");
+        expected.set_applied_index(open.state_machine.last_applied().map_or(0, |last| last.index));
+        assert_eq!(*open.state_machine.published().image(), expected, "the image differs");
         let lock = open.directory.lock;
         assert!(matches!(self.open().err(), Some(RaftError::InUse { .. })), "the directory was opened twice");
         drop(lock);
@@ -238,11 +238,11 @@ fn cluster_id_survives_crashes_after_the_first_start() {
             cluster_id: configured.clone(),
             ..QuorumConfig::new(Path::new("/var/lib/ottla"), 3)
         };
-        let mut known = None;
+        let mut first_seen = None;
         let mut states = 0;
         for _ in 0..4 {
             if rng.u32(..4) > 0 {
-                disk.fail_after(rng.u64(..16));
+                disk.fail_power_after(rng.u64(..16));
             }
             // The directory may be formatted explicitly before the first start.
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
@@ -251,12 +251,12 @@ fn cluster_id_survives_crashes_after_the_first_start() {
                 assert!(written.is_some(), "the directory is no longer formatted");
             }
             if let Ok(Directory { state: NodeState { meta, .. }, .. }) = Directory::open(&config) {
-                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
+                assert_eq!(first_seen.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
                 assert!(configured.as_ref().is_none_or(|configured| *configured == meta.cluster_id));
             } else {
                 crash(&disk, &mut rng);
                 let Directory { state: NodeState { meta, .. }, .. } = Directory::open(&config).unwrap();
-                assert_eq!(known.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
+                assert_eq!(first_seen.get_or_insert_with(|| meta.clone()), &meta, "the ids changed");
             }
             states += 1;
             crash(&disk, &mut rng);

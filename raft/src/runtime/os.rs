@@ -13,7 +13,7 @@ use crate::config::MultiNodeConfig;
 /// A peer that disappears without closing its connections is detected by keepalive probes and unacknowledged data.
 const KEEPALIVE: Duration = Duration::from_secs(3);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
-const UNACKNOWLEDGED_MAX: Duration = Duration::from_secs(6);
+const TCP_USER_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Runs disk work on a thread that may block.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
@@ -40,7 +40,7 @@ pub(crate) fn configure(stream: &TcpStream) -> io::Result<()> {
     let socket = SockRef::from(stream);
     socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL))?;
     #[cfg(target_os = "linux")]
-    socket.set_tcp_user_timeout(Some(UNACKNOWLEDGED_MAX))?;
+    socket.set_tcp_user_timeout(Some(TCP_USER_TIMEOUT))?;
     Ok(())
 }
 

@@ -36,10 +36,11 @@ pub(super) async fn check(
     if node.me.has_outbound_nonce(caller.nonce.as_bytes()) {
         return Ok(());
     }
-    node.me.rollout.wait_until_loaded().await;
+    node.me.secret_rollout.wait_until_loaded().await;
     let _permit = if origin.is_unknown() { &checks.from_unknown } else { &checks.from_nodes }.acquire().await;
-    for address in candidates(node, caller) {
-        let confirmed = timeout(node.connections.request_timeout / 2, node.connections.confirm(&address, caller));
+    for address in candidate_addresses(node, caller) {
+        let confirmed =
+            timeout(node.connections.request_timeout / 2, node.connections.confirm_handshake(&address, caller));
         if confirmed.await == Ok(true) {
             return Ok(());
         }
@@ -55,9 +56,9 @@ pub(super) async fn check(
 }
 
 /// Returns the trusted addresses at which the caller may be listening.
-fn candidates(node: &Node, caller: &Hello) -> Vec<Address> {
+fn candidate_addresses(node: &Node, caller: &Hello) -> Vec<Address> {
     let connections = &node.connections;
-    let membership = node.core().map_or_else(|| node.stored_membership(), |core| core.membership());
+    let membership = node.handles().map_or_else(|| node.stored_membership(), |core| core.membership());
     let is_known = connections.is_listed(&caller.address)
         || connections.advertised(&caller.directory_id).as_ref() == Some(&caller.address)
         || membership.nodes().any(|(_, member)| is_at_address_of(member, caller));
@@ -65,7 +66,8 @@ fn candidates(node: &Node, caller: &Hello) -> Vec<Address> {
         return vec![caller.address.clone()];
     }
     // The configured list may use a different host name for the caller.
-    let listed = connections.list().iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
+    let listed =
+        connections.configured_voters().iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()
 }
 

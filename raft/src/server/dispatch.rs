@@ -10,9 +10,9 @@ use crate::transport::framed_stream::FramedStream;
 use crate::transport::message::{Reply, Request};
 
 /// Handles a request. After an error, the connection must be closed.
-pub(super) async fn handle_request(node: &Node, request: Request, wire: &mut FramedStream) -> io::Result<Reply> {
+pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut FramedStream) -> io::Result<Reply> {
     let starting = || Reply::Rejected(format!("node {} is starting", node.me.node_id));
-    let Some(core) = node.core() else {
+    let Some(handles) = node.handles() else {
         // A standalone node waits for this in `wait_for_joiner`.
         node.node_arrived.notify_one();
         return match request {
@@ -23,19 +23,21 @@ pub(super) async fn handle_request(node: &Node, request: Request, wire: &mut Fra
         };
     };
     Ok(match request {
-        Request::AppendEntries(request) => raft_requests::handle(node, core, PeerRequest::AppendEntries(request)).await,
-        Request::Vote(request) => raft_requests::handle(node, core, PeerRequest::Vote(request)).await,
-        Request::Snapshot { vote, meta } => raft_requests::receive_snapshot(node, core, vote, meta, wire).await?,
-        Request::ImageHash { index } => Reply::ImageHash(node.image_hashes.hash_at(core, index).await),
+        Request::AppendEntries(request) => {
+            raft_requests::handle(node, handles, PeerRequest::AppendEntries(request)).await
+        }
+        Request::Vote(request) => raft_requests::handle(node, handles, PeerRequest::Vote(request)).await,
+        Request::Snapshot { vote, meta } => raft_requests::receive_snapshot(node, handles, vote, meta, framed).await?,
+        Request::ImageHash { index } => Reply::ImageHash(node.image_hashes.hash_at(handles, index).await),
         Request::NodeInfo => node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo),
         Request::PrepareBootstrap { cluster_id } => bootstrap::handle_prepare_bootstrap(node, cluster_id).await,
-        Request::Join(member) => voters::handle_join(node, core, member).await,
-        Request::Keepalive(leader) => keepalive::handle(node, core, leader),
-        Request::Describe => node.handle_describe(core),
-        Request::CommitIndex => node.handle_commit_index(core).await,
-        Request::Propose(command) => node.handle_propose(core, command).await,
+        Request::Join(member) => voters::handle_join(node, handles, member).await,
+        Request::Keepalive(leader) => keepalive::handle_keepalive(node, handles, leader),
+        Request::Describe => node.handle_describe(handles),
+        Request::CommitIndex => node.handle_commit_index(handles).await,
+        Request::Propose(command) => node.handle_propose(handles, command).await,
         Request::Heartbeat(heartbeat) => {
-            Reply::Heartbeat(node.handle_heartbeat(core, &heartbeat).map_err(|error| error.0))
+            Reply::Heartbeat(node.handle_heartbeat(handles, &heartbeat).map_err(|error| error.0))
         }
     })
 }

@@ -14,7 +14,7 @@ use crate::frame::MAX_RECORD_BYTES;
 use crate::node::Node;
 use crate::runtime::{TcpListener, TcpStream};
 use crate::transport::framed_stream::{FramedStream, REPLY, REQUEST};
-use crate::transport::handshake::{Hello, Role};
+use crate::transport::handshake::{Hello, MemberIdentity};
 use crate::transport::message::{CallError, Request};
 use crate::transport::peer_warnings::WarningSubject;
 use crate::transport::pending_handshakes::{HandshakeSlot, Origin, PendingHandshakes};
@@ -93,7 +93,7 @@ async fn handle_connection(
     mut stop: watch::Receiver<bool>,
 ) {
     let node = &listener.node;
-    let (origin, role) = (slot.origin, node.me.role());
+    let (origin, member_identity) = (slot.origin, node.me.member_identity());
     let outcome = tokio::select! {
         outcome = accept_handshake(&listener, stream, address.ip(), origin) => outcome,
         () = slot.evicted() => return,
@@ -102,13 +102,13 @@ async fn handle_connection(
     drop(slot);
     let warnings = &node.connections.warnings;
     match outcome {
-        Ok(Some((peer, wire))) => {
+        Ok(Some((peer, framed))) => {
             let limits = listener.unauthenticated_limits.as_ref();
             let Ok(_permit) = limits.map(|limits| limits.connections.try_acquire()).transpose() else {
                 let reason = "too many connections from unauthenticated nodes: set ottla.cluster.secret on every node";
                 return warnings.warn_rejected(origin, address, reason);
             };
-            serve(&listener, peer, role, wire, stop).await;
+            serve(&listener, peer, member_identity, framed, stop).await;
         }
         Ok(None) => {}
         Err(CallError::HandshakeRejected(reason)) => warnings.warn_rejected(origin, address, &reason.to_string()),
@@ -139,36 +139,42 @@ async fn accept_handshake(
     };
     let outcome = async {
         let stream = Stream::accept(stream, node.me.tls.as_ref(), origin).await.map_err(CallError::Unreachable)?;
-        let mut wire = FramedStream::new(stream).map_err(CallError::Unreachable)?;
-        let Some(peer) = node.me.handshake_inbound(&mut wire, authorize).await? else { return Ok(None) };
+        let mut framed = FramedStream::new(stream).map_err(CallError::Unreachable)?;
+        let Some(peer) = node.me.handshake_inbound(&mut framed, authorize).await? else { return Ok(None) };
         if let Some(warning) = node.me.clock_skew_warning(&peer) {
             node.connections.warnings.warn(WarningSubject::Inbound(origin), &warning);
         }
         node.connections.record_inbound(&peer, ip);
-        Ok(Some((peer, wire)))
+        Ok(Some((peer, framed)))
     };
     let timed = tokio::time::timeout(HANDSHAKE_TIMEOUT, outcome).await;
     timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
 }
 
 /// Serves requests one at a time.
-async fn serve(listener: &Listener, peer: Hello, role: Role, mut wire: FramedStream, mut stop: watch::Receiver<bool>) {
+async fn serve(
+    listener: &Listener,
+    peer: Hello,
+    member_identity: MemberIdentity,
+    mut framed: FramedStream,
+    mut stop: watch::Receiver<bool>,
+) {
     let node = &listener.node;
     let budget = listener.unauthenticated_limits.as_ref().map(|limits| &limits.request_bytes);
     let served = async {
-        while let Some(message) = wire.receive_within(MAX_RECORD_BYTES, budget).await? {
+        while let Some(message) = framed.receive_within(MAX_RECORD_BYTES, budget).await? {
             let request: Request = node.connections.decode(&peer, REQUEST, message)?;
-            let reply = dispatch::handle_request(node, request, &mut wire).await?;
-            node.connections.send(&mut wire, &peer, REPLY, &reply).await?;
+            let reply = dispatch::handle_request(node, request, &mut framed).await?;
+            node.connections.send(&mut framed, &peer, REPLY, &reply).await?;
         }
         Ok::<_, std::io::Error>(())
     };
-    let mut roles = node.me.role.subscribe();
+    let mut member_identities = node.me.member_identity.subscribe();
     tokio::select! {
-        // Check the role first: the peer's requests are addressed to the identity that this node had during the
+        // Check for a change first: the peer's requests are addressed to the identity that this node had during the
         // handshake.
         biased;
-        _ = roles.wait_for(|current| *current != role) => return,
+        _ = member_identities.wait_for(|current| *current != member_identity) => return,
         _ = stop.changed() => return,
         served = served => {
             if let Err(error) = served {

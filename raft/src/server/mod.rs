@@ -40,18 +40,18 @@ pub(crate) async fn listen(
 
 /// Starts the background tasks of a running member, including the controller and membership tasks that act while
 /// it leads.
-pub(crate) fn start_tasks(node: &Arc<Node>, core: RaftHandles, stop: &watch::Receiver<bool>) {
-    node.set_core(core.clone());
-    tokio::spawn(active_controller::run(Arc::clone(node), core.clone(), stop.clone()));
-    tokio::spawn(voters::run(Arc::clone(node), core.clone(), stop.clone()));
-    node.connections.peer_positions.start_reporting(core.wal.clone());
+pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::Receiver<bool>) {
+    node.set_handles(handles.clone());
+    tokio::spawn(active_controller::run(Arc::clone(node), handles.clone(), stop.clone()));
+    tokio::spawn(voters::run(Arc::clone(node), handles.clone(), stop.clone()));
+    node.connections.peer_positions.start_reporting(handles.wal.clone());
     let (node, mut stop) = (Arc::clone(node), stop.clone());
     tokio::spawn(async move {
         tokio::select! {
-            () = election::run(&node, &core) => {}
-            () = keepalive::run(&node, &core) => {}
-            () = consistency_monitor::run(&node, &core) => {}
-            () = consistency_monitor::save_positions_periodically(&node, &core) => {}
+            () = election::run(&node, &handles) => {}
+            () = keepalive::run(&node, &handles) => {}
+            () = consistency_monitor::run(&node, &handles) => {}
+            () = consistency_monitor::save_positions_periodically(&node, &handles) => {}
             _ = node.wait_for_failure() => {}
             _ = stop.changed() => {}
         }
@@ -69,7 +69,7 @@ pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) 
     let (_stop, stopped) = watch::channel(false);
     let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
     // A standalone node has no other members.
-    node.me.rollout.load(NodeIds::new());
+    node.me.secret_rollout.load(NodeIds::new());
     node.node_arrived.notified().await;
     Ok(())
 }

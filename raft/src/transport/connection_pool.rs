@@ -18,8 +18,8 @@ use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
-use super::framed_stream::{FILE_CHUNK, FramedStream, Message, REPLY, REQUEST};
-use super::handshake::{HandshakeAttempt, Hello, Identity, Role, request_confirmation};
+use super::framed_stream::{FILE_CHUNK, FramedStream, REPLY, REQUEST, ReceivedFrame};
+use super::handshake::{HandshakeAttempt, Hello, MemberIdentity, NodeIdentity, request_confirmation};
 use super::member_map::{MEMBERS_MAX, insert_bounded};
 use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
 use super::peer_positions::PeerPositions;
@@ -43,11 +43,11 @@ const IDLE_MAX: usize = 4;
 const CHUNK_BYTES: usize = 256 * 1024;
 
 /// Connections to all other nodes.
-pub(crate) struct Connections {
-    me: Arc<Identity>,
+pub(crate) struct ConnectionPool {
+    me: Arc<NodeIdentity>,
     disk: Arc<dyn Disk>,
     /// The configured voters.
-    list: Vec<MemberAddress>,
+    configured_voters: Vec<MemberAddress>,
     pools: Mutex<BTreeMap<Address, Arc<AddressPool>>>,
     /// The last advertised address of each member, by directory id.
     advertised: Mutex<BTreeMap<String, Address>>,
@@ -73,15 +73,15 @@ struct AddressPool {
 }
 
 struct Connection {
-    wire: FramedStream,
+    framed: FramedStream,
     peer: Hello,
-    /// This node's role in the handshake.
-    role: Role,
+    /// This node's member identity during the handshake.
+    member_identity: MemberIdentity,
 }
 
 /// The destination of a request.
 #[derive(Clone, Debug)]
-pub(crate) enum Target {
+pub(crate) enum CallTarget {
     /// Whichever node listens at this address.
     Address(Address),
     /// The member with this directory id, at any of its known addresses.
@@ -94,12 +94,16 @@ pub(crate) struct CallResponse {
     pub(crate) reply: Reply,
 }
 
-impl Connections {
-    pub(crate) fn new(me: Arc<Identity>, config: &QuorumConfig, list: Vec<MemberAddress>) -> Connections {
-        Connections {
+impl ConnectionPool {
+    pub(crate) fn new(
+        me: Arc<NodeIdentity>,
+        config: &QuorumConfig,
+        configured_voters: Vec<MemberAddress>,
+    ) -> ConnectionPool {
+        ConnectionPool {
             me,
             disk: Arc::clone(&config.disk),
-            list,
+            configured_voters,
             pools: Mutex::default(),
             advertised: Mutex::default(),
             source_ips: Mutex::default(),
@@ -112,19 +116,19 @@ impl Connections {
     }
 
     pub(crate) fn is_listed(&self, address: &Address) -> bool {
-        self.list.iter().any(|listed| Address::from(listed) == *address)
+        self.configured_voters.iter().any(|listed| Address::from(listed) == *address)
     }
 
     /// The voters in this node's configuration.
-    pub(crate) fn list(&self) -> &[MemberAddress] {
-        &self.list
+    pub(crate) fn configured_voters(&self) -> &[MemberAddress] {
+        &self.configured_voters
     }
 
     /// Sends a request from a spawned task, so it starts before the future is polled. The request times out `timeout`
     /// after it is sent, and is cancelled if the future is dropped.
     pub(crate) fn call(
         self: &Arc<Self>,
-        target: Target,
+        target: CallTarget,
         request: Request,
         timeout: Duration,
     ) -> impl Future<Output = Result<CallResponse, CallError>> + Send + use<> {
@@ -134,7 +138,7 @@ impl Connections {
     /// Like `call`, but sends `file` after the request.
     pub(super) fn call_with_file(
         self: &Arc<Self>,
-        target: Target,
+        target: CallTarget,
         request: Request,
         file: Option<PathBuf>,
         timeout: Duration,
@@ -157,10 +161,10 @@ impl Connections {
         async move { receiver.await.unwrap_or_else(|_| Err(CallError::NoResponse(ErrorKind::BrokenPipe.into()))) }
     }
 
-    async fn connection_to_target(self: &Arc<Self>, target: &Target) -> Result<(Address, Connection), CallError> {
+    async fn connection_to_target(self: &Arc<Self>, target: &CallTarget) -> Result<(Address, Connection), CallError> {
         let member = match target {
-            Target::Address(address) => return Ok((address.clone(), self.connection(address).await?)),
-            Target::Member(member) => member,
+            CallTarget::Address(address) => return Ok((address.clone(), self.connection(address).await?)),
+            CallTarget::Member(member) => member,
         };
         let mut last_error = None;
         for address in self.addresses(member) {
@@ -188,7 +192,8 @@ impl Connections {
     /// dialed: this directory may be a copy, and the address may belong to the original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
         let advertised = self.advertised(&member.directory_id);
-        let listed = self.list.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
+        let listed =
+            self.configured_voters.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
         let stored = member.address.clone().filter(|address| self.is_listed(address));
         let mut addresses = Vec::new();
         for address in advertised.into_iter().chain(stored).chain(listed) {
@@ -240,11 +245,11 @@ impl Connections {
     }
 
     /// Whether the process that listens at `address` sent the handshake `caller`.
-    pub(crate) async fn confirm(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
+    pub(crate) async fn confirm_handshake(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
         if caller.has_secret.is_some() {
             let confirmed = async {
                 let resolved = resolve(address).await.map_err(CallError::Unreachable)?;
-                request_confirmation(&mut self.open_wire(address, &resolved).await?, caller).await
+                request_confirmation(&mut self.open_framed(address, &resolved).await?, caller).await
             };
             return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
         }
@@ -270,23 +275,23 @@ impl Connections {
     /// Sends a request or a reply, with this node's log position if the peer's protocol supports it.
     pub(crate) async fn send(
         &self,
-        wire: &mut FramedStream,
+        framed: &mut FramedStream,
         peer: &Hello,
         kind: u8,
         message: &impl Serialize,
     ) -> io::Result<()> {
         match peer.uses_envelopes() {
-            true => wire.send_json(kind, &Envelope { position: self.peer_positions.own_position(), message }).await,
-            false => wire.send_json(kind, message).await,
+            true => framed.send_json(kind, &Envelope { position: self.peer_positions.own_position(), message }).await,
+            false => framed.send_json(kind, message).await,
         }
     }
 
-    /// Decodes what [`Connections::send`] sent, and records the peer's log position.
-    pub(crate) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: Message) -> io::Result<T> {
+    /// Decodes what [`ConnectionPool::send`] sent, and records the peer's log position.
+    pub(crate) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: ReceivedFrame) -> io::Result<T> {
         // Checked for each message, because a connection can outlive the start or end of the secret rollout.
         if peer.has_proven_secret {
-            self.me.rollout.mark_proven(peer.node_id);
-        } else if !self.me.waives_secret(peer) {
+            self.me.secret_rollout.mark_proven(peer.node_id);
+        } else if !self.me.accepts_without_secret(peer) {
             return Err(io::Error::new(
                 ErrorKind::PermissionDenied,
                 "the node has not authenticated with the cluster secret",
@@ -341,11 +346,11 @@ impl Connections {
     async fn connection(self: &Arc<Self>, address: &Address) -> Result<Connection, CallError> {
         let pool = self.pool(address);
         loop {
-            if let Some(connection) = pool.take(&self.me.role()) {
+            if let Some(connection) = pool.take(&self.me.member_identity()) {
                 return Ok(connection);
             }
             let guard = Arc::clone(&pool.connecting).lock_owned().await;
-            if let Some(connection) = pool.take(&self.me.role()) {
+            if let Some(connection) = pool.take(&self.me.member_identity()) {
                 return Ok(connection);
             }
             let (connections, address, pool) = (Arc::clone(self), address.clone(), Arc::clone(&pool));
@@ -389,7 +394,7 @@ impl Connections {
     async fn connect_to(&self, address: &Address, resolved: &[SocketAddr]) -> Result<Connection, CallError> {
         match self.handshake(address, resolved, HandshakeAttempt::WithSecret).await {
             Err(CallError::HandshakeRejected(HandshakeRejected::Unauthenticated(_)))
-                if !self.me.rollout.pending().is_empty() =>
+                if !self.me.secret_rollout.pending().is_empty() =>
             {
                 self.handshake(address, resolved, HandshakeAttempt::WithoutSecret).await
             }
@@ -397,7 +402,7 @@ impl Connections {
         }
     }
 
-    async fn open_wire(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
+    async fn open_framed(&self, address: &Address, resolved: &[SocketAddr]) -> Result<FramedStream, CallError> {
         let stream = open(resolved).await.map_err(CallError::Unreachable)?;
         let stream = Stream::connect(address, stream, self.me.tls.as_ref()).await.map_err(CallError::Unreachable)?;
         FramedStream::new(stream).map_err(CallError::Unreachable)
@@ -409,9 +414,9 @@ impl Connections {
         resolved: &[SocketAddr],
         attempt: HandshakeAttempt,
     ) -> Result<Connection, CallError> {
-        let mut wire = self.open_wire(address, resolved).await?;
-        let role = self.me.role();
-        let peer = self.me.handshake_outbound(&mut wire, attempt).await?;
+        let mut framed = self.open_framed(address, resolved).await?;
+        let member_identity = self.me.member_identity();
+        let peer = self.me.handshake_outbound(&mut framed, attempt).await?;
         if self.me.secret.is_some() && !peer.has_proven_secret {
             let reason = format!(
                 "node {} at {address} has no cluster secret yet, and is accepted without it for up to 24 hours: restart it \
@@ -424,7 +429,7 @@ impl Connections {
             self.warnings.warn(WarningSubject::Outbound(address.clone()), &warning);
         }
         self.record_handshake(&peer);
-        Ok(Connection { wire, peer, role })
+        Ok(Connection { framed, peer, member_identity })
     }
 
     async fn exchange(
@@ -435,12 +440,12 @@ impl Connections {
         file: Option<PathBuf>,
     ) -> Result<CallResponse, CallError> {
         let reply = async {
-            let wire = &mut connection.wire;
-            self.send(wire, &connection.peer, REQUEST, request).await?;
+            let framed = &mut connection.framed;
+            self.send(framed, &connection.peer, REQUEST, request).await?;
             if let Some(path) = file {
-                self.send_file(wire, path).await?;
+                self.send_file(framed, path).await?;
             }
-            let message = wire.receive(MAX_RECORD_BYTES).await?.ok_or(ErrorKind::UnexpectedEof)?;
+            let message = framed.receive(MAX_RECORD_BYTES).await?.ok_or(ErrorKind::UnexpectedEof)?;
             self.decode(&connection.peer, REPLY, message)
         };
         let reply = reply.await.map_err(CallError::NoResponse)?;
@@ -449,7 +454,7 @@ impl Connections {
         Ok(CallResponse { peer, reply })
     }
 
-    async fn send_file(&self, wire: &mut FramedStream, path: PathBuf) -> io::Result<()> {
+    async fn send_file(&self, framed: &mut FramedStream, path: PathBuf) -> io::Result<()> {
         let disk = Arc::clone(&self.disk);
         let file = blocking(move || disk.open(&path, false)).await??;
         let mut position = 0;
@@ -457,7 +462,7 @@ impl Connections {
             let file = Arc::clone(&file);
             let chunk = blocking(move || read_chunk(&*file, position)).await??;
             // An empty chunk marks the end of the file.
-            wire.send(FILE_CHUNK, &chunk).await?;
+            framed.send(FILE_CHUNK, &chunk).await?;
             if chunk.is_empty() {
                 return Ok(());
             }
@@ -472,11 +477,11 @@ impl Connections {
 }
 
 impl AddressPool {
-    /// Takes an idle connection, discarding those that the peer has closed or that were opened under another role.
-    fn take(&self, role: &Role) -> Option<Connection> {
+    /// Takes an idle connection, discarding those that the peer has closed or that were opened under another identity.
+    fn take(&self, member_identity: &MemberIdentity) -> Option<Connection> {
         let mut idle = lock(&self.idle);
         while let Some(mut connection) = idle.pop() {
-            if connection.role == *role && connection.wire.is_idle() {
+            if connection.member_identity == *member_identity && connection.framed.is_idle() {
                 return Some(connection);
             }
         }

@@ -38,7 +38,7 @@ pub(crate) struct FramedStream {
 }
 
 /// A received frame.
-pub(crate) struct Message {
+pub(crate) struct ReceivedFrame {
     /// The kind byte followed by the payload.
     body: Vec<u8>,
 }
@@ -66,7 +66,7 @@ impl FramedStream {
     }
 
     /// Returns the next frame, or `None` if the peer closed the connection between frames.
-    pub(crate) async fn receive(&mut self, bytes_max: usize) -> Result<Option<Message>> {
+    pub(crate) async fn receive(&mut self, bytes_max: usize) -> Result<Option<ReceivedFrame>> {
         self.receive_within(bytes_max, None).await
     }
 
@@ -75,7 +75,7 @@ impl FramedStream {
         &mut self,
         bytes_max: usize,
         budget: Option<&Semaphore>,
-    ) -> Result<Option<Message>> {
+    ) -> Result<Option<ReceivedFrame>> {
         if self.stream.fill_buf().await?.is_empty() {
             return Ok(None);
         }
@@ -103,7 +103,7 @@ impl FramedStream {
         if frame::checksum(length, &body) != expected {
             return Err(Error::new(ErrorKind::InvalidData, "message checksum mismatch"));
         }
-        Ok(Some(Message { body }))
+        Ok(Some(ReceivedFrame { body }))
     }
 
     /// Whether the connection can be reused: it is open and has no unread data.
@@ -112,7 +112,7 @@ impl FramedStream {
     }
 }
 
-impl Message {
+impl ReceivedFrame {
     pub(crate) fn kind(&self) -> u8 {
         self.body[0]
     }

@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use state::cluster::MetadataVersion;
 use tokio::sync::watch;
 
-use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, Message, PROOF};
+use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, PROOF, ReceivedFrame};
 use super::message::{CallError, HandshakeRejected};
 use super::secret_rollout::SecretRollout;
 use crate::clock::wall_ms;
-use crate::config::{METADATA_DIR, MemberTls, PeerCheck};
+use crate::config::{METADATA_DIR, MemberTls, PeerAuthn};
 use crate::error::RaftError;
-use crate::meta_properties::{Recovery, random_uuid};
+use crate::meta_properties::{RecoveryId, random_uuid};
 use crate::mutex::lock;
 use crate::types::{Address, Member};
 
@@ -58,7 +58,7 @@ pub(crate) struct Hello {
     instance: Option<String>,
     /// `None` while the node has no log, and always in protocol 1.
     #[serde(default)]
-    recovery: Option<Recovery>,
+    recovery: Option<RecoveryId>,
     /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
     /// either.
     #[serde(default)]
@@ -82,8 +82,8 @@ impl Hello {
     }
 
     /// `None` if the node may join any recovery of its cluster.
-    pub(crate) fn recovery(&self) -> Option<Recovery> {
-        if self.protocol >= 2 { self.recovery.clone() } else { Some(Recovery::default()) }
+    pub(crate) fn recovery(&self) -> Option<RecoveryId> {
+        if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
     }
 
     /// Whether both handshakes come from the same process. Protocol 1 has no instance id, so only the addresses are
@@ -98,26 +98,26 @@ impl Hello {
 }
 
 /// This node's identity and credentials.
-pub(crate) struct Identity {
+pub(crate) struct NodeIdentity {
     pub(crate) node_id: i32,
     pub(crate) directory_id: Uuid,
     /// Random for each process.
     pub(crate) instance: Uuid,
-    pub(crate) role: watch::Sender<Role>,
+    pub(crate) member_identity: watch::Sender<MemberIdentity>,
     pub(crate) address: Address,
     /// Never changes once set.
     pub(crate) cluster_id: OnceLock<String>,
     pub(crate) secret: Option<Secret>,
-    pub(crate) peer_check: PeerCheck,
-    pub(crate) rollout: SecretRollout,
-    /// The nonces of the handshakes that this node has begun and not finished.
+    pub(crate) peer_check: PeerAuthn,
+    pub(crate) secret_rollout: SecretRollout,
+    /// The nonces of the handshakes that this node has started and not finished.
     pub(crate) outbound_nonces: Mutex<BTreeSet<Vec<u8>>>,
     pub(crate) tls: Option<Arc<MemberTls>>,
 }
 
-/// Removes a nonce from [`Identity::outbound_nonces`] when its handshake ends or is cancelled.
+/// Removes a nonce from [`NodeIdentity::outbound_nonces`] when its handshake ends or is cancelled.
 struct NonceGuard<'a> {
-    identity: &'a Identity,
+    identity: &'a NodeIdentity,
     nonce: Vec<u8>,
 }
 
@@ -127,14 +127,14 @@ impl Drop for NonceGuard<'_> {
     }
 }
 
-/// The part of a node's identity that can change during its startup. Connections made under another role are closed.
+/// The part of a node's identity that can change during its startup. A change closes existing connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Role {
+pub(crate) struct MemberIdentity {
     pub(crate) member_id: Uuid,
-    pub(crate) recovery: Option<Recovery>,
+    pub(crate) recovery: Option<RecoveryId>,
 }
 
-impl Identity {
+impl NodeIdentity {
     pub(crate) fn member(&self) -> Member {
         Member {
             node_id: self.node_id,
@@ -143,28 +143,28 @@ impl Identity {
         }
     }
 
-    pub(crate) fn role(&self) -> Role {
-        self.role.borrow().clone()
+    pub(crate) fn member_identity(&self) -> MemberIdentity {
+        self.member_identity.borrow().clone()
     }
 
     pub(crate) fn member_id(&self) -> Uuid {
-        self.role.borrow().member_id
+        self.member_identity.borrow().member_id
     }
 
     pub(crate) fn set_member_id(&self, member_id: Uuid) {
-        self.role.send_modify(|role| role.member_id = member_id);
+        self.member_identity.send_modify(|member_identity| member_identity.member_id = member_id);
     }
 
-    pub(crate) fn recovery(&self) -> Option<Recovery> {
-        self.role().recovery
+    pub(crate) fn recovery(&self) -> Option<RecoveryId> {
+        self.member_identity().recovery
     }
 
-    pub(crate) fn set_recovery(&self, recovery: Option<Recovery>) {
-        self.role.send_modify(|role| role.recovery = recovery);
+    pub(crate) fn set_recovery(&self, recovery: Option<RecoveryId>) {
+        self.member_identity.send_modify(|member_identity| member_identity.recovery = recovery);
     }
 
     /// Whether this process has connected to itself through another address.
-    pub(crate) fn is_myself(&self, other: &Hello) -> bool {
+    pub(crate) fn is_own_process(&self, other: &Hello) -> bool {
         other.instance == Some(self.instance.to_string())
     }
 
@@ -177,45 +177,46 @@ impl Identity {
     pub(crate) fn must_check_address(&self, caller: &Hello) -> bool {
         match self.peer_check {
             _ if caller.has_proven_secret => false,
-            PeerCheck::Password(_) => false,
-            PeerCheck::Address => true,
-            PeerCheck::None => self.secret.is_some(),
+            PeerAuthn::Password(_) => false,
+            PeerAuthn::Address => true,
+            PeerAuthn::None => self.secret.is_some(),
         }
     }
 
     /// Whether any host that reaches the port passes the handshake.
     pub(crate) fn admits_any_host(&self) -> bool {
-        self.secret.is_none() && self.tls.is_none() && self.peer_check == PeerCheck::None
+        self.secret.is_none() && self.tls.is_none() && self.peer_check == PeerAuthn::None
     }
 
     /// Whether this node accepts the peer without the cluster secret.
-    pub(super) fn waives_secret(&self, peer: &Hello) -> bool {
-        self.secret.is_none() || (peer.has_secret != Some(true) && self.rollout.is_pending(peer.node_id))
+    pub(super) fn accepts_without_secret(&self, peer: &Hello) -> bool {
+        self.secret.is_none() || (peer.has_secret != Some(true) && self.secret_rollout.is_pending(peer.node_id))
     }
 
     /// Performs the caller's side of the handshake.
     pub(super) async fn handshake_outbound(
         &self,
-        wire: &mut FramedStream,
+        framed: &mut FramedStream,
         attempt: HandshakeAttempt,
     ) -> Result<Hello, CallError> {
-        let own = self.hello().map_err(CallError::Unreachable)?;
-        let guard = NonceGuard { identity: self, nonce: own.nonce.clone().into_bytes() };
+        let own_hello = self.hello().map_err(CallError::Unreachable)?;
+        let guard = NonceGuard { identity: self, nonce: own_hello.nonce.clone().into_bytes() };
         lock(&self.outbound_nonces).insert(guard.nonce.clone());
-        let own = send_hello(wire, &own).await?;
-        let peer_hello = receive_or_rejection(wire).await?;
+        let own_hello = send_hello(framed, &own_hello).await?;
+        let peer_hello = receive_or_rejection(framed).await?;
         let mut hello: Hello = peer_hello.json(HELLO).map_err(CallError::Unreachable)?;
-        self.check(&hello).map_err(CallError::HandshakeRejected)?;
+        self.check_ids(&hello).map_err(CallError::HandshakeRejected)?;
         let lacks_secret = hello.has_secret == Some(false) || attempt == HandshakeAttempt::WithoutSecret;
-        hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.waives_secret(&hello));
-        let key = self.key_for(&hello);
-        wire.send(PROOF, &proof(key, &proof_transcript(CALLER, &own, peer_hello.payload())))
+        hello.has_proven_secret = self.secret.is_some() && !(lacks_secret && self.accepts_without_secret(&hello));
+        let key = self.hmac_key_for(&hello);
+        framed
+            .send(PROOF, &proof(key, &proof_transcript(CALLER, &own_hello, peer_hello.payload())))
             .await
             .map_err(CallError::Unreachable)?;
         if !is_valid_proof(
-            &receive_or_rejection(wire).await?,
+            &receive_or_rejection(framed).await?,
             key,
-            &proof_transcript(LISTENER, &own, peer_hello.payload()),
+            &proof_transcript(LISTENER, &own_hello, peer_hello.payload()),
         ) {
             return Err(CallError::HandshakeRejected(self.secret_mismatch(&hello)));
         }
@@ -227,36 +228,37 @@ impl Identity {
     /// `None` if the peer only asked this node to confirm one of its own outbound handshakes.
     pub(crate) async fn handshake_inbound<F: Future<Output = Result<(), HandshakeRejected>>>(
         &self,
-        wire: &mut FramedStream,
+        framed: &mut FramedStream,
         authorize: impl FnOnce(Hello) -> F,
     ) -> Result<Option<Hello>, CallError> {
-        let first_message = receive_message(wire).await?;
+        let first_message = receive_message(framed).await?;
         if first_message.kind() == CONFIRM {
             let is_own = self.has_outbound_nonce(first_message.payload());
-            return wire.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
+            return framed.send_json(CONFIRM, &is_own).await.map(|()| None).map_err(CallError::Unreachable);
         }
         let mut hello: Hello = first_message.json(HELLO).map_err(CallError::Unreachable)?;
-        if let Err(reason) = self.check(&hello) {
-            return Err(reject(wire, reason).await);
+        if let Err(reason) = self.check_ids(&hello) {
+            return Err(reject(framed, reason).await);
         }
-        let own = send_hello(wire, &self.hello().map_err(CallError::Unreachable)?).await?;
+        let own_hello = send_hello(framed, &self.hello().map_err(CallError::Unreachable)?).await?;
         let (peer_proof, transcript) =
-            (receive_message(wire).await?, proof_transcript(CALLER, first_message.payload(), &own));
+            (receive_message(framed).await?, proof_transcript(CALLER, first_message.payload(), &own_hello));
         hello.has_proven_secret =
             self.secret.is_some() && is_valid_proof(&peer_proof, self.secret.as_ref(), &transcript);
-        let key = self.key_for(&hello);
+        let key = self.hmac_key_for(&hello);
         if !hello.has_proven_secret {
             if self.secret.is_some() {
-                self.rollout.wait_until_loaded().await;
+                self.secret_rollout.wait_until_loaded().await;
             }
-            if !(self.waives_secret(&hello) && is_valid_proof(&peer_proof, key, &transcript)) {
-                return Err(reject(wire, self.secret_mismatch(&hello)).await);
+            if !(self.accepts_without_secret(&hello) && is_valid_proof(&peer_proof, key, &transcript)) {
+                return Err(reject(framed, self.secret_mismatch(&hello)).await);
             }
         }
         if let Err(reason) = authorize(hello.clone()).await {
-            return Err(reject(wire, reason).await);
+            return Err(reject(framed, reason).await);
         }
-        wire.send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own)))
+        framed
+            .send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own_hello)))
             .await
             .map_err(CallError::Unreachable)?;
         // Checked after sending the proof, so that the caller can trust this node's `Hello` and reach the same
@@ -266,16 +268,16 @@ impl Identity {
     }
 
     /// The HMAC key for both proofs on a connection with this peer.
-    fn key_for(&self, peer: &Hello) -> Option<&Secret> {
+    fn hmac_key_for(&self, peer: &Hello) -> Option<&Secret> {
         match &self.peer_check {
             _ if peer.has_proven_secret => self.secret.as_ref(),
-            PeerCheck::Password(password) => Some(password),
-            PeerCheck::None | PeerCheck::Address => None,
+            PeerAuthn::Password(password) => Some(password),
+            PeerAuthn::None | PeerAuthn::Address => None,
         }
     }
 
     fn hello(&self) -> io::Result<Hello> {
-        let Role { member_id, recovery } = self.role();
+        let MemberIdentity { member_id, recovery } = self.member_identity();
         Ok(Hello {
             protocol: PROTOCOL_VERSION,
             cluster_id: self.cluster_id.get().cloned(),
@@ -311,7 +313,7 @@ impl Identity {
         ))
     }
 
-    fn check(&self, other: &Hello) -> Result<(), HandshakeRejected> {
+    fn check_ids(&self, other: &Hello) -> Result<(), HandshakeRejected> {
         let (id, other_id, address) = (self.node_id, other.node_id, &other.address);
         if let (Some(own), Some(peer)) = (self.cluster_id.get(), &other.cluster_id)
             && own != peer
@@ -322,7 +324,7 @@ impl Identity {
                  cluster id; otherwise correct its list of nodes (controller.quorum.bootstrap.servers)"
             )));
         }
-        if id == other_id && !self.is_myself(other) {
+        if id == other_id && !self.is_own_process(other) {
             return Err(HandshakeRejected::Unauthenticated(format!(
                 "two nodes have node.id={id}, this node and the one at {address}: give each node a unique node.id"
             )));
@@ -357,15 +359,15 @@ impl Identity {
 }
 
 /// Asks the node at the other end whether it is the process that sent `caller`.
-pub(super) async fn request_confirmation(wire: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
-    wire.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
-    receive_message(wire).await?.json(CONFIRM).map_err(CallError::Unreachable)
+pub(super) async fn request_confirmation(framed: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
+    framed.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
+    receive_message(framed).await?.json(CONFIRM).map_err(CallError::Unreachable)
 }
 
 /// Returns the bytes that were sent, which the proofs cover.
-async fn send_hello(wire: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
+async fn send_hello(framed: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
     let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
-    wire.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
+    framed.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
     Ok(bytes)
 }
 
@@ -374,27 +376,27 @@ fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
     key.map_or_else(Vec::new, |key| HmacAlgorithm::Sha256.sign(key, transcript))
 }
 
-fn is_valid_proof(peer_proof: &Message, key: Option<&Secret>, transcript: &[u8]) -> bool {
+fn is_valid_proof(peer_proof: &ReceivedFrame, key: Option<&Secret>, transcript: &[u8]) -> bool {
     let is_valid = |key| HmacAlgorithm::Sha256.verify(key, transcript, peer_proof.payload());
     peer_proof.kind() == PROOF && key.map_or(peer_proof.payload().is_empty(), is_valid)
 }
 
 /// Builds the transcript that a proof covers: the prover's role and both `Hello` messages.
-fn proof_transcript(role: u8, caller: &[u8], listener_hello: &[u8]) -> Vec<u8> {
-    let length = (caller.len() as u64).to_le_bytes();
-    [&[role], length.as_slice(), caller, listener_hello].concat()
+fn proof_transcript(prover: u8, caller_hello: &[u8], listener_hello: &[u8]) -> Vec<u8> {
+    let length = (caller_hello.len() as u64).to_le_bytes();
+    [&[prover], length.as_slice(), caller_hello, listener_hello].concat()
 }
 
 /// Receives a handshake message without interpreting rejections. The listener uses this, so that an unauthenticated
 /// caller cannot inject text into the log.
-async fn receive_message(wire: &mut FramedStream) -> Result<Message, CallError> {
-    let message = wire.receive(HANDSHAKE_BYTES_MAX).await.map_err(CallError::Unreachable)?;
+async fn receive_message(framed: &mut FramedStream) -> Result<ReceivedFrame, CallError> {
+    let message = framed.receive(HANDSHAKE_BYTES_MAX).await.map_err(CallError::Unreachable)?;
     message.ok_or_else(|| CallError::Unreachable(ErrorKind::UnexpectedEof.into()))
 }
 
 /// Receives the listener's next handshake message, converting a rejection to an error.
-async fn receive_or_rejection(wire: &mut FramedStream) -> Result<Message, CallError> {
-    let message = receive_message(wire).await?;
+async fn receive_or_rejection(framed: &mut FramedStream) -> Result<ReceivedFrame, CallError> {
+    let message = receive_message(framed).await?;
     match message.kind() {
         HANDSHAKE_REJECTED => Err(match message.json(HANDSHAKE_REJECTED) {
             Ok(reason) => CallError::HandshakeRejected(reason),
@@ -405,8 +407,8 @@ async fn receive_or_rejection(wire: &mut FramedStream) -> Result<Message, CallEr
 }
 
 /// Sends the rejection reason to the peer, on a best-effort basis.
-async fn reject(wire: &mut FramedStream, reason: HandshakeRejected) -> CallError {
-    let _ = wire.send_json(HANDSHAKE_REJECTED, &reason).await;
+async fn reject(framed: &mut FramedStream, reason: HandshakeRejected) -> CallError {
+    let _ = framed.send_json(HANDSHAKE_REJECTED, &reason).await;
     CallError::HandshakeRejected(reason)
 }
 
@@ -423,17 +425,17 @@ mod tests {
     use super::*;
     use crate::transport::stream::Stream;
 
-    fn identity(node_id: i32) -> Identity {
-        Identity {
+    fn identity(node_id: i32) -> NodeIdentity {
+        NodeIdentity {
             node_id,
             directory_id: Uuid::ZERO,
             instance: Uuid([node_id as u8; 16]),
-            role: watch::Sender::new(Role { member_id: Uuid::ZERO, recovery: None }),
+            member_identity: watch::Sender::new(MemberIdentity { member_id: Uuid::ZERO, recovery: None }),
             address: Address { host: "localhost".to_owned(), port: 1 },
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),
-            peer_check: PeerCheck::None,
-            rollout: SecretRollout::new(),
+            peer_check: PeerAuthn::None,
+            secret_rollout: SecretRollout::new(),
             outbound_nonces: Mutex::default(),
             tls: None,
         }
@@ -442,7 +444,7 @@ mod tests {
     #[test]
     fn both_nodes_report_clock_skew_with_the_same_text() {
         let (one, two) = (identity(1), identity(2));
-        let hello_from = |node: &Identity, ahead_ms: i64| {
+        let hello_from = |node: &NodeIdentity, ahead_ms: i64| {
             let mut hello = node.hello().unwrap();
             hello.now_ms = hello.now_ms.map(|now_ms| now_ms + ahead_ms);
             hello

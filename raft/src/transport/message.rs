@@ -9,9 +9,9 @@ use state::cluster::Command;
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 
 use super::peer_positions::Positions;
-use crate::description::QuorumDescription;
 use crate::error::ProposeError;
 use crate::proposals::ProposalOutcome;
+use crate::quorum_description::QuorumDescription;
 use crate::types::{Address, LogId, Member, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::WalPosition;
 

@@ -19,7 +19,7 @@ use crate::types::Address;
 const PER_ADDRESS_MAX: usize = 8;
 /// The maximum number of unknown addresses that are logged per interval.
 const UNKNOWN_PEERS_MAX: usize = 8;
-/// The limits reset at this interval, so that old refusals cannot hide new ones forever.
+/// The limits reset at this interval, so that old rejections cannot hide new ones forever.
 const RESET_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The peer that a warning is about.
@@ -51,7 +51,7 @@ impl PeerWarnings {
         }
     }
 
-    /// Logs that a connection from `peer` was refused.
+    /// Logs that a connection from `peer` was rejected.
     pub(crate) fn warn_rejected(&self, origin: Origin, peer: SocketAddr, reason: &str) {
         let reason = reason.replace(char::is_control, " ");
         // Deduplicate without the source port, which differs in every retry.

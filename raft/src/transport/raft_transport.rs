@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::connection_pool::{Connections, Target};
+use super::connection_pool::{CallTarget, ConnectionPool};
 use super::message::{Reply, Request};
 use crate::network::{PeerReply, PeerRequest, PendingReply, Transport};
 use crate::types::{Member, RaftId};
@@ -13,7 +13,7 @@ use crate::types::{Member, RaftId};
 const APPEND_ENTRIES_TIMEOUT: Duration = Duration::from_secs(60);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 
-pub(crate) struct TcpTransport(pub(crate) Arc<Connections>);
+pub(crate) struct TcpTransport(pub(crate) Arc<ConnectionPool>);
 
 impl Transport for TcpTransport {
     fn exchange(&self, _: RaftId, member: Member, request: PeerRequest) -> PendingReply {
@@ -26,7 +26,7 @@ impl Transport for TcpTransport {
         };
         let vote_guard =
             matches!(request, Request::Vote(_)).then(|| Arc::clone(&self.0.votes_in_flight).try_read_owned());
-        let call = self.0.call_with_file(Target::Member(member), request, file, timeout);
+        let call = self.0.call_with_file(CallTarget::Member(member), request, file, timeout);
         Box::pin(async move {
             let _vote_guard = vote_guard;
             match call.await?.reply {

@@ -1,7 +1,7 @@
 //! Lets a running cluster add `ottla.cluster.secret` by a rolling restart.
 //!
 //! When a member first starts with the secret, the other members in its log are *pending*: they may still authenticate as they
-//! did before. A member stops being pending once it has proven the secret, and all of them do after [`WINDOW`]. The pending
+//! did before. A member stops being pending once it has proven the secret, and all of them do after [`ROLLOUT_WINDOW`]. The pending
 //! set is saved in `secret-rollout`, so a restart does not reopen it. A node with an empty directory has no pending members.
 
 use std::collections::BTreeSet;
@@ -19,7 +19,7 @@ use crate::{frame, runtime};
 const FILE_NAME: &str = "secret-rollout";
 const KIND: u8 = 27;
 /// The rollout deadline, measured from process start. It closes the rollout for members that never return.
-const WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
+const ROLLOUT_WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
 
 pub(crate) type NodeIds = BTreeSet<i32>;
 
@@ -37,7 +37,7 @@ impl SecretRollout {
         SecretRollout {
             pending: watch::Sender::new(None),
             saved: tokio::sync::Mutex::default(),
-            deadline: Instant::now() + WINDOW,
+            deadline: Instant::now() + ROLLOUT_WINDOW,
         }
     }
 

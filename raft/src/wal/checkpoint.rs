@@ -44,7 +44,7 @@ impl Checkpoint {
         Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)))
     }
 
-    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that a power cut cannot fill it with the
+    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that a power loss cannot fill it with the
     /// blocks of a deleted file.
     pub(super) fn open(&self, disk: &dyn Disk, dir: &Path, is_new: bool) -> Result<Arc<dyn DiskFile>, RaftError> {
         let path = dir.join(FILE_NAME);

@@ -1,7 +1,7 @@
 //! The in-memory state of the write-ahead log: entry positions and a cache of recent entries.
 //!
-//! The ledger is updated when openraft requests a write, before the write is durable; openraft waits for the flush
-//! where necessary. The ledger assigns each record its file position, so that an entry is readable as soon as it is
+//! This state is updated when openraft requests a write, before the write is durable; openraft waits for the flush
+//! where necessary. It assigns each record its file position, so that an entry is readable as soon as it is
 //! submitted.
 
 use std::collections::VecDeque;
@@ -67,7 +67,7 @@ pub(super) struct WalState {
 /// A write for the writer thread to perform.
 #[derive(Default, Debug)]
 pub(super) struct WritePlan {
-    /// The number and head of a new file to roll to before writing.
+    /// The number and prologue of a new file to roll to before writing.
     pub(super) roll: Option<(u64, Vec<u8>)>,
     /// The records to append.
     pub(super) bytes: Vec<u8>,

@@ -34,7 +34,7 @@ pub(super) struct RecoveredWal {
 
 /// Opens the log in `dir`, or creates one.
 pub(super) fn recover(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredWal, RaftError> {
-    let mut paths = crate::listing::list(disk, dir, ".log")?;
+    let mut paths = crate::dir_listing::list(disk, dir, ".log")?;
     let checkpoint = Checkpoint::read(disk, dir)?;
     let Some(last) = paths.pop() else {
         if checkpoint.is_some_and(|checkpoint| checkpoint.durable > WalPosition::default()) {
@@ -63,7 +63,7 @@ fn create(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredW
     let prologue = state.file_prologue(number);
     let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
     let file = files::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
-    // No flush is needed: the first real write flushes the head too.
+    // No flush is needed: the first real write flushes the prologue too.
     file.write_at(&prologue, 0).map_err(RaftError::io("write", &path))?;
     let bytes = prologue.len() as u64;
     state.add_file(number, bytes);
@@ -206,7 +206,7 @@ impl Replay<'_> {
             file.truncate(bytes).map_err(RaftError::io("truncate", path))?;
         }
         if bytes == 0 {
-            // The crash happened between creating the file and flushing its head.
+            // The crash happened between creating the file and flushing its prologue.
             if is_first && number > 0 {
                 return Err(corrupt(path, 0, "the file is empty, and the earlier log files are missing"));
             }

@@ -27,7 +27,7 @@ impl SalvagedLog {
     /// Reads all log files of `dir` without changing them.
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<SalvagedLog, RaftError> {
         let mut log = SalvagedLog::default();
-        for path in crate::listing::list(disk, dir, ".log")? {
+        for path in crate::dir_listing::list(disk, dir, ".log")? {
             let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
             chained_records(&bytes).for_each(|(kind, payload)| log.add(kind, payload));
         }

@@ -69,7 +69,7 @@ impl WalStore {
     }
 
     /// The index of the next entry to append.
-    pub(crate) fn end(&self) -> u64 {
+    pub(crate) fn next_index(&self) -> u64 {
         self.state().next_index().unwrap_or(0)
     }
 
@@ -125,18 +125,18 @@ impl WalStore {
 
 /// Loads the looked-up entries. Blocks if any of them is not cached.
 fn load(disk: &dyn Disk, dir: &Path, found: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
-    let mut open = None;
+    let mut open_file = None;
     found
         .into_iter()
         .map(|found| match found {
             EntrySource::Cached(entry) => Ok(Entry::clone(&entry)),
             EntrySource::OnDisk(index, position) => {
-                let file = match open.take() {
+                let file = match open_file.take() {
                     Some((number, file)) if number == position.file => file,
                     _ => disk.open(&writer::path(dir, position.file), false)?,
                 };
                 let entry = load_from_disk(&*file, index, position);
-                open = Some((position.file, file));
+                open_file = Some((position.file, file));
                 entry.map_err(|error| {
                     let path = writer::path(dir, position.file);
                     io::Error::new(error.kind(), format!("{}: entry {index} cannot be read: {error}", path.display()))

@@ -14,8 +14,8 @@ use tempfile::TempDir;
 
 use super::checkpoint::FILE_NAME as CHECKPOINT;
 use super::{SalvagedLog, WalStore};
+use crate::dir_listing::list;
 use crate::error::RaftError;
-use crate::listing::list;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, Member, Proposal, RaftStorageError, TypeConfig, Vote};
 
@@ -98,7 +98,7 @@ async fn openraft_storage_suite_passes() {
 async fn membership_comes_from_the_log_when_it_is_newer_than_the_image() {
     let (_dir, mut wal, mut machine) = Builder.build().await.unwrap();
     let membership = |index, member: u64| Entry {
-        log_id: id(1, index),
+        log_id: log_id(1, index),
         payload: EntryPayload::Membership(openraft::Membership::new(vec![BTreeSet::from([member])], None)),
     };
     let voters = |state: openraft::RaftState<u64, Member, TokioInstant>| {
@@ -113,7 +113,7 @@ async fn membership_comes_from_the_log_when_it_is_newer_than_the_image() {
     assert_eq!(voters(state), [3], "the log is ahead of the image");
 }
 
-fn id(term: u64, index: u64) -> LogId {
+fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 1), index)
 }
 
@@ -122,7 +122,7 @@ fn entry(index: u64, padding: usize) -> Entry {
     let configs = BTreeMap::new();
     let cluster_id = format!("{index}-{}", "x".repeat(padding));
     let command = Command::ClusterCreated { cluster_id, features: configs };
-    Entry { log_id: id(1, index), payload: EntryPayload::Normal(Proposal(Arc::from([command]))) }
+    Entry { log_id: log_id(1, index), payload: EntryPayload::Normal(Proposal(Arc::from([command]))) }
 }
 
 async fn append(wal: &mut WalStore, indexes: std::ops::Range<u64>, padding: usize) {
@@ -133,7 +133,7 @@ async fn entries(wal: &mut WalStore) -> Vec<Entry> {
     wal.try_get_log_entries(..).await.unwrap()
 }
 
-fn copy(from: &Path) -> TempDir {
+fn copy_dir(from: &Path) -> TempDir {
     let to = tempfile::tempdir().unwrap();
     for file in fs::read_dir(from).unwrap() {
         let file = file.unwrap();
@@ -165,7 +165,7 @@ async fn torn_tail_is_truncated_at_the_last_complete_record() {
         append(&mut wal, index..index + 1, 5).await;
         record_step(Some(Vote::new(1, 1)), Some(index));
     }
-    wal.truncate(id(1, 2)).await.unwrap();
+    wal.truncate(log_id(1, 2)).await.unwrap();
     record_step(Some(Vote::new(1, 1)), Some(1));
     wal.save_vote(&Vote::new_committed(2, 1)).await.unwrap();
     record_step(Some(Vote::new_committed(2, 1)), Some(1));
@@ -173,7 +173,7 @@ async fn torn_tail_is_truncated_at_the_last_complete_record() {
     let whole = fs::read(last_file(dir.path())).unwrap();
     for cut in 0..whole.len() {
         for tail in [&b""[..], &[0; 100], &[0xff; 100], b"\x05\0\0\0garbage"] {
-            let torn = copy(dir.path());
+            let torn = copy_dir(dir.path());
             let contents = [&whole[..cut], tail].concat();
             // The garbage may happen to equal the truncated bytes.
             let intact = contents.iter().zip(&whole).take_while(|(a, b)| a == b).count();
@@ -192,7 +192,7 @@ async fn torn_tail_is_truncated_at_the_last_complete_record() {
             drop(wal);
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
             assert_eq!(entries(&mut wal).await.len() as u64, next + 2, "truncated at {cut}, then appended to");
-            assert_eq!(wal.get_log_state().await.unwrap().last_log_id, Some(id(1, next + 1)));
+            assert_eq!(wal.get_log_state().await.unwrap().last_log_id, Some(log_id(1, next + 1)));
         }
     }
 }
@@ -203,7 +203,7 @@ async fn committed_log() -> TempDir {
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     for index in 0..5 {
         append(&mut wal, index..index + 1, 0).await;
-        wal.save_committed(Some(id(1, index))).await.unwrap();
+        wal.save_committed(Some(log_id(1, index))).await.unwrap();
     }
     wal.flush().await.unwrap();
     dir
@@ -276,7 +276,7 @@ async fn recovers_from_a_crash_between_creating_a_file_and_writing_it() {
     append(&mut wal, 0..3, 10).await;
     drop(wal);
     for contents in [&b""[..], b"\x0b\0", &[0; 50]] {
-        let crashed = copy(dir.path());
+        let crashed = copy_dir(dir.path());
         fs::write(crashed.path().join("wal-00000000000000000001.log"), contents).unwrap();
         for _ in 0..2 {
             let mut wal = WalStore::open(Arc::new(OsDisk), crashed.path().to_owned()).unwrap();
@@ -298,7 +298,7 @@ async fn random_operations_match_an_in_memory_model() {
         let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
         let (mut model, mut purged, mut vote, mut kept) = (BTreeMap::new(), None::<LogId>, None, 0);
         for step in 0..120 {
-            let next = model.keys().last().map(|last| last + 1).or(purged.map(|id| id.index + 1)).unwrap_or(0);
+            let next = model.keys().last().map(|last| last + 1).or(purged.map(|log_id| log_id.index + 1)).unwrap_or(0);
             match random.u32(0..10) {
                 0..=4 => {
                     let (count, padding) =
@@ -314,24 +314,24 @@ async fn random_operations_match_an_in_memory_model() {
                 // Committed entries are never truncated.
                 6 if !model.is_empty() && kept < next => {
                     let from = random.u64(kept.max(*model.keys().next().unwrap())..next);
-                    wal.truncate(id(1, from)).await.unwrap();
+                    wal.truncate(log_id(1, from)).await.unwrap();
                     model.split_off(&from);
                 }
                 7 if !model.is_empty() => {
                     let up_to = random.u64(*model.keys().next().unwrap()..next);
-                    wal.purge(id(1, up_to)).await.unwrap();
+                    wal.purge(log_id(1, up_to)).await.unwrap();
                     model = model.split_off(&(up_to + 1));
-                    purged = Some(id(1, up_to));
+                    purged = Some(log_id(1, up_to));
                 }
                 8 if !model.is_empty() => {
-                    wal.save_committed(Some(id(1, next - 1))).await.unwrap();
+                    wal.save_committed(Some(log_id(1, next - 1))).await.unwrap();
                     kept = next;
                 }
                 _ => {
                     // The old writer must not update the checkpoint while the directory is copied or reopened.
                     wal.flush().await.unwrap();
                     if random.bool() {
-                        dir = copy(dir.path());
+                        dir = copy_dir(dir.path());
                     }
                     wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
                 }
@@ -360,17 +360,17 @@ async fn committed_id_is_persisted_but_never_ahead_of_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
     append(&mut wal, 0..3, 0).await;
-    wal.save_committed(Some(id(1, 2))).await.unwrap();
+    wal.save_committed(Some(log_id(1, 2))).await.unwrap();
     wal.flush().await.unwrap();
     let length_before = fs::metadata(last_file(dir.path())).unwrap().len();
     drop(wal);
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
-    assert_eq!(wal.read_committed().await.unwrap(), Some(id(1, 2)));
-    wal.truncate(id(1, 1)).await.unwrap();
+    assert_eq!(wal.read_committed().await.unwrap(), Some(log_id(1, 2)));
+    wal.truncate(log_id(1, 1)).await.unwrap();
     assert!(fs::metadata(last_file(dir.path())).unwrap().len() > length_before);
     drop(wal);
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
-    assert_eq!(wal.read_committed().await.unwrap(), Some(id(1, 0)));
+    assert_eq!(wal.read_committed().await.unwrap(), Some(log_id(1, 0)));
 }
 
 #[tokio::test]

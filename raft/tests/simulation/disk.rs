@@ -29,7 +29,7 @@ pub(crate) struct Backup {
 }
 
 #[derive(Debug)]
-struct File(Arc<dyn DiskFile>, Volume);
+struct VolumeFile(Arc<dyn DiskFile>, Volume);
 
 impl Volume {
     pub(crate) fn new(identity: u64) -> Volume {
@@ -80,7 +80,7 @@ impl Disk for Volume {
     }
 
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
-        Ok(Arc::new(File(self.disk.open(path, create)?, self.clone())))
+        Ok(Arc::new(VolumeFile(self.disk.open(path, create)?, self.clone())))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -105,7 +105,7 @@ impl Disk for Volume {
     }
 }
 
-impl DiskFile for File {
+impl DiskFile for VolumeFile {
     fn len(&self) -> io::Result<u64> {
         self.0.len()
     }

@@ -5,7 +5,7 @@ use std::path::Path;
 use state::cluster::Image;
 
 use crate::disk::{Backup, DATA_DIR, Volume};
-use crate::node::keys;
+use crate::node::config_keys;
 use crate::world::{SPARE, World};
 
 type Fault = fn(&mut World);
@@ -16,7 +16,7 @@ const FAULTS: [(&str, Fault); 13] = [
     ("slow disks", slow_disks),
     ("hung disk", hung_disk),
     ("roll back one", roll_back_one),
-    ("older copy with a lagging node", older_copy_with_lagging_node),
+    ("older copy with a lagging node", stale_backup_with_lagging_node),
     ("undetectable rollback", undetectable_rollback),
     ("restore all, node by node", restore_all),
     ("damage a file", damage_file),
@@ -27,18 +27,18 @@ const FAULTS: [(&str, Fault); 13] = [
 ];
 
 pub(crate) fn inject(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     let backup = world.machine(node).volume.backup();
     world.backups.entry(node).or_insert(backup);
-    world.load.borrow_mut().is_idle = world.random.u8(..4) == 0;
+    world.workload.borrow_mut().is_idle = world.random.u8(..4) == 0;
     pause(world);
     let (name, fault) = world.random.choice(FAULTS).unwrap();
-    world.note(&format!("--- {name}"));
+    world.trace_event(&format!("--- {name}"));
     fault(world);
 }
 
 /// Picks a random member, with a bias toward the controller.
-fn pick(world: &mut World) -> usize {
+fn pick_member(world: &mut World) -> usize {
     if world.random.bool() { world.controller() } else { *world.random.choice(&world.members).unwrap() }
 }
 
@@ -55,7 +55,7 @@ fn pause(world: &mut World) {
 
 /// Restores a block-level snapshot, or a copy of the files.
 fn restore(world: &mut World, node: usize, backup: &Backup, is_snapshot: bool) {
-    world.note(&format!("restore {node} from a {}", if is_snapshot { "snapshot" } else { "copy" }));
+    world.trace_event(&format!("restore {node} from a {}", if is_snapshot { "snapshot" } else { "copy" }));
     let identity = if is_snapshot { backup.identity } else { world.random.u64(..) };
     world.machine(node).volume = Volume::restored(&Backup { identity, files: backup.files.clone() });
 }
@@ -83,7 +83,7 @@ fn restart_some(world: &mut World) {
 }
 
 fn isolate_one(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     world.isolate(node);
     world.expect_progress(10_000);
     pause(world);
@@ -91,7 +91,7 @@ fn isolate_one(world: &mut World) {
 
 fn slow_disks(world: &mut World) {
     let (flush_ms, controller) = (world.random.choice([350, 700, 1_500]).unwrap(), world.controller());
-    world.note(&format!("flushes take {flush_ms} ms"));
+    world.trace_event(&format!("flushes take {flush_ms} ms"));
     world.members.iter().for_each(|node| world.machine(*node).volume.set_flush_ms(flush_ms));
     let term = world.quorum(controller).unwrap().status().term;
     world.expect_progress(10_000 + 40 * flush_ms);
@@ -103,13 +103,13 @@ fn slow_disks(world: &mut World) {
 }
 
 fn hung_disk(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     world.machine(node).volume.set_flush_ms(20_000);
     world.expect_progress(12_000);
 }
 
 fn roll_back_one(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     let recent = world.machine(node).volume.backup();
     let backup = world.backups.remove(&node).unwrap_or(recent);
     pause(world);
@@ -161,7 +161,7 @@ fn start_stale_majority(world: &mut World, rollback: Rollback) -> Vec<usize> {
     world.members.iter().copied().filter(|node| *node != restored && !lagging.contains(node)).collect()
 }
 
-fn older_copy_with_lagging_node(world: &mut World) {
+fn stale_backup_with_lagging_node(world: &mut World) {
     let is_snapshot = world.random.bool();
     let has_witness = is_snapshot || world.random.bool();
     start_stale_majority(world, Rollback { is_snapshot, has_witness });
@@ -170,11 +170,11 @@ fn older_copy_with_lagging_node(world: &mut World) {
     }
 }
 
-/// A block-level snapshot whose only witnesses are down. The majority serves old metadata; the witnesses must refuse to follow it,
-/// and a recovery from one of them must bring everything back.
+/// Restores a block-level snapshot while all nodes that saw later entries (the witnesses) are down. The majority serves
+/// old metadata; a witness must refuse to follow it, and a recovery from that witness must bring everything back.
 fn undetectable_rollback(world: &mut World) {
     let absent = start_stale_majority(world, Rollback { is_snapshot: true, has_witness: false });
-    let acknowledged = world.load.borrow().acknowledged.clone();
+    let acknowledged = world.workload.borrow().acknowledged.clone();
     world.rewind_to(&Image::default());
     world.expect_progress(20_000);
     let witness = absent[0];
@@ -184,7 +184,7 @@ fn undetectable_rollback(world: &mut World) {
         world.exit_reason(witness).unwrap_or_else(|| world.fail("the witness follows a cluster that lost entries"));
     assert!(reason.contains("files are unchanged"), "{reason}");
     recover(world, witness);
-    world.load.borrow_mut().acknowledged.extend(acknowledged);
+    world.workload.borrow_mut().acknowledged.extend(acknowledged);
 }
 
 fn restore_all(world: &mut World) {
@@ -225,20 +225,20 @@ fn damage(world: &mut World, node: usize, is_wanted: impl Fn(&Path) -> bool) {
     if !backup.files.iter().any(|(_, content)| {
         content.starts_with(b"version=") && content.get(8).is_some_and(|digit| (b'3'..=b'9').contains(digit))
     }) {
-        world.note(&format!("damage {path} of {node} at byte {position}"));
+        world.trace_event(&format!("damage {path} of {node} at byte {position}"));
         world.machine(node).volume = Volume::restored(&backup);
     }
 }
 
 fn damage_file(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     world.take_down(node);
     damage(world, node, |_| true);
     interrupt_startup(world, node);
 }
 
 fn damage_majority(world: &mut World) {
-    world.load.borrow_mut().is_idle = true;
+    world.workload.borrow_mut().is_idle = true;
     world.run_ms(2_000);
     world.members.clone().into_iter().for_each(|node| world.kill(node));
     for node in shuffled_voters(world).into_iter().skip(1) {
@@ -252,7 +252,7 @@ fn wipe(world: &mut World, node: usize) {
 }
 
 fn wipe_one(world: &mut World) {
-    let node = pick(world);
+    let node = pick_member(world);
     world.take_down(node);
     if world.random.bool() {
         wipe(world, node);
@@ -273,12 +273,12 @@ fn wipe_one(world: &mut World) {
 }
 
 fn start_clone(world: &mut World) {
-    let (node, is_snapshot) = (pick(world), world.random.bool());
+    let (node, is_snapshot) = (pick_member(world), world.random.bool());
     let backup = world.machine(node).volume.backup();
     restore(world, SPARE, &backup, is_snapshot);
-    let production = world.machine(node).list.clone();
-    let list = if world.random.bool() { production } else { vec![format!("n{SPARE}")] };
-    world.machine(SPARE).list = list;
+    let cluster_hosts = world.machine(node).voter_hosts.clone();
+    let voter_hosts = if world.random.bool() { cluster_hosts } else { vec![format!("n{SPARE}")] };
+    world.machine(SPARE).voter_hosts = voter_hosts;
     world.machine(SPARE).node_id = node as i32;
     let before = world.quorum(node).unwrap().status();
     world.start(SPARE);
@@ -297,13 +297,13 @@ fn recover_from_one(world: &mut World) {
     let survivor = shuffled_voters(world)[0];
     let image = world.quorum(survivor).unwrap().image();
     recover(world, survivor);
-    world.load.borrow_mut().acknowledged.extend(keys(&image));
+    world.workload.borrow_mut().acknowledged.extend(config_keys(&image));
 }
 
 /// Recovers the cluster from `survivor`, checks that an old member is fenced, and empties the other nodes.
 fn recover(world: &mut World, survivor: usize) {
     world.members.clone().into_iter().for_each(|node| world.kill(node));
-    world.note(&format!("recover from {survivor}"));
+    world.trace_event(&format!("recover from {survivor}"));
     let volume = world.machine(survivor).volume.clone();
     raft::recover(&volume, Path::new(DATA_DIR)).unwrap();
     world.rewind_to(&Image::default());

@@ -22,7 +22,7 @@ pub(crate) struct Machine {
     pub(crate) node_id: i32,
     pub(crate) host: String,
     /// The hosts in the node's configured list.
-    pub(crate) list: Vec<String>,
+    pub(crate) voter_hosts: Vec<String>,
     pub(crate) volume: Volume,
     pub(crate) process: Process,
     /// Asks the process to shut down cleanly.
@@ -39,19 +39,19 @@ pub(crate) enum Process {
 
 /// The changes that clients have made.
 #[derive(Default)]
-pub(crate) struct Load {
+pub(crate) struct Workload {
     pub(crate) is_idle: bool,
     pub(crate) acknowledged: BTreeSet<String>,
     proposed: u64,
 }
 
 /// Returns the config keys in an image.
-pub(crate) fn keys(image: &Image) -> BTreeSet<String> {
+pub(crate) fn config_keys(image: &Image) -> BTreeSet<String> {
     image.configs(&ConfigResource::DefaultBroker).iter().flat_map(|configs| configs.keys().cloned()).collect()
 }
 
 /// The main function of a simulated machine. Without a running process, the machine refuses connections.
-pub(crate) async fn run(machine: Rc<RefCell<Machine>>, load: Rc<RefCell<Load>>) -> turmoil::Result {
+pub(crate) async fn run(machine: Rc<RefCell<Machine>>, load: Rc<RefCell<Workload>>) -> turmoil::Result {
     if matches!(machine.borrow().process, Process::Starting) {
         let config = config(&machine.borrow());
         let exit = match Quorum::start(config).await {
@@ -63,7 +63,7 @@ pub(crate) async fn run(machine: Rc<RefCell<Machine>>, load: Rc<RefCell<Load>>) 
     pending().await
 }
 
-async fn serve(quorum: &Quorum, machine: &RefCell<Machine>, load: &RefCell<Load>) -> Process {
+async fn serve(quorum: &Quorum, machine: &RefCell<Machine>, load: &RefCell<Workload>) -> Process {
     machine.borrow_mut().process = Process::Ready(quorum.clone());
     let stop_requested = async {
         while !machine.borrow().is_stopping {
@@ -79,7 +79,7 @@ async fn serve(quorum: &Quorum, machine: &RefCell<Machine>, load: &RefCell<Load>
     Process::Off
 }
 
-async fn propose_forever(quorum: &Quorum, load: &RefCell<Load>) {
+async fn propose_forever(quorum: &Quorum, load: &RefCell<Workload>) {
     loop {
         sleep(PROPOSAL_INTERVAL).await;
         if load.borrow().is_idle {
@@ -96,20 +96,23 @@ async fn propose_forever(quorum: &Quorum, load: &RefCell<Load>) {
 }
 
 fn config(machine: &Machine) -> QuorumConfig {
-    let nodes =
-        machine.list.iter().map(|host| MemberAddress { node_id: None, host: host.clone(), port: PORT }).collect();
+    let nodes = machine
+        .voter_hosts
+        .iter()
+        .map(|host| MemberAddress { node_id: None, host: host.clone(), port: PORT })
+        .collect();
     let advertised = (machine.host.clone(), PORT);
     let members = MultiNodeConfig {
         sockets: Vec::new(),
         advertised,
-        nodes,
+        voters: nodes,
         secret: None,
-        peer_check: raft::PeerCheck::None,
+        peer_authn: raft::PeerAuthn::None,
         tls: None,
     };
     QuorumConfig {
         disk: Arc::new(machine.volume.clone()),
-        members: Some(members),
+        multi_node: Some(members),
         wait_reason: machine.wait_reason.clone(),
         snapshot_interval_entries: 40,
         ..QuorumConfig::new(DATA_DIR, machine.node_id)

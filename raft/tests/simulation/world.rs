@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use turmoil::Sim;
 
 use crate::disk::{Backup, Volume};
-use crate::node::{self, Load, Machine, Process, keys};
+use crate::node::{self, Machine, Process, Workload, config_keys};
 
 /// The machine on which copies of other nodes are started.
 pub(crate) const SPARE: usize = 0;
@@ -25,7 +25,7 @@ pub(crate) struct World {
     /// Indexes into `machines`, which are also node ids.
     pub(crate) voters: Vec<usize>,
     pub(crate) members: Vec<usize>,
-    pub(crate) load: Rc<RefCell<Load>>,
+    pub(crate) workload: Rc<RefCell<Workload>>,
     /// Backups from earlier in the cluster's history, by node.
     pub(crate) backups: BTreeMap<usize, Backup>,
     sim: Sim<'static>,
@@ -49,26 +49,26 @@ impl World {
             .tcp_capacity(4096)
             .ephemeral_ports(10_000..=65_535)
             .build();
-        let (load, mut machines) = (Rc::<RefCell<Load>>::default(), Vec::new());
+        let (workload, mut machines) = (Rc::<RefCell<Workload>>::default(), Vec::new());
         for index in 0..=voters + observers {
             let machine = Rc::new(RefCell::new(Machine {
                 node_id: index as i32,
                 host: format!("n{index}"),
-                list: (1..=voters).map(|voter| format!("n{voter}")).collect(),
+                voter_hosts: (1..=voters).map(|voter| format!("n{voter}")).collect(),
                 volume: Volume::new(random.u64(..)),
                 process: Process::Off,
                 is_stopping: false,
                 wait_reason: watch::Sender::new(None),
             }));
             machines.push(Rc::clone(&machine));
-            let load = Rc::clone(&load);
-            sim.host(format!("n{index}"), move || node::run(Rc::clone(&machine), Rc::clone(&load)));
+            let workload = Rc::clone(&workload);
+            sim.host(format!("n{index}"), move || node::run(Rc::clone(&machine), Rc::clone(&workload)));
         }
         World {
             random,
             voters: (1..=voters).collect(),
             members: (1..=voters + observers).collect(),
-            load,
+            workload,
             backups: BTreeMap::new(),
             sim,
             machines,
@@ -82,7 +82,7 @@ impl World {
         self.trace
     }
 
-    pub(crate) fn note(&mut self, event: &str) {
+    pub(crate) fn trace_event(&mut self, event: &str) {
         let line = format!("{:>8} ms: {event}", self.sim.elapsed().as_millis());
         if self.is_verbose {
             println!("{line}");
@@ -114,12 +114,12 @@ impl World {
     }
 
     pub(crate) fn start(&mut self, node: usize) {
-        self.note(&format!("start {node}"));
+        self.trace_event(&format!("start {node}"));
         self.replace_process(node, Process::Starting);
     }
 
     pub(crate) fn kill(&mut self, node: usize) {
-        self.note(&format!("kill {node}"));
+        self.trace_event(&format!("kill {node}"));
         self.replace_process(node, Process::Off);
     }
 
@@ -138,9 +138,9 @@ impl World {
 
     /// Simulates a power cut: the disk fails mid-operation, and the machine stops responding.
     pub(crate) fn cut_power(&mut self, node: usize) {
-        self.note(&format!("power cut of {node}"));
+        self.trace_event(&format!("power cut of {node}"));
         let disk = self.machine(node).volume.disk.clone();
-        disk.fail_after(self.random.u64(..8));
+        disk.fail_power_after(self.random.u64(..8));
         let delay_ms = self.random.u64(..300);
         self.run_ms(delay_ms);
         self.machine(node).process = Process::Off;
@@ -159,7 +159,7 @@ impl World {
 
     /// Delays all traffic of a node until [`World::heal`].
     pub(crate) fn isolate(&mut self, node: usize) {
-        self.note(&format!("isolate {node}"));
+        self.trace_event(&format!("isolate {node}"));
         self.members
             .iter()
             .filter(|other| **other != node)
@@ -168,7 +168,7 @@ impl World {
 
     /// The operator has accepted the loss of everything that is not in `image`.
     pub(crate) fn rewind_to(&mut self, image: &Image) {
-        self.load.borrow_mut().acknowledged = keys(image);
+        self.workload.borrow_mut().acknowledged = config_keys(image);
         self.images.clear();
         self.backups.clear();
     }
@@ -205,9 +205,9 @@ impl World {
 
     /// Requires that clients get a few changes acknowledged.
     pub(crate) fn expect_progress(&mut self, timeout_ms: u64) {
-        let target = self.load.borrow().acknowledged.len() + 5;
-        self.load.borrow_mut().is_idle = false;
-        if !self.run_until(timeout_ms, |world| world.load.borrow().acknowledged.len() >= target) {
+        let target = self.workload.borrow().acknowledged.len() + 5;
+        self.workload.borrow_mut().is_idle = false;
+        if !self.run_until(timeout_ms, |world| world.workload.borrow().acknowledged.len() >= target) {
             self.fail("the cluster makes no progress");
         }
     }
@@ -234,16 +234,16 @@ impl World {
             self.fail("the cluster does not heal");
         }
         self.expect_progress(HEAL_TIMEOUT_MS);
-        let acknowledged = self.load.borrow().acknowledged.clone();
+        let acknowledged = self.workload.borrow().acknowledged.clone();
         let has_all = |world: &World, node: usize| {
-            world.quorum(node).is_some_and(|quorum| keys(&quorum.image()).is_superset(&acknowledged))
+            world.quorum(node).is_some_and(|quorum| config_keys(&quorum.image()).is_superset(&acknowledged))
         };
         if !self.run_until(HEAL_TIMEOUT_MS, |world| {
             world.is_healed() && world.members.iter().all(|node| has_all(world, *node))
         }) {
             self.fail("an acknowledged change is lost");
         }
-        self.note(&format!("healed with {} changes", acknowledged.len()));
+        self.trace_event(&format!("healed with {} changes", acknowledged.len()));
     }
 
     fn is_healed(&mut self) -> bool {

@@ -17,7 +17,7 @@ use crate::submission::{Candidate, Submission};
 use crate::version::VersionId;
 
 /// Longer schemas are truncated in messages.
-const SHOWN_MAX_CHARS: usize = 10 * 1024;
+const MESSAGE_SCHEMA_MAX_CHARS: usize = 10 * 1024;
 /// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;
 const TYPE_MISMATCH_MESSAGE: &str = "Incompatible because of different schema type";
@@ -80,8 +80,8 @@ impl Registry {
             let properties = definition.metadata.as_ref().map(|metadata| &metadata.properties);
             config.group.as_ref().and_then(|group| properties?.get(group)).cloned()
         };
-        let wanted = group(&candidate.definition);
-        let compared = earlier.iter().rev().filter(|version| group(&version.definition) == wanted);
+        let candidate_group = group(&candidate.definition);
+        let compared = earlier.iter().rev().filter(|version| group(&version.definition) == candidate_group);
         let compared = compared.take(if level.is_transitive() { usize::MAX } else { 1 });
         if level != CompatibilityLevel::None {
             for version in compared {
@@ -126,7 +126,7 @@ impl Registry {
         // The old schema is included only if the last direction checked is one that failed.
         if !backward.is_empty() || !level.checks_backward() && !forward.is_empty() {
             messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
-            messages.push(match definition.text.char_indices().nth(SHOWN_MAX_CHARS) {
+            messages.push(match definition.text.char_indices().nth(MESSAGE_SCHEMA_MAX_CHARS) {
                 None => format!("{{oldSchema: '{}'}}", definition.text),
                 Some((end, _)) => format!("{{oldSchema: <truncated> '{}...'}}", &definition.text[..end]),
             });
@@ -154,13 +154,13 @@ fn format_difference(kind: SchemaKind, difference: &Difference, [reader, writer]
 }
 
 fn reserved_field_violations(new: &Definition, old: Option<&Definition>) -> Vec<String> {
-    let kept: BTreeSet<&str> = reserved_names(new).collect();
-    let removed = old.into_iter().flat_map(reserved_names).filter(|name| !kept.contains(name));
+    let reserved: BTreeSet<&str> = reserved_names(new).collect();
+    let removed = old.into_iter().flat_map(reserved_names).filter(|name| !reserved.contains(name));
     let removed = removed.map(|name| {
         let suffix = "removed from its metadata which is present in the old schema's metadata.";
         format!("The new schema has reserved field {name} {suffix}")
     });
-    let fields = if kept.is_empty() { BTreeSet::new() } else { top_level_fields(new) };
+    let fields = if reserved.is_empty() { BTreeSet::new() } else { top_level_fields(new) };
     let used = reserved_names(new).filter(|name| fields.contains(*name));
     let used = used.map(|name| format!("The new schema has field that conflicts with the reserved field {name}."));
     removed.chain(used).take(DIFFERENCES_MAX).collect()
@@ -185,8 +185,8 @@ fn top_level_fields(definition: &Definition) -> BTreeSet<String> {
             let is_message = |line: &str| {
                 ["message ", "export message ", "local message "].iter().any(|start| line.starts_with(start))
             };
-            let format_difference = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
-            let lines = format_difference.take_while(|line| *line != "}");
+            let message_lines = definition.text.lines().skip_while(|line| !is_message(line)).skip(1);
+            let lines = message_lines.take_while(|line| *line != "}");
             let fields = lines.filter(|line| !line.starts_with("   ") && !line.starts_with("  option "));
             fields.filter_map(|line| line.split_once(" = ")?.0.rsplit(' ').next()).map(str::to_owned).collect()
         }

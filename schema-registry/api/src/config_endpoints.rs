@@ -7,7 +7,7 @@ use crate::json::{Fields, ObjectBuilder};
 use crate::query::Query;
 use crate::records::{self, Key};
 use crate::subject::{GLOBAL_SCOPE, QualifiedName, is_valid};
-use crate::submission::{check_attachments, parse_body};
+use crate::submission::{check_metadata_and_rules_size, parse_body};
 use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
 
@@ -25,7 +25,7 @@ impl Registry {
         let body = parse_body(request.body)?;
         let fields = Fields::from_value(&body, "the body")?;
         let update = Config::read(fields, "compatibility")?;
-        check_attachments(update.heap_bytes())?;
+        check_metadata_and_rules_size(update.heap_bytes())?;
         [&update.default_rules, &update.override_rules].into_iter().flatten().try_for_each(|rules| rules.check())?;
         if !is_valid(scope, true) {
             return Err(Error::invalid_subject(scope));
@@ -96,11 +96,13 @@ impl Registry {
         };
         let mut plan = WritePlan::default();
         let context = QualifiedName::parse(scope);
-        let is_below = |name: &QualifiedName<'_>| {
+        let is_in_context = |name: &QualifiedName<'_>| {
             is_recursive && context.subject.is_empty() && name.context == context.context && !name.subject.is_empty()
         };
-        for below in self.store.modes().filter(|other| *other == scope || is_below(&QualifiedName::parse(other))) {
-            plan.delete(&self.store, &Key::Mode { scope: below.to_owned() });
+        for mode_scope in
+            self.store.modes().filter(|other| *other == scope || is_in_context(&QualifiedName::parse(other)))
+        {
+            plan.delete(&self.store, &Key::Mode { scope: mode_scope.to_owned() });
         }
         Ok(plan.into_outcome(&self.store, response))
     }

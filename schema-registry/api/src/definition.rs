@@ -58,7 +58,7 @@ impl SchemaType {
     }
 
     /// Returns the error for text that is not a valid schema of this type.
-    pub(crate) fn invalid(&self, error: &SchemaError) -> Error {
+    pub(crate) fn invalid_schema_error(&self, error: &SchemaError) -> Error {
         match self {
             SchemaType::Supported(kind) => {
                 Error::invalid_schema(&format!("Invalid schema of type {}, details: {error}", kind.name()))

@@ -124,12 +124,12 @@ impl Registry {
     /// Permanently removes the soft-deleted versions of a scope, so that imported schemas can keep their IDs and
     /// version numbers.
     pub(crate) fn purge_soft_deleted(&self, scope: &str, plan: &mut WritePlan) -> Result<(), Error> {
-        let everything = if scope.is_empty() { crate::subject::GLOBAL_SCOPE } else { scope };
-        if self.store.has_subject(everything, false) {
+        let effective_scope = if scope.is_empty() { crate::subject::GLOBAL_SCOPE } else { scope };
+        if self.store.has_subject(effective_scope, false) {
             return Err(Error::not_permitted("Cannot import since found existing subjects".to_owned()));
         }
         let mut deleted = BTreeSet::new();
-        for (subject, versions) in self.store.subjects_within(everything) {
+        for (subject, versions) in self.store.subjects_within(effective_scope) {
             for version in versions {
                 if self.store.referrers(subject, version.number, true).next().is_some() {
                     return Err(Error::referenced(subject, version.number));

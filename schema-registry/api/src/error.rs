@@ -138,7 +138,7 @@ impl Error {
         Error::new(42209, "Register operation failed because schema is too large".to_owned())
     }
 
-    pub(crate) fn attachments_too_large(max_bytes: usize) -> Error {
+    pub(crate) fn metadata_and_rules_too_large(max_bytes: usize) -> Error {
         Error::new(
             42209,
             format!("The metadata and rules are too large: they take more than {max_bytes} bytes of memory"),

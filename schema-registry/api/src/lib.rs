@@ -183,9 +183,9 @@ impl Registry {
             Ok((outcome, media_type))
         });
         match outcome {
-            Ok((Outcome::Respond(dispatch), media_type)) => Outcome::Respond(dispatch.with_media_type(media_type)),
-            Ok((Outcome::Write { records, response: dispatch }, media_type)) => {
-                Outcome::Write { records, response: dispatch.with_media_type(media_type) }
+            Ok((Outcome::Respond(response), media_type)) => Outcome::Respond(response.with_media_type(media_type)),
+            Ok((Outcome::Write { records, response }, media_type)) => {
+                Outcome::Write { records, response: response.with_media_type(media_type) }
             }
             Ok((Outcome::ForwardToLeader, _)) => Outcome::ForwardToLeader,
             Err(error) => {
@@ -264,8 +264,8 @@ impl Registry {
                 None => return self.schema_in_other_context(Guid(guid)),
             },
         };
-        let holder = self.store.id_users("", id).next()?;
-        self.schemas.schema(&self.store, holder.subject, holder.definition).ok()
+        let user = self.store.id_users("", id).next()?;
+        self.schemas.schema(&self.store, user.subject, user.definition).ok()
     }
 
     fn schema_in_other_context(&self, guid: Guid) -> Option<Arc<Schema>> {

@@ -27,9 +27,9 @@ impl Registry {
     }
 
     /// `GET /subjects`
-    pub(crate) fn list_subjects(&self, call: &ParsedRequest, request: &Request<'_>) -> Result<Response, Error> {
-        let query = &call.query;
-        let prefix = call.prefix.as_deref().unwrap_or(WILDCARD_CONTEXT);
+    pub(crate) fn list_subjects(&self, parsed: &ParsedRequest, request: &Request<'_>) -> Result<Response, Error> {
+        let query = &parsed.query;
+        let prefix = parsed.subject_prefix.as_deref().unwrap_or(WILDCARD_CONTEXT);
         let (with_deleted, deleted_only) = (query.is_true("deleted"), query.is_true("deletedOnly"));
         let is_shown = |versions: &[Version]| {
             let is_live = versions.iter().any(Version::is_live);
@@ -60,12 +60,12 @@ impl Registry {
     /// `GET /schemas`
     pub(crate) fn list_schemas(
         &self,
-        call: &ParsedRequest,
+        parsed: &ParsedRequest,
         request: &Request<'_>,
         max_bytes: usize,
     ) -> Result<Response, Error> {
-        let query = &call.query;
-        let prefix = call.prefix.as_deref().unwrap_or_default();
+        let query = &parsed.query;
+        let prefix = parsed.subject_prefix.as_deref().unwrap_or_default();
         let aliases = if query.is_true("aliases") { self.aliases(prefix) } else { BTreeMap::new() };
         let (with_deleted, latest_only) = (query.is_true("deleted"), query.is_true("latestOnly"));
         let rule_type = query.get("ruleType").filter(|rule_type| !rule_type.is_empty());

@@ -39,11 +39,11 @@ impl Registry {
         let submission = Submission::read(request.body)?;
         let normalize = query.is_true("normalize") || self.effective_config(subject).normalize == Some(true);
         let with_deleted = query.is_true("deleted");
-        let lookup = LookupOptions { with_deleted, ..LookupOptions::live(normalize) };
-        let mut found = self.find_or_inherit(subject, &submission, lookup)?;
+        let options = LookupOptions { with_deleted, ..LookupOptions::live(normalize) };
+        let mut found = self.find_or_inherit(subject, &submission, options)?;
         if found.is_none() && normalize {
             // The schema may have been registered without normalization.
-            found = self.find_or_inherit(subject, &submission, LookupOptions { normalize_stored: true, ..lookup })?;
+            found = self.find_or_inherit(subject, &submission, LookupOptions { normalize_stored: true, ..options })?;
         }
         if found.is_none() && QualifiedName::parse(subject).is_in_default_context() {
             found = self.store.named_contexts().find_map(|context| {
@@ -51,40 +51,40 @@ impl Registry {
                 if self.store.versions(&qualified).is_empty() {
                     return None;
                 }
-                let found = self.find_or_inherit(&qualified, &submission, lookup).ok().flatten();
+                let found = self.find_or_inherit(&qualified, &submission, options).ok().flatten();
                 found.filter(|found| request.is_visible(&found.subject))
             });
         }
         match found {
             Some(found) => self.version_response(&found, request, query.format()),
-            None if self.store.has_subject(subject, lookup.with_deleted) => Err(Error::schema_not_found()),
+            None if self.store.has_subject(subject, options.with_deleted) => Err(Error::schema_not_found()),
             None => Err(Error::subject_not_found(subject)),
         }
     }
 
-    /// Like `find`, but retries with the metadata and rules that the schema would inherit on registration.
+    /// Like `find_matching_version`, but retries with the metadata and rules that the schema would inherit on registration.
     fn find_or_inherit(
         &self,
         subject: &str,
         submission: &Submission,
-        lookup: LookupOptions,
+        options: LookupOptions,
     ) -> Result<Option<VersionView>, Error> {
-        let found = self.find(subject, submission, lookup)?;
+        let found = self.find_matching_version(subject, submission, options)?;
         let Some(latest) = self.store.latest(subject).filter(|_| found.is_none()) else { return Ok(found) };
         let mut inheriting = submission.clone();
-        self.inherit(subject, &mut inheriting, Some(latest), None);
+        self.inherit_metadata_and_rules(subject, &mut inheriting, Some(latest), None);
         if inheriting.metadata == submission.metadata && inheriting.rules == submission.rules {
             return Ok(None);
         }
-        self.find(subject, &inheriting, lookup)
+        self.find_matching_version(subject, &inheriting, options)
     }
 
     /// Returns the version of the subject that matches the submission.
-    pub(crate) fn find(
+    pub(crate) fn find_matching_version(
         &self,
         subject: &str,
         submission: &Submission,
-        lookup: LookupOptions,
+        options: LookupOptions,
     ) -> Result<Option<VersionView>, Error> {
         if !submission.has_text() {
             return Ok(None);
@@ -92,34 +92,34 @@ impl Registry {
         let Submission { schema_type, text, references, metadata, rules, .. } = submission.clone();
         // Fast path: clients usually send exactly the stored text, which needs no parsing.
         let as_sent = Arc::new(Definition::new(schema_type, text, references, metadata, rules));
-        if !lookup.latest_only
-            && !lookup.normalize
-            && let Some(found) = self.find_guid(subject, &as_sent, lookup.with_deleted)
+        if !options.latest_only
+            && !options.normalize
+            && let Some(found) = self.find_by_guid(subject, &as_sent, options.with_deleted)
         {
             return Ok(Some(found));
         }
-        let candidate = self.parse_candidate(subject, submission, Strictness::Stored, lookup.normalize)?;
+        let candidate = self.parse_candidate(subject, submission, Strictness::Stored, options.normalize)?;
         let definition = Arc::new(candidate.definition.clone());
-        if !lookup.latest_only
-            && let Some(found) = self.find_guid(subject, &definition, lookup.with_deleted)
+        if !options.latest_only
+            && let Some(found) = self.find_by_guid(subject, &definition, options.with_deleted)
         {
             return Ok(Some(found));
         }
         let versions = self.store.versions(subject).iter().rev();
-        let mut versions = versions.filter(|version| version.is_live() || lookup.with_deleted);
-        let same = |version: &&Version| self.is_equivalent(subject, &candidate, version, lookup);
-        let version = if lookup.latest_only { versions.next().filter(same) } else { versions.find(same) };
+        let mut versions = versions.filter(|version| version.is_live() || options.with_deleted);
+        let same = |version: &&Version| self.is_equivalent(subject, &candidate, version, options);
+        let version = if options.latest_only { versions.next().filter(same) } else { versions.find(same) };
         Ok(version.map(|version| VersionView::stored(subject, version)))
     }
 
-    fn find_guid(&self, subject: &str, definition: &Arc<Definition>, with_deleted: bool) -> Option<VersionView> {
-        let (version, id) = self.version_with(subject, definition.guid, with_deleted)?;
+    fn find_by_guid(&self, subject: &str, definition: &Arc<Definition>, with_deleted: bool) -> Option<VersionView> {
+        let (version, id) = self.version_and_id_for_guid(subject, definition.guid, with_deleted)?;
         let (subject, definition) = (subject.to_owned(), Arc::clone(definition));
         Some(VersionView { subject, version, id, definition, record: None, tags: Vec::new() })
     }
 
     /// Returns the version number and ID under which the subject has exactly this schema.
-    pub(crate) fn version_with(&self, subject: &str, guid: Guid, with_deleted: bool) -> Option<(u32, u32)> {
+    pub(crate) fn version_and_id_for_guid(&self, subject: &str, guid: Guid, with_deleted: bool) -> Option<(u32, u32)> {
         let id = self.store.id_of(subject, guid)?;
         let mut versions = self.store.versions(subject).iter().rev().filter(|version| version.id == id);
         versions.find(|version| version.is_live() || with_deleted).map(|version| (version.number, id))
@@ -131,7 +131,7 @@ impl Registry {
         subject: &str,
         candidate: &Candidate,
         version: &Version,
-        lookup: LookupOptions,
+        options: LookupOptions,
     ) -> bool {
         let (new, old) = (&candidate.definition, &*version.definition);
         if new.schema_type != old.schema_type
@@ -144,7 +144,7 @@ impl Registry {
             new.references.len() == old.references.len()
                 && new.references.iter().all(|reference| old.references.contains(reference))
         };
-        let has_same_references = new.references == old.references || lookup.normalize_stored && in_any_order();
+        let has_same_references = new.references == old.references || options.normalize_stored && in_any_order();
         // Avro clients send schemas with all referenced types inlined.
         let is_resolved = new.references.is_empty() && !old.references.is_empty();
         if !has_same_references && !is_resolved {
@@ -159,7 +159,7 @@ impl Registry {
         // Avro attributes may be in any order, which does not change the length. Other registries store JSON with
         // spaces.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
-        if !(may_differ || is_avro && lookup.normalize || lookup.normalize_stored || version.is_from_karapace) {
+        if !(may_differ || is_avro && options.normalize || options.normalize_stored || version.is_from_karapace) {
             return false;
         }
         if is_resolved {
@@ -185,7 +185,7 @@ impl Registry {
 
     /// Adds the metadata and rules that a schema inherits from the latest version and from the config. `version` is
     /// the number that the schema will be registered under.
-    pub(crate) fn inherit(
+    pub(crate) fn inherit_metadata_and_rules(
         &self,
         subject: &str,
         submission: &mut Submission,

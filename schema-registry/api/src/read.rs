@@ -53,7 +53,7 @@ impl Registry {
         let wanted = VersionId::parse(version)?;
         let with_deleted = part == Subresource::ReferencedBy || query.is_true("deleted");
         let (subject, version) = self.find_version_in_any_context(subject, wanted, with_deleted, request)?;
-        let found = VersionView::stored(&subject, version);
+        let view = VersionView::stored(&subject, version);
         match part {
             Subresource::ReferencedBy => {
                 let referrers = self.store.referrers(&subject, version.number, query.is_true("deleted"));
@@ -64,9 +64,9 @@ impl Registry {
                 let ids = query.page(SCHEMAS_MAX)?.apply(ids.into_iter().map(|(_, id)| id));
                 Ok(Response::json(list(ids)))
             }
-            Subresource::Text => Ok(Response::json(self.formatted(&found, query.format())?)),
+            Subresource::Text => Ok(Response::json(self.formatted(&view, query.format())?)),
             _ => self.version_response(
-                &with_qualified_references(self.find_tags(found, query)?, query),
+                &with_qualified_references(self.find_tags(view, query)?, query),
                 request,
                 query.format(),
             ),
@@ -107,8 +107,8 @@ impl Registry {
     }
 
     /// The `subject` parameter of a lookup by ID, with aliases resolved.
-    pub(crate) fn id_subject(&self, call: &ParsedRequest) -> String {
-        self.resolve_alias(&normalized(&call.id_subject))
+    pub(crate) fn id_subject(&self, parsed: &ParsedRequest) -> String {
+        self.resolve_alias(&normalized(&parsed.id_subject))
     }
 
     /// `GET /schemas/ids/{id}` and its subresources.
@@ -116,11 +116,11 @@ impl Registry {
         &self,
         id: i32,
         part: Subresource,
-        call: &ParsedRequest,
+        parsed: &ParsedRequest,
         request: &Request<'_>,
     ) -> Result<Response, Error> {
-        let query = &call.query;
-        let found = self.version_for_id(id, &self.id_subject(call));
+        let query = &parsed.query;
+        let found = self.version_for_id(id, &self.id_subject(parsed));
         match part {
             Subresource::Subjects | Subresource::Versions => {
                 let found = found.ok_or_else(Error::schema_not_found)?;
@@ -143,14 +143,14 @@ impl Registry {
     /// Lists the subjects that use the schema, each with its newest such version.
     fn get_id_users(
         &self,
-        found: &VersionView,
+        view: &VersionView,
         part: Subresource,
         query: &Query,
         request: &Request<'_>,
     ) -> Result<Response, Error> {
         let with_deleted = query.is_true("deleted");
         let mut subjects: Vec<(&str, u32)> = Vec::new();
-        for user in self.store.id_users(&found.subject, found.id) {
+        for user in self.store.id_users(&view.subject, view.id) {
             let version = self.store.version(user.subject, user.version);
             let is_shown = version.is_some_and(|version| with_deleted || version.is_live());
             if !is_shown || !request.is_visible(user.subject) {
@@ -233,17 +233,17 @@ impl Registry {
 pub(crate) const SCHEMAS_MAX: usize = 1000;
 
 /// Qualifies the references with their context if the request has `referenceFormat=qualified`.
-fn with_qualified_references(mut found: VersionView, query: &Query) -> VersionView {
+fn with_qualified_references(mut view: VersionView, query: &Query) -> VersionView {
     let is_wanted = query.get("referenceFormat") == Some("qualified")
-        && !QualifiedName::parse(&found.subject).is_in_default_context();
-    if is_wanted && !found.definition.references.is_empty() {
-        let Definition { schema_type, text, references, metadata, rules, .. } = (*found.definition).clone();
+        && !QualifiedName::parse(&view.subject).is_in_default_context();
+    if is_wanted && !view.definition.references.is_empty() {
+        let Definition { schema_type, text, references, metadata, rules, .. } = (*view.definition).clone();
         let references = references.into_iter().map(|reference| Reference {
-            subject: qualify_relative_to(&found.subject, &reference.subject),
+            subject: qualify_relative_to(&view.subject, &reference.subject),
             ..reference
         });
         let (metadata, rules) = (metadata.map(|metadata| *metadata), rules.map(|rules| *rules));
-        found.definition = Definition::new(schema_type, text.into(), references.collect(), metadata, rules).into();
+        view.definition = Definition::new(schema_type, text.into(), references.collect(), metadata, rules).into();
     }
-    found
+    view
 }

@@ -76,7 +76,7 @@ impl Registry {
     ) -> Result<Option<VersionView>, Error> {
         let latest_only = submission.version == -1;
         let lookup = LookupOptions { latest_only, ..LookupOptions::live(normalize) };
-        let Some(found) = self.find(subject, submission, lookup)? else { return Ok(None) };
+        let Some(found) = self.find_matching_version(subject, submission, lookup)? else { return Ok(None) };
         let has_id = submission.id == Some(found.id);
         if submission.version == 0 || latest_only {
             return Ok(Some(found).filter(|_| submission.id.is_none() || has_id));
@@ -121,7 +121,7 @@ impl Registry {
         let is_checked = submission.id.is_none() && config.validate_new_schemas != Some(false);
         let strictness = if is_checked { Strictness::New } else { Strictness::Stored };
         let candidate = self.parse_candidate(subject, &submission, strictness, normalize)?;
-        let found = |version, id| VersionView {
+        let version_view = |version, id| VersionView {
             subject: subject.to_owned(),
             version,
             id,
@@ -133,9 +133,9 @@ impl Registry {
         if let Some(known) =
             self.store.id_of(subject, candidate.definition.guid).filter(|known| id.is_none_or(|id| id == *known))
         {
-            let version = self.version_with(subject, candidate.definition.guid, false);
+            let version = self.version_and_id_for_guid(subject, candidate.definition.guid, false);
             if let Some((version, id)) = version.filter(|_| submission.version == 0) {
-                return Ok((found(version, id), WritePlan::default()));
+                return Ok((version_view(version, id), WritePlan::default()));
             }
             id = Some(known);
         }
@@ -145,7 +145,7 @@ impl Registry {
             if let Some(same) =
                 live.find(|version| self.is_equivalent(subject, &candidate, version, LookupOptions::live(normalize)))
             {
-                return Ok((found(same.number, same.id), WritePlan::default()));
+                return Ok((version_view(same.number, same.id), WritePlan::default()));
             }
         }
         if *candidate.definition.text != *submission.text {
@@ -163,12 +163,12 @@ impl Registry {
             return Err(Error::not_permitted(format!("Subject {subject} has reached the maximum version number")));
         }
         let is_new_id = id.is_none();
-        let id = self.id_for(subject, id, &candidate.definition)?;
+        let id = self.assign_id(subject, id, &candidate.definition)?;
         let mut plan = self.plan_version(subject, version, id, &candidate.definition)?;
         if is_new_id {
-            self.plan_ids(subject, id, &candidate.definition, &mut plan);
+            self.plan_id_record(subject, id, &candidate.definition, &mut plan);
         }
-        Ok((found(version, id), plan))
+        Ok((version_view(version, id), plan))
     }
 
     fn check_compatible(&self, subject: &str, config: &Config, candidate: &Candidate) -> Result<(), Error> {
@@ -178,7 +178,7 @@ impl Registry {
     }
 
     /// Updates the context's ID record if assigning `id` changes more than the highest ID.
-    fn plan_ids(&self, subject: &str, id: u32, definition: &Definition, plan: &mut WritePlan) {
+    fn plan_id_record(&self, subject: &str, id: u32, definition: &Definition, plan: &mut WritePlan) {
         let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
         let is_protobuf = definition.schema_type == SchemaType::Supported(SchemaKind::Protobuf);
         let after = IdRecord {
@@ -203,12 +203,12 @@ impl Registry {
         if let Some(latest) = latest.filter(|_| submission.propagates_tags) {
             self.propagate_tags(subject, submission, latest)?;
         }
-        self.inherit(subject, submission, latest, Some(next_version));
+        self.inherit_metadata_and_rules(subject, submission, latest, Some(next_version));
         Ok(())
     }
 
     /// Returns the requested ID if no other schema has it, or a new ID if none was requested.
-    fn id_for(&self, subject: &str, id: Option<u32>, definition: &Definition) -> Result<u32, Error> {
+    fn assign_id(&self, subject: &str, id: Option<u32>, definition: &Definition) -> Result<u32, Error> {
         let context = self.store.context(subject);
         let Some(id) = id else {
             let next = context.map_or(Some(1), Context::next_id);

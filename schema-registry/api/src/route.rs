@@ -133,7 +133,7 @@ pub(crate) struct ParsedRequest {
     /// The context-qualified `subject` parameter of a lookup by ID. Empty if absent.
     pub(crate) id_subject: String,
     /// The subject prefix of a list request. `None` if the request names neither a prefix nor a context.
-    pub(crate) prefix: Option<String>,
+    pub(crate) subject_prefix: Option<String>,
 }
 
 impl ParsedRequest {
@@ -172,11 +172,11 @@ impl ParsedRequest {
             }
         };
         let id_subject = in_context(query.get("subject").unwrap_or_default());
-        let prefix = match (query.get("subjectPrefix"), &scope) {
+        let subject_prefix = match (query.get("subjectPrefix"), &scope) {
             (None, None) => None,
-            (prefix, _) => Some(in_context(prefix.unwrap_or_default())),
+            (subject_prefix, _) => Some(in_context(subject_prefix.unwrap_or_default())),
         };
-        Ok(ParsedRequest { route, query, id_subject, prefix })
+        Ok(ParsedRequest { route, query, id_subject, subject_prefix })
     }
 }
 

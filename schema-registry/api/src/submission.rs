@@ -19,7 +19,7 @@ use crate::tag_changes::TagChanges;
 /// rule adds a few.
 const BODY_VALUES_MAX: usize = 40_000;
 /// The memory limit for the metadata and rules in one request.
-const ATTACHMENTS_MAX_BYTES: usize = 2 << 20;
+const METADATA_AND_RULES_MAX_BYTES: usize = 2 << 20;
 
 /// A parsed request body.
 #[derive(Clone, Debug)]
@@ -61,8 +61,12 @@ fn count_values(value: &Value) -> usize {
 }
 
 /// Rejects oversized metadata and rules, because handling a request copies them several times.
-pub(crate) fn check_attachments(bytes: usize) -> Result<(), Error> {
-    if bytes > ATTACHMENTS_MAX_BYTES { Err(Error::attachments_too_large(ATTACHMENTS_MAX_BYTES)) } else { Ok(()) }
+pub(crate) fn check_metadata_and_rules_size(bytes: usize) -> Result<(), Error> {
+    if bytes > METADATA_AND_RULES_MAX_BYTES {
+        Err(Error::metadata_and_rules_too_large(METADATA_AND_RULES_MAX_BYTES))
+    } else {
+        Ok(())
+    }
 }
 
 impl Submission {
@@ -88,13 +92,13 @@ impl Submission {
             tags,
             propagates_tags: fields.flag("propagateSchemaTags")? == Some(true),
         };
-        submission.check_attachments()?;
+        submission.check_metadata_and_rules_size()?;
         Ok(submission)
     }
 
-    pub(crate) fn check_attachments(&self) -> Result<(), Error> {
+    pub(crate) fn check_metadata_and_rules_size(&self) -> Result<(), Error> {
         let metadata = self.metadata.as_ref().map_or(0, Metadata::heap_bytes);
-        check_attachments(metadata + self.rules.as_ref().map_or(0, RuleSet::heap_bytes))
+        check_metadata_and_rules_size(metadata + self.rules.as_ref().map_or(0, RuleSet::heap_bytes))
     }
 
     /// Whether tag changes make the registered text differ from the submitted one.
@@ -125,7 +129,7 @@ impl Registry {
         normalize: bool,
     ) -> Result<Candidate, Error> {
         let Submission { schema_type, references, text, .. } = submission;
-        let invalid = |error| schema_type.invalid(&error);
+        let invalid = |error| schema_type.invalid_schema_error(&error);
         if !submission.has_text() {
             return Err(Error::invalid_schema("Empty schema"));
         }
@@ -156,7 +160,7 @@ impl Registry {
             return Err(Error::invalid_schema("Empty schema"));
         }
         // The stored text must also be within the parser's size limit.
-        check_size(&text, &imports).map_err(|error| schema_type.invalid(&error))?;
+        check_size(&text, &imports).map_err(|error| schema_type.invalid_schema_error(&error))?;
         if self.effective_config(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
             return Err(Error::invalid_schema("Invalid schema, details: #: Field names cannot start with $$ prefix"));
         }
@@ -178,7 +182,9 @@ impl Registry {
         imports(&self.store, subject, references, Strictness::Stored)
             .and_then(|imports| parse(schema_type, text, &imports, Strictness::Stored))
             .map(drop)
-            .map_err(|error| schema_type.invalid(&SchemaError(format!("its canonical form cannot be parsed: {error}"))))
+            .map_err(|error| {
+                schema_type.invalid_schema_error(&SchemaError(format!("its canonical form cannot be parsed: {error}")))
+            })
     }
 }
 

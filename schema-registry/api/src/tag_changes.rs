@@ -14,9 +14,9 @@ pub(crate) struct TagChanges {
 }
 
 impl TagChanges {
-    pub(crate) fn read(fields: Fields<'_>, added: &str, removed: &str) -> Result<TagChanges, Error> {
+    pub(crate) fn read(fields: Fields<'_>, add_key: &str, remove_key: &str) -> Result<TagChanges, Error> {
         let read = |name| fields.list(name)?.iter().map(read_tagged).collect::<Result<_, _>>();
-        Ok(TagChanges { add: read(added)?, remove: read(removed)? })
+        Ok(TagChanges { add: read(add_key)?, remove: read(remove_key)? })
     }
 
     pub(crate) fn is_empty(&self) -> bool {

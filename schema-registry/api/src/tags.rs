@@ -19,7 +19,7 @@ use crate::version::VersionId;
 use crate::version_response::VersionView;
 use crate::{Outcome, Registry};
 
-fn json(tagged: &TaggedEntity) -> String {
+fn tagged_entity_json(tagged: &TaggedEntity) -> String {
     let entity =
         ObjectBuilder::new().text("entityPath", &tagged.path).text("entityType", tagged.entity.name()).finish();
     ObjectBuilder::new()
@@ -42,9 +42,9 @@ impl Registry {
         let Submission { schema_type, references, text, .. } = submission;
         let schema = imports(&self.store, subject, references, Strictness::Stored)
             .and_then(|imports| parse(schema_type, text, &imports, Strictness::Stored))
-            .map_err(|reason| schema_type.invalid(&reason))?;
+            .map_err(|error| schema_type.invalid_schema_error(&error))?;
         let changed = schema.text_with_tags(&changes.add, &changes.remove);
-        *text = changed.map_err(|SchemaError(reason)| Error::invalid_schema(&reason))?;
+        *text = changed.map_err(|SchemaError(error)| Error::invalid_schema(&error))?;
         Ok(())
     }
 
@@ -63,17 +63,17 @@ impl Registry {
     }
 
     /// Adds the entities that have a tag listed in `findTags` to the response. `*` matches any tag.
-    pub(crate) fn find_tags(&self, mut found: VersionView, query: &Query) -> Result<VersionView, Error> {
+    pub(crate) fn find_tags(&self, mut view: VersionView, query: &Query) -> Result<VersionView, Error> {
         if query.get("findTags").is_none() {
-            return Ok(found);
+            return Ok(view);
         }
         let wanted: BTreeSet<&str> = query.all("findTags").collect();
         let is_wanted = |tag: &String| wanted.contains("*") || wanted.contains(tag.as_str());
-        let schema = self.schemas.schema(&self.store, &found.subject, &found.definition);
+        let schema = self.schemas.schema(&self.store, &view.subject, &view.definition);
         let tags =
             schema.and_then(|schema| schema.tags()).map_err(|SchemaError(reason)| Error::invalid_schema(&reason))?;
-        found.tags = tags.iter().filter(|tagged| tagged.tags.iter().any(is_wanted)).map(json).collect();
-        Ok(found)
+        view.tags = tags.iter().filter(|tagged| tagged.tags.iter().any(is_wanted)).map(tagged_entity_json).collect();
+        Ok(view)
     }
 
     /// `POST /subjects/{subject}/versions/{version}/tags`: registers a copy of a version with changed tags.
@@ -99,7 +99,7 @@ impl Registry {
             tags: TagChanges::default(),
             propagates_tags: false,
         };
-        submission.check_attachments()?;
+        submission.check_metadata_and_rules_size()?;
         self.change_tags(subject, &mut submission, &changes)?;
         let (found, plan) = self.register_new(subject, submission, RegisterOptions::default())?;
         Ok(plan.into_outcome(&self.store, Response::json(found.registration_json(&found.definition.text, request))))

@@ -11,7 +11,7 @@ static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with
 
 const MIB: usize = 1 << 20;
 
-fn empty() -> Registry {
+fn empty_registry() -> Registry {
     Registry::new(Settings { cluster_id: String::new(), compatibility: CompatibilityLevel::Backward })
 }
 
@@ -47,7 +47,7 @@ fn body(kind: &str, schema: &str, more: &str) -> String {
     format!(r#"{{"schemaType":"{kind}","schema":{}{more}}}"#, Quoted(schema))
 }
 
-fn titled(at: usize, more: &str) -> String {
+fn titled_schema_body(at: usize, more: &str) -> String {
     body("JSON", &format!(r#"{{"title":"{at}"}}"#), more)
 }
 
@@ -64,19 +64,19 @@ fn rules(count: usize) -> String {
 
 /// The requests that add one of each kind of state.
 const WRITES: [fn(usize) -> (String, String); 8] = [
-    |at| (format!("POST /subjects/s{at}/versions"), titled(at, "")),
-    |at| (format!("POST /subjects/s{at}/versions"), titled(0, "")),
-    |at| ("POST /subjects/s/versions?force=true".to_owned(), titled(at, "")),
-    |at| (format!("POST /subjects/:.c{at}:s/versions"), titled(0, "")),
+    |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(at, "")),
+    |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(0, "")),
+    |at| ("POST /subjects/s/versions?force=true".to_owned(), titled_schema_body(at, "")),
+    |at| (format!("POST /subjects/:.c{at}:s/versions"), titled_schema_body(0, "")),
     |at| {
         (
             format!("POST /subjects/s{at}/versions"),
-            titled(at, &format!(r#","metadata":{},"ruleSet":{}"#, metadata(at % 30), rules(at % 7))),
+            titled_schema_body(at, &format!(r#","metadata":{},"ruleSet":{}"#, metadata(at % 30), rules(at % 7))),
         )
     },
     |at| {
         let reference = format!(r#","references":[{{"name":"a","subject":"s{}","version":1}}]"#, at / 2);
-        (format!("POST /subjects/s{at}/versions"), titled(at, if at == 0 { "" } else { &reference }))
+        (format!("POST /subjects/s{at}/versions"), titled_schema_body(at, if at == 0 { "" } else { &reference }))
     },
     |at| {
         (
@@ -91,7 +91,7 @@ const WRITES: [fn(usize) -> (String, String); 8] = [
 fn memory_estimate_is_a_close_upper_bound() {
     for (kind, write) in WRITES.iter().enumerate() {
         for (count, deleted) in [(1, 0), (900, 0), (900, 700)] {
-            let mut registry = empty();
+            let mut registry = empty_registry();
             for (line, body) in (0..count).map(write) {
                 send(&mut registry, &line, &body);
             }
@@ -115,7 +115,7 @@ fn memory_estimate_is_a_close_upper_bound() {
 #[test]
 fn no_write_exceeds_the_available_memory() {
     for write in WRITES {
-        let (mut registry, share_bytes) = (empty(), 100_000);
+        let (mut registry, share_bytes) = (empty_registry(), 100_000);
         let rejection = (0..5000).map(write).find_map(|(line, body)| {
             let limits = MemoryLimits { growth_bytes: share_bytes - registry.retained_bytes(), ..MemoryLimits::NONE };
             Some(send_with_limits(&mut registry, &line, &body, limits)).filter(|response| response.status != 200)
@@ -128,17 +128,20 @@ fn no_write_exceeds_the_available_memory() {
 
 #[test]
 fn full_registry_still_serves_lookups_updates_and_deletes() {
-    let mut registry = empty();
-    send(&mut registry, "POST /subjects/first/versions", &titled(0, ""));
+    let mut registry = empty_registry();
+    send(&mut registry, "POST /subjects/first/versions", &titled_schema_body(0, ""));
     let before = registry.retained_bytes();
-    send(&mut registry, "POST /subjects/s/versions", &titled(1, ""));
+    send(&mut registry, "POST /subjects/s/versions", &titled_schema_body(1, ""));
     send(&mut registry, "PUT /config/s", r#"{"compatibility":"FULL"}"#);
     let full = MemoryLimits { growth_bytes: 0, list_bytes: 0 };
-    assert!(send_with_limits(&mut registry, "POST /subjects/t/versions", &titled(2, ""), full).is_over_memory_limit());
+    assert!(
+        send_with_limits(&mut registry, "POST /subjects/t/versions", &titled_schema_body(2, ""), full)
+            .is_over_memory_limit()
+    );
     assert!(send_with_limits(&mut registry, "GET /schemas", "", full).body.contains("limit and offset"));
     for (line, body) in [
-        ("POST /subjects/s/versions", titled(1, "")),
-        ("POST /subjects/s", titled(1, "")),
+        ("POST /subjects/s/versions", titled_schema_body(1, "")),
+        ("POST /subjects/s", titled_schema_body(1, "")),
         ("GET /schemas?limit=1", String::new()),
         ("PUT /config/s", r#"{"compatibility":"NONE"}"#.to_owned()),
         ("DELETE /subjects/s/versions/1", String::new()),
@@ -173,7 +176,7 @@ fn large_schemas(count: usize) -> [(&'static str, String); 5] {
 #[test]
 fn the_largest_ordinary_schemas_are_registered_and_compared() {
     for ((kind, old), (_, new)) in large_schemas(20_000).into_iter().zip(large_schemas(19_996)) {
-        let (mut registry, length) = (empty(), old.len());
+        let (mut registry, length) = (empty_registry(), old.len());
         let (old, new) = (body(kind, &old, ""), body(kind, &new, ""));
         let (first, ()) = ALLOCATOR.peak_bytes(|| send(&mut registry, "POST /subjects/s/versions", &old));
         let (second, ()) =
@@ -185,7 +188,7 @@ fn the_largest_ordinary_schemas_are_registered_and_compared() {
 
 #[test]
 fn the_cache_of_parsed_schemas_is_bounded_by_bytes() {
-    let mut registry = empty();
+    let mut registry = empty_registry();
     for at in 0..40 {
         let numbers = joined(12_000, ",", |_| (at % 10).to_string());
         send(
@@ -202,12 +205,16 @@ fn the_cache_of_parsed_schemas_is_bounded_by_bytes() {
 fn dense_request_body_is_rejected_before_using_much_memory() {
     let list = |count, item: &str| vec![item; count].join(",");
     for (line, body) in [
-        ("POST /subjects/s", titled(0, &format!(r#","x":[{}]"#, list(500_000, "[0]")))),
-        ("POST /subjects/s/versions", titled(0, &format!(r#","ruleSet":{{"domainRules":[{}]}}"#, list(600_000, "{}")))),
-        ("POST /subjects/s/versions", titled(0, &format!(r#","metadata":{}"#, metadata(13_000)))),
+        ("POST /subjects/s", titled_schema_body(0, &format!(r#","x":[{}]"#, list(500_000, "[0]")))),
+        (
+            "POST /subjects/s/versions",
+            titled_schema_body(0, &format!(r#","ruleSet":{{"domainRules":[{}]}}"#, list(600_000, "{}"))),
+        ),
+        ("POST /subjects/s/versions", titled_schema_body(0, &format!(r#","metadata":{}"#, metadata(13_000)))),
         ("PUT /config/s", format!(r#"{{"defaultMetadata":{}}}"#, metadata(13_000))),
     ] {
-        let (peak, response) = ALLOCATOR.peak_bytes(|| send_with_limits(&mut empty(), line, &body, MemoryLimits::NONE));
+        let (peak, response) =
+            ALLOCATOR.peak_bytes(|| send_with_limits(&mut empty_registry(), line, &body, MemoryLimits::NONE));
         assert!(
             matches!(response.status, 400 | 422) && peak < 20 * MIB,
             "{line}: {peak} bytes, {:.200}",

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn clipping_keeps_whole_characters() {
+    fn truncation_keeps_whole_characters() {
         assert_eq!(truncate_display("abc", 3), "abc");
         assert_eq!(truncate_display(format_args!("{}{}", 1, "éé"), 4), "1é…");
     }

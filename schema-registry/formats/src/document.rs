@@ -179,7 +179,7 @@ impl fmt::Display for Quoted<'_> {
 }
 
 fn read(mut parser: Parser<'_>) -> Result<Value, SyntaxError> {
-    let read = parser.value(0).and_then(|value| {
+    let result = parser.value(0).and_then(|value| {
         parser.skip_space()?;
         if parser.position == parser.text.len() {
             Ok(value)
@@ -187,7 +187,7 @@ fn read(mut parser: Parser<'_>) -> Result<Value, SyntaxError> {
             Err("unexpected characters after the JSON value".to_owned())
         }
     });
-    read.map_err(|reason| parser.error(reason))
+    result.map_err(|reason| parser.error(reason))
 }
 
 struct Parser<'a> {
@@ -390,15 +390,15 @@ impl Parser<'_> {
             Some(b'r') => '\r',
             Some(b't') => '\t',
             Some(b'u') => {
-                let utf16_unit = self.utf16_unit()?;
-                let is_high_surrogate = (0xd800..0xdc00).contains(&utf16_unit);
+                let first = self.utf16_unit()?;
+                let is_high_surrogate = (0xd800..0xdc00).contains(&first);
                 if is_high_surrogate && self.text.as_bytes()[self.position..].starts_with(b"\\u") {
                     self.position += 2;
                     let second = self.utf16_unit()?;
-                    let pair = char::decode_utf16([utf16_unit, second]).next().and_then(Result::ok);
+                    let pair = char::decode_utf16([first, second]).next().and_then(Result::ok);
                     return pair.ok_or_else(|| "unpaired surrogate in a Unicode escape".to_owned());
                 }
-                char::from_u32(u32::from(utf16_unit)).ok_or("unpaired surrogate in a Unicode escape")?
+                char::from_u32(u32::from(first)).ok_or("unpaired surrogate in a Unicode escape")?
             }
             _ => {
                 self.position -= 1;
@@ -411,10 +411,10 @@ impl Parser<'_> {
         let digits = self.text.as_bytes().get(self.position..self.position + 4);
         let digits = digits.filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
         let digits = digits.and_then(|digits| std::str::from_utf8(digits).ok());
-        let utf16_unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
-        let utf16_unit = utf16_unit.ok_or("expected four hexadecimal digits")?;
+        let unit = digits.and_then(|digits| u16::from_str_radix(digits, 16).ok());
+        let unit = unit.ok_or("expected four hexadecimal digits")?;
         self.position += 4;
-        Ok(utf16_unit)
+        Ok(unit)
     }
 }
 

@@ -53,7 +53,7 @@ impl FramedPayload<'_> {
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
     pub fn decode_with_budget(&self, schema: &Schema, budget: &Budget) -> Result<String, SchemaError> {
-        let (indexes, payload) = self.message(schema)?;
+        let (indexes, payload) = self.split_message_indexes(schema)?;
         schema.decode_with_budget(&indexes, payload, budget)
     }
 
@@ -62,7 +62,7 @@ impl FramedPayload<'_> {
     /// # Errors
     /// When it was not written with this schema, or exceeds the budget.
     pub fn decode_logical(&self, schema: &Schema, budget: &Budget, scope: LogicalScope) -> Result<String, SchemaError> {
-        let (indexes, payload) = self.message(schema)?;
+        let (indexes, payload) = self.split_message_indexes(schema)?;
         schema.decode_logical(&indexes, payload, budget, scope)
     }
 
@@ -70,7 +70,7 @@ impl FramedPayload<'_> {
     ///
     /// # Errors
     /// When the indexes are malformed.
-    pub fn message(&self, schema: &Schema) -> Result<(Vec<usize>, &[u8]), SchemaError> {
+    pub fn split_message_indexes(&self, schema: &Schema) -> Result<(Vec<usize>, &[u8]), SchemaError> {
         let mut payload = self.payload;
         if schema.kind() != SchemaKind::Protobuf {
             return Ok((Vec::new(), payload));
@@ -198,7 +198,7 @@ mod tests {
         let schema = Schema::parse(SchemaKind::Protobuf, text, &[], Strictness::Stored).unwrap();
         let bytes = encode_message(1, &schema, &[1], r#"{"b":7}"#, &Budget::for_input(0)).unwrap();
         assert_eq!(bytes, [0, 0, 0, 0, 1, 2, 2, 8, 7]);
-        assert_eq!(parse_framed(&bytes, None).unwrap().message(&schema).unwrap(), (vec![1], &[8, 7][..]));
+        assert_eq!(parse_framed(&bytes, None).unwrap().split_message_indexes(&schema).unwrap(), (vec![1], &[8, 7][..]));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Checks that no schema or payload overflows the stack or uses memory out of proportion to its size.
 //!
-//! `INPUT_MAX_BYTES=1048576` runs the shapes up to the maximum schema size, and `--nocapture` shows the memory use of
+//! `INPUT_MAX_BYTES=1048576` runs the generators up to the maximum schema size, and `--nocapture` shows the memory use of
 //! each.
 
 use schemas::{Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};

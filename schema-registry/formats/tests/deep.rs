@@ -51,9 +51,9 @@ fn deepest_avro_schemas_fit_the_stack() {
     let record = |at: usize, field_type: &str| {
         format!(r#"{{"type":"record","name":"R{at}","fields":[{{"name":"f","type":{field_type}}}]}}"#)
     };
-    let inside =
+    let nested_records =
         move |inner: &str, depth| (0..depth).rev().fold(inner.to_owned(), |field_type, at| record(at, &field_type));
-    check_deepest(SchemaKind::Avro, inside, types);
+    check_deepest(SchemaKind::Avro, nested_records, types);
     // A schema that is flat as submitted but deeply nested when printed.
     let flat = move |inner: &str, depth| {
         let named = (0..depth).map(|at| record(at, &format!("\"R{}\"", at + 1)));
@@ -74,13 +74,13 @@ fn deepest_json_schemas_fit_the_stack() {
     for open in [r#"{"oneOf":[{"type":"null"},"#, r#"{"properties":{},"allOf":["#, r#"{"type":"string","anyOf":["#] {
         check_deepest(SchemaKind::Json, |inner, depth| nested(open, inner, "]}", depth), types);
     }
-    let later = |inner: &str, depth| {
+    let draft2020_schema = |inner: &str, depth| {
         let inner = nested(r#"{"properties":{"f":"#, inner, "}}", depth);
         format!(
             r##"{{"$schema":"https://json-schema.org/draft/2020-12/schema","$defs":{{"a":{inner}}},"$ref":"#/$defs/a"}}"##
         )
     };
-    check_deepest(SchemaKind::Json, later, types);
+    check_deepest(SchemaKind::Json, draft2020_schema, types);
 }
 
 #[test]

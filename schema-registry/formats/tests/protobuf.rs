@@ -62,7 +62,7 @@ fn format_difference(difference: &Difference) -> String {
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
-/// Where protoc would reject or misread Confluent's result, the members of `actual` override those of `expected`.
+/// Where protoc would reject or misread Confluent's result, the case's "ours" members override its "expected" ones.
 /// Confluent's texts must still be reproducible, because they have IDs.
 #[test]
 fn texts_match_confluent() {
@@ -180,8 +180,8 @@ fn small_inputs_cannot_cause_unbounded_work() {
             "too many options",
         ),
     ] {
-        let parse_error = parse_error(&schema);
-        assert!(parse_error.contains(expected), "{expected}: {parse_error:.200}");
+        let error = parse_error(&schema);
+        assert!(error.contains(expected), "{expected}: {error:.200}");
     }
     let schema = "syntax = \"proto3\"; message M { M m = 1; repeated int32 i = 2; }";
     let schema = Schema::parse(SchemaKind::Protobuf, schema, &[], Strictness::New).unwrap();

@@ -55,28 +55,28 @@ pub(super) fn decrypt(
     budget: &mut IterationBudget,
 ) -> Result<Option<Vec<u8>>, KeystoreError> {
     let mut reader = Reader::new(algorithm);
-    let name = reader.take(OID).unwrap_or_default();
-    let damaged = || KeystoreError::corrupt("key store");
-    if name == JKS_KEY_PROTECTOR {
+    let oid = reader.take(OID).unwrap_or_default();
+    let corrupt = || KeystoreError::corrupt("key store");
+    if oid == JKS_KEY_PROTECTOR {
         return Ok(decrypt_jks_key(password, ciphertext));
     }
-    if let Some(scheme) = LegacyPbe::from_oid(name) {
+    if let Some(scheme) = LegacyPbe::from_oid(oid) {
         return scheme.decrypt(reader, password, ciphertext, budget);
     }
-    if name == PBES2 {
-        return pbes2(reader.enter(SEQUENCE).ok_or_else(damaged)?, password, ciphertext, budget);
+    if oid == PBES2 {
+        return pbes2(reader.enter(SEQUENCE).ok_or_else(corrupt)?, password, ciphertext, budget);
     }
-    let pkcs12_scheme = name.strip_prefix(PKCS12_PBE).and_then(|last| match last {
+    let pkcs12_scheme = oid.strip_prefix(PKCS12_PBE).and_then(|last| match last {
         [3] => Some((24, Cipher::TripleDes)),
         [4] => Some((16, Cipher::TripleDes)),
         [5] => Some((16, Cipher::Rc2)),
         [6] => Some((5, Cipher::Rc2)),
         _ => None,
     });
-    let Some((key_bytes, cipher)) = pkcs12_scheme else { return Err(unsupported_algorithm(name)) };
-    let mut parameters = reader.enter(SEQUENCE).ok_or_else(damaged)?;
-    let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
-    let iterations = parameters.small_integer().ok_or_else(damaged)?;
+    let Some((key_bytes, cipher)) = pkcs12_scheme else { return Err(unsupported_algorithm(oid)) };
+    let mut parameters = reader.enter(SEQUENCE).ok_or_else(corrupt)?;
+    let salt = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
+    let iterations = parameters.small_integer().ok_or_else(corrupt)?;
     // Implementations encode an empty password either as zero bytes or as a terminated empty string.
     let kdf = Pkcs12KdfParams { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
     for password in password_encodings(password) {
@@ -89,9 +89,9 @@ pub(super) fn decrypt(
     Ok(None)
 }
 
-fn unsupported_algorithm(name: &[u8]) -> KeystoreError {
+fn unsupported_algorithm(oid: &[u8]) -> KeystoreError {
     KeystoreError::other(
-        format!("is encrypted with an unsupported algorithm ({})", dotted(name)),
+        format!("is encrypted with an unsupported algorithm ({})", dotted(oid)),
         "convert it with `openssl pkcs8 -topk8 -v2 aes256 -in FILE -out NEW.key`, or, for a key store, with `keytool \
          -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12`",
     )
@@ -104,23 +104,23 @@ fn pbes2(
     ciphertext: &[u8],
     budget: &mut IterationBudget,
 ) -> Result<Option<Vec<u8>>, KeystoreError> {
-    let damaged = || KeystoreError::corrupt("key store");
-    let mut function = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
-    let mut scheme = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
-    let function_name = function.take(OID).ok_or_else(damaged)?;
-    if function_name != PBKDF2 {
-        return Err(unsupported_algorithm(function_name));
+    let corrupt = || KeystoreError::corrupt("key store");
+    let mut kdf = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
+    let mut scheme = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
+    let kdf_oid = kdf.take(OID).ok_or_else(corrupt)?;
+    if kdf_oid != PBKDF2 {
+        return Err(unsupported_algorithm(kdf_oid));
     }
-    let name = scheme.take(OID).ok_or_else(damaged)?;
-    let (cipher, key_bytes) = match (name.strip_prefix(AES), name.strip_prefix(RSADSI)) {
+    let cipher_oid = scheme.take(OID).ok_or_else(corrupt)?;
+    let (cipher, key_bytes) = match (cipher_oid.strip_prefix(AES), cipher_oid.strip_prefix(RSADSI)) {
         (Some([2]), _) => (Cipher::Aes, 16),
         (Some([22]), _) => (Cipher::Aes, 24),
         (Some([42]), _) => (Cipher::Aes, 32),
         (_, Some([3, 7])) => (Cipher::TripleDes, 24),
-        _ => return Err(unsupported_algorithm(name)),
+        _ => return Err(unsupported_algorithm(cipher_oid)),
     };
-    let iv = scheme.take(OCTET_STRING).ok_or_else(damaged)?;
-    let key = pbkdf2_key(function.enter(SEQUENCE).ok_or_else(damaged)?, password, key_bytes, budget)?;
+    let iv = scheme.take(OCTET_STRING).ok_or_else(corrupt)?;
+    let key = pbkdf2_key(kdf.enter(SEQUENCE).ok_or_else(corrupt)?, password, key_bytes, budget)?;
     Ok(cipher.decrypt(&key, iv, ciphertext))
 }
 
@@ -131,9 +131,9 @@ pub(super) fn pbkdf2_key(
     key_bytes: usize,
     budget: &mut IterationBudget,
 ) -> Result<Vec<u8>, KeystoreError> {
-    let damaged = || KeystoreError::corrupt("key store");
-    let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
-    let iterations = budget.spend(parameters.small_integer().ok_or_else(damaged)?)?;
+    let corrupt = || KeystoreError::corrupt("key store");
+    let salt = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
+    let iterations = budget.spend(parameters.small_integer().ok_or_else(corrupt)?)?;
     parameters.take(INTEGER); // Skip the key length, which the cipher determines.
     let hash = parameters.enter(SEQUENCE).map_or(Some(&[2, 7][..]), |mut hash| hash.take(OID)?.strip_prefix(RSADSI));
     let algorithm = match hash {

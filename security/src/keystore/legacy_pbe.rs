@@ -45,14 +45,14 @@ impl LegacyHash {
 }
 
 impl LegacyPbe {
-    pub(super) fn from_oid(name: &[u8]) -> Option<LegacyPbe> {
-        let (hash, cipher) = match name.strip_prefix(RSADSI) {
+    pub(super) fn from_oid(oid: &[u8]) -> Option<LegacyPbe> {
+        let (hash, cipher) = match oid.strip_prefix(RSADSI) {
             Some([1, 5, 3]) => (LegacyHash::Md5, Cipher::Des),
             Some([1, 5, 6]) => (LegacyHash::Md5, Cipher::Rc2),
             Some([1, 5, 10]) => (LegacyHash::Sha1, Cipher::Des),
             Some([1, 5, 11]) => (LegacyHash::Sha1, Cipher::Rc2),
-            _ if name == JCEKS_KEY_PROTECTOR => return Some(LegacyPbe::Jceks),
-            _ => return CIPHERS.iter().find(|cipher| cipher.oid == name).map(LegacyPbe::OpenSslPem),
+            _ if oid == JCEKS_KEY_PROTECTOR => return Some(LegacyPbe::Jceks),
+            _ => return CIPHERS.iter().find(|cipher| cipher.oid == oid).map(LegacyPbe::OpenSslPem),
         };
         Some(LegacyPbe::Pbes1 { hash, cipher })
     }
@@ -65,21 +65,21 @@ impl LegacyPbe {
         ciphertext: &[u8],
         budget: &mut IterationBudget,
     ) -> Result<Option<Vec<u8>>, KeystoreError> {
-        let damaged = || KeystoreError::corrupt("key store");
+        let corrupt = || KeystoreError::corrupt("key store");
         match self {
             LegacyPbe::Pbes1 { hash, cipher } => {
-                let mut parameters = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
-                let salt = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
-                let rounds = budget.spend(parameters.small_integer().ok_or_else(damaged)?)?;
+                let mut parameters = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
+                let salt = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
+                let rounds = budget.spend(parameters.small_integer().ok_or_else(corrupt)?)?;
                 let first = hash.digest(&[password.as_bytes(), salt].concat());
                 let key = (1..rounds.get()).fold(first, |key, _| hash.digest(&key));
                 Ok(cipher.decrypt(&key[..8], &key[8..16], ciphertext))
             }
             // Each half of the salt derives one half of the key and IV material.
             LegacyPbe::Jceks => {
-                let mut parameters = parameters.enter(SEQUENCE).ok_or_else(damaged)?;
-                let salt = parameters.take(OCTET_STRING).filter(|salt| salt.len() == SALT_BYTES).ok_or_else(damaged)?;
-                let iterations = parameters.small_integer().ok_or_else(damaged)?;
+                let mut parameters = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
+                let salt = parameters.take(OCTET_STRING).filter(|salt| salt.len() == SALT_BYTES).ok_or_else(corrupt)?;
+                let iterations = parameters.small_integer().ok_or_else(corrupt)?;
                 let mut material = Vec::with_capacity(32);
                 for half in salt.chunks(SALT_BYTES / 2) {
                     let rounds = budget.spend(iterations)?.get();
@@ -90,7 +90,7 @@ impl LegacyPbe {
                 Ok(Cipher::TripleDes.decrypt(&material[..24], &material[24..], ciphertext))
             }
             LegacyPbe::OpenSslPem(cipher) => {
-                let iv = parameters.take(OCTET_STRING).ok_or_else(damaged)?;
+                let iv = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
                 Ok(cipher.decrypt(iv, password, ciphertext))
             }
         }

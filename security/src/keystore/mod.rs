@@ -62,7 +62,7 @@ pub(crate) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
         [0, 0, 0, 1 | 2, ..] => Err(KeystoreError::bouncy_castle()),
         [SEQUENCE, ..] => {
             let mut store = Keystore { format: "DER file", ..Keystore::default() };
-            match kind(bytes) {
+            match detect_der_kind(bytes) {
                 Some(DerKind::Pkcs12) => pkcs12::read(bytes, passwords),
                 Some(kind) if store.add(kind, bytes) => Ok(store),
                 _ if from_ber(bytes).is_none() => Err(KeystoreError::corrupt("PKCS12 store or certificate")),
@@ -91,9 +91,9 @@ enum DerKind {
     Other,
 }
 
-fn kind(der: &[u8]) -> Option<DerKind> {
+fn detect_der_kind(der: &[u8]) -> Option<DerKind> {
     if der.get(1) == Some(&0x80) {
-        return kind(&from_ber(der)?);
+        return detect_der_kind(&from_ber(der)?);
     }
     let mut inside = Reader::new(der).enter(SEQUENCE)?;
     let (first, second) = (inside.next_element()?, inside.next_tag());

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::legacy_pbe::encrypted_pem_to_der;
-use super::{DerKind, Keystore, KeystoreError, StoredKey, kind, read as read_any};
+use super::{DerKind, Keystore, KeystoreError, StoredKey, detect_der_kind, read as read_any};
 use crate::base64;
 
 const FORMAT: &str = "PEM file";
@@ -13,14 +13,14 @@ struct PemBlock<'a> {
     /// The text between the BEGIN and END lines.
     body: &'a str,
     /// The block's byte offset in the text.
-    at: usize,
+    offset: usize,
 }
 
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     // Word processors replace hyphens with dashes.
     let text = decode_text(bytes).replace('–', "-").replace('—', "--");
     let mut store = Keystore { format: FORMAT, ..Keystore::default() };
-    let mut others: Vec<String> = Vec::new();
+    let mut other_labels: Vec<String> = Vec::new();
     let mut rest = &text[..];
     while let Some(block) = next_block(&text, &mut rest)? {
         if let Some(key) = tool_specific_key(&block) {
@@ -29,44 +29,44 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
         }
         // Skip EC and DH parameters, which would be mistaken for keys.
         if block.label.ends_with("PARAMETERS") {
-            others.push(sanitize_label(block.label));
-            others.truncate(3);
+            other_labels.push(sanitize_label(block.label));
+            other_labels.truncate(3);
             continue;
         }
         let is_wanted = block.label.ends_with("PRIVATE KEY")
             || block.label.contains("CERTIFICATE")
             || block.label.contains("PKCS7");
         let der = base64::decode_lenient(block.body);
-        match der.as_deref().and_then(kind) {
-            Some(DerKind::SigningRequest) => others.insert(0, "CERTIFICATE REQUEST".to_owned()),
+        match der.as_deref().and_then(detect_der_kind) {
+            Some(DerKind::SigningRequest) => other_labels.insert(0, "CERTIFICATE REQUEST".to_owned()),
             Some(kind) if der.is_some_and(|der| store.add(kind, &der)) => {}
             _ if is_wanted => {
                 return Err(KeystoreError::other(
                     format!(
                         "has a corrupt {:?} block at line {}",
                         sanitize_label(block.label),
-                        line_number(&text, block.at)
+                        line_number(&text, block.offset)
                     ),
                     "copy the whole block again, from -----BEGIN to END-----",
                 ));
             }
-            _ => others.push(sanitize_label(block.label)),
+            _ => other_labels.push(sanitize_label(block.label)),
         }
-        others.truncate(3);
+        other_labels.truncate(3);
     }
     if !store.keys.is_empty() || !store.certificates.is_empty() {
         return Ok(store);
     }
-    if others.iter().any(|label| label.contains("REQUEST")) {
+    if other_labels.iter().any(|label| label.contains("REQUEST")) {
         return Err(KeystoreError::other(
             "contains a certificate signing request instead of a certificate",
             "have it signed, for example with `openssl x509 -req -in FILE -CA ca.crt -CAkey ca.key -days 365`, and \
              use the resulting file",
         ));
     }
-    if !others.is_empty() {
+    if !other_labels.is_empty() {
         return Err(KeystoreError::other(
-            format!("contains only {}", others.join(", ")),
+            format!("contains only {}", other_labels.join(", ")),
             "use a file with a -----BEGIN CERTIFICATE----- or -----BEGIN PRIVATE KEY----- block",
         ));
     }
@@ -117,10 +117,10 @@ fn tool_specific_key(block: &PemBlock<'_>) -> Option<Result<Vec<u8>, KeystoreErr
 /// Returns the next block and advances `rest` past it.
 fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<PemBlock<'a>>, KeystoreError> {
     let Some(begin) = rest.find("-BEGIN") else { return Ok(None) };
-    let at = text.len() - rest.len() + begin;
+    let offset = text.len() - rest.len() + begin;
     let unterminated = || {
         KeystoreError::other(
-            format!("has an unterminated block at line {}", line_number(text, at)),
+            format!("has an unterminated block at line {}", line_number(text, offset)),
             "copy the whole block again, from -----BEGIN to END-----",
         )
     };
@@ -133,7 +133,7 @@ fn next_block<'a>(text: &'a str, rest: &mut &'a str) -> Result<Option<PemBlock<'
     }
     // Skip the label of the END line.
     *rest = end.split_once('-').map_or("", |(_, rest)| rest);
-    Ok(Some(PemBlock { label: label.trim(), body: body.trim_end_matches('-'), at }))
+    Ok(Some(PemBlock { label: label.trim(), body: body.trim_end_matches('-'), offset }))
 }
 
 /// Decodes UTF-8, or the UTF-16 that Windows tools write.
@@ -151,8 +151,8 @@ fn decode_text(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-fn line_number(text: &str, at: usize) -> usize {
-    1 + text[..at].matches('\n').count()
+fn line_number(text: &str, offset: usize) -> usize {
+    1 + text[..offset].matches('\n').count()
 }
 
 /// Sanitizes and truncates an untrusted label for logging.

@@ -41,7 +41,7 @@ const ITERATIONS: u32 = 10_000;
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     let mut parser = Pkcs12Parser { budget: IterationBudget::default(), bags: Bags::default(), has_password: false };
     let der = from_ber(bytes).ok_or_else(corrupt)?;
-    let (content, mac) = outer(&der).ok_or_else(corrupt)?;
+    let (content, mac) = parse_pfx(&der).ok_or_else(corrupt)?;
     let passwords = match mac {
         // Like Java, skip the MAC check if there is no password. The store is then readable only if its contents are
         // not encrypted.
@@ -52,8 +52,8 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
         _ if passwords.is_empty() => vec![""],
         _ => passwords.to_vec(),
     };
-    let safe = from_ber(content).ok_or_else(corrupt)?;
-    let mut parts = Reader::new(&safe).enter(SEQUENCE).ok_or_else(corrupt)?;
+    let authenticated_safe = from_ber(content).ok_or_else(corrupt)?;
+    let mut parts = Reader::new(&authenticated_safe).enter(SEQUENCE).ok_or_else(corrupt)?;
     while let Some(mut part) = parts.enter(SEQUENCE) {
         parser.read_content_info(&mut part, &passwords)?;
     }
@@ -65,12 +65,12 @@ fn corrupt() -> KeystoreError {
 }
 
 /// Returns the authenticated content and the MAC, if any.
-fn outer(der: &[u8]) -> Option<(&[u8], Option<Reader<'_>>)> {
-    let mut outer = Reader::new(der).enter(SEQUENCE)?;
-    outer.take(INTEGER)?;
-    let mut content = outer.enter(SEQUENCE)?;
+fn parse_pfx(der: &[u8]) -> Option<(&[u8], Option<Reader<'_>>)> {
+    let mut pfx = Reader::new(der).enter(SEQUENCE)?;
+    pfx.take(INTEGER)?;
+    let mut content = pfx.enter(SEQUENCE)?;
     (content.take(OID)? == DATA).then_some(())?;
-    Some((content.enter(EXPLICIT_0)?.take(OCTET_STRING)?, outer.enter(SEQUENCE)))
+    Some((content.enter(EXPLICIT_0)?.take(OCTET_STRING)?, pfx.enter(SEQUENCE)))
 }
 
 struct Pkcs12Parser {
@@ -111,8 +111,8 @@ impl Pkcs12Parser {
     fn verify_mac(&mut self, mut mac: Reader<'_>, content: &[u8], password: &str) -> Result<bool, KeystoreError> {
         let mut info = mac.enter(SEQUENCE).ok_or_else(corrupt)?;
         let mut algorithm = info.enter(SEQUENCE).ok_or_else(corrupt)?;
-        let (name, expected) = (algorithm.take(OID).ok_or_else(corrupt)?, info.take(OCTET_STRING).ok_or_else(corrupt)?);
-        if name == PBMAC1 {
+        let (oid, expected) = (algorithm.take(OID).ok_or_else(corrupt)?, info.take(OCTET_STRING).ok_or_else(corrupt)?);
+        if oid == PBMAC1 {
             let mut parameters = algorithm.enter(SEQUENCE).ok_or_else(corrupt)?;
             let mut function = parameters.enter(SEQUENCE).ok_or_else(corrupt)?;
             function.take(OID).ok_or_else(corrupt)?;
@@ -127,7 +127,7 @@ impl Pkcs12Parser {
             let key = pbkdf2_key(function, password, length, &mut self.budget)?;
             return Ok(constant_time_eq(hmac::sign(&hmac::Key::new(hash, &key), content).as_ref(), expected));
         }
-        let (hash, keyed) = match (name == SHA1, name.strip_prefix(SHA2)) {
+        let (hash, hmac_algorithm) = match (oid == SHA1, oid.strip_prefix(SHA2)) {
             (true, _) => (&digest::SHA1_FOR_LEGACY_USE_ONLY, hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY),
             (_, Some([1])) => (&digest::SHA256, hmac::HMAC_SHA256),
             (_, Some([2])) => (&digest::SHA384, hmac::HMAC_SHA384),
@@ -139,7 +139,7 @@ impl Pkcs12Parser {
         let kdf = Pkcs12KdfParams { algorithm: hash, salt, iterations };
         for password in password_encodings(password) {
             let key = pkcs12_kdf(&kdf, 3, &password, hash.output_len(), &mut self.budget)?;
-            if constant_time_eq(hmac::sign(&hmac::Key::new(keyed, &key), content).as_ref(), expected) {
+            if constant_time_eq(hmac::sign(&hmac::Key::new(hmac_algorithm, &key), content).as_ref(), expected) {
                 return Ok(true);
             }
         }
@@ -147,18 +147,14 @@ impl Pkcs12Parser {
     }
 
     /// Reads one set of bags, either plain or encrypted.
-    fn read_content_info(
-        &mut self,
-        read_content_info: &mut Reader<'_>,
-        passwords: &[&str],
-    ) -> Result<(), KeystoreError> {
-        let name = read_content_info.take(OID).ok_or_else(corrupt)?;
-        let mut content = read_content_info.enter(EXPLICIT_0).ok_or_else(corrupt)?;
-        if name == DATA {
+    fn read_content_info(&mut self, content_info: &mut Reader<'_>, passwords: &[&str]) -> Result<(), KeystoreError> {
+        let content_type = content_info.take(OID).ok_or_else(corrupt)?;
+        let mut content = content_info.enter(EXPLICIT_0).ok_or_else(corrupt)?;
+        if content_type == DATA {
             let bags = content.take(OCTET_STRING).ok_or_else(corrupt)?;
             return self.bags.read(bags, 0).ok_or_else(corrupt);
         }
-        if name != ENCRYPTED_DATA {
+        if content_type != ENCRYPTED_DATA {
             return Err(KeystoreError::unsupported("is encrypted with a certificate instead of a password"));
         }
         self.has_password = true;
@@ -216,19 +212,19 @@ impl Bags {
     fn into_store(self, has_password: bool) -> Keystore {
         let mut store = Keystore { format: FORMAT, has_password, ..Keystore::default() };
         let only_certificates = self.keys.is_empty();
-        let mut owners = HashMap::new();
+        let mut certificate_by_key_id = HashMap::new();
         for (index, (attributes, der)) in self.certificates.into_iter().enumerate() {
             // OpenSSL does not write Java's trust attribute, so trust all certificates in a store without keys.
             if attributes.is_trusted || only_certificates {
                 store.trusted.push(index);
             }
             if let Some(id) = attributes.key_id {
-                owners.entry(id).or_insert(index);
+                certificate_by_key_id.entry(id).or_insert(index);
             }
             store.certificates.push(der);
         }
         for (attributes, der) in self.keys {
-            let certificate = attributes.key_id.and_then(|id| owners.get(&id).copied());
+            let certificate = attributes.key_id.and_then(|id| certificate_by_key_id.get(&id).copied());
             store.trusted.extend(certificate);
             store.keys.push(StoredKey { der: Ok(der), certificate });
         }
@@ -277,12 +273,12 @@ pub(crate) fn write(key: &[u8], chain: &[Vec<u8>], alias: &str, password: &str) 
     let (algorithm, ciphertext) = encrypt(&sequence(&[&certificate_bags.concat()]), password)?;
     let ciphertext = sequence(&[&element(OID, &[DATA]), &algorithm, &element(0x80, &[&ciphertext])]);
     let content = |name: &[u8], value: &[u8]| sequence(&[&element(OID, &[name]), &element(EXPLICIT_0, &[value])]);
-    let safe = sequence(&[
+    let authenticated_safe = sequence(&[
         &content(DATA, &element(OCTET_STRING, &[&sequence(&[&key_bag])])),
         &content(ENCRYPTED_DATA, &sequence(&[&integer(&[0]), &ciphertext])),
     ]);
-    let mac = mac_data(&safe, password)?;
-    Ok(sequence(&[&integer(&[3]), &content(DATA, &element(OCTET_STRING, &[&safe])), &mac]))
+    let mac = mac_data(&authenticated_safe, password)?;
+    Ok(sequence(&[&integer(&[3]), &content(DATA, &element(OCTET_STRING, &[&authenticated_safe])), &mac]))
 }
 
 fn random<const N: usize>() -> Result<[u8; N], String> {

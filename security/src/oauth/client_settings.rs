@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-const URL: &str = "sasl.oauthbearer.token.endpoint.url";
+const TOKEN_ENDPOINT_URL_KEY: &str = "sasl.oauthbearer.token.endpoint.url";
 const UNSECURED_LIFETIME_SECONDS: i64 = 3600;
 
 /// Looks up a setting or a JAAS option.
@@ -24,8 +24,8 @@ impl BearerCredentials {
         let mut extensions = options_with_prefix(module, "extension_");
         extensions.extend(options_with_prefix(module, "unsecuredLoginExtension_"));
         extensions.extend(pairs(&value("sasl.oauthbearer.extensions").unwrap_or_default(), ','));
-        let source = match value(URL) {
-            Some(url) => match ResourceLocation::parse(URL, &url)? {
+        let source = match value(TOKEN_ENDPOINT_URL_KEY) {
+            Some(url) => match ResourceLocation::parse(TOKEN_ENDPOINT_URL_KEY, &url)? {
                 ResourceLocation::File(path) => TokenSource::File(path),
                 ResourceLocation::Http(endpoint_url) => {
                     // The token endpoint has its own TLS settings, because its CA is rarely the brokers' CA.
@@ -37,12 +37,12 @@ impl BearerCredentials {
                         tls: if endpoint_url.is_tls { Some(TlsSettings::for_client(&tls_setting)?) } else { None },
                         url: endpoint_url,
                         authorization: authorization(&value, &option)?,
-                        form: form(value("sasl.oauthbearer.scope").or_else(|| option("scope"))),
+                        form: token_request_form(value("sasl.oauthbearer.scope").or_else(|| option("scope"))),
                         cached: Mutex::new(None),
                     }))
                 }
             },
-            None => unsecured(&value, module)?,
+            None => unsecured_token_source(&value, module)?,
         };
         Ok(BearerCredentials { source, extensions })
     }
@@ -65,7 +65,9 @@ fn reject_unsupported(value: Lookup<'_>) -> Result<(), String> {
             _ => &found,
         };
         if !known.contains(&name) {
-            return Err(format!("{key}={found} is not supported; remove it, and set {URL} to an endpoint or a file"));
+            return Err(format!(
+                "{key}={found} is not supported; remove it, and set {TOKEN_ENDPOINT_URL_KEY} to an endpoint or a file"
+            ));
         }
     }
     Ok(())
@@ -76,7 +78,7 @@ fn authorization(value: Lookup<'_>, option: Lookup<'_>) -> Result<Authorization,
         let names = [format!("sasl.oauthbearer.client.credentials.{name}"), format!("sasl.oauthbearer.{name}")];
         let found = names.iter().find_map(|key| value(key)).or_else(|| option(java));
         found.map(|found| found.trim().to_owned()).ok_or_else(|| {
-            format!("{URL} requires client credentials: set {} and its secret, or {java} in sasl.jaas.config", names[0])
+            format!("{TOKEN_ENDPOINT_URL_KEY} requires client credentials: set {} and its secret, or {java} in sasl.jaas.config", names[0])
         })
     };
     let (mut id, mut secret) = (find("client.id", "clientId")?, find("client.secret", "clientSecret")?);
@@ -86,13 +88,13 @@ fn authorization(value: Lookup<'_>, option: Lookup<'_>) -> Result<Authorization,
     Ok(basic_authorization(&format!("{id}:{secret}")))
 }
 
-fn form(scope: Option<String>) -> String {
+fn token_request_form(scope: Option<String>) -> String {
     let scope = scope.map(|scope| format!("&scope={}", form_encode(scope.trim()))).unwrap_or_default();
     format!("grant_type=client_credentials{scope}")
 }
 
 /// Configures self-issued unsigned tokens, for servers that accept them.
-fn unsecured(value: Lookup<'_>, module: Option<&JaasModule>) -> Result<TokenSource, String> {
+fn unsecured_token_source(value: Lookup<'_>, module: Option<&JaasModule>) -> Result<TokenSource, String> {
     let mut claims = Map::new();
     let mut lifetime = module
         .and_then(|module| module.option("unsecuredLoginLifetimeSeconds"))
@@ -130,7 +132,7 @@ fn unsecured(value: Lookup<'_>, module: Option<&JaasModule>) -> Result<TokenSour
     let subject = subject.unwrap_or_else(|| "sub".into());
     if !claims.get(&subject).is_some_and(Value::is_string) {
         return Err(format!(
-            "no token source is configured: set {URL} to an endpoint or a file, or, for servers that accept unsigned \
+            "no token source is configured: set {TOKEN_ENDPOINT_URL_KEY} to an endpoint or a file, or, for servers that accept unsigned \
              tokens, set unsecuredLoginStringClaim_{subject} in sasl.jaas.config"
         ));
     }

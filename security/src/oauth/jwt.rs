@@ -56,7 +56,7 @@ pub(super) fn encode_unsigned(claims: &Map<String, Value>) -> String {
 
 fn decode_object(part: &str) -> Option<Map<String, Value>> {
     match serde_json::from_slice(&base64::decode_url(part)?) {
-        Ok(Value::Object(decode_object)) => Some(decode_object),
+        Ok(Value::Object(object)) => Some(object),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ pub(super) const SEPARATOR: char = '\u{1}';
 
 pub(super) struct ClientFirst<'a> {
     /// The requested authorization id.
-    pub(super) authorization: Option<&'a str>,
+    pub(super) authorization_id: Option<&'a str>,
     pub(super) token: &'a str,
 }
 
@@ -15,9 +15,9 @@ impl<'a> ClientFirst<'a> {
     pub(super) fn read(message: &'a [u8]) -> Result<ClientFirst<'a>, &'static str> {
         let text = std::str::from_utf8(message).map_err(|_| "it is not valid text")?;
         let (header, pairs) = text.split_once(SEPARATOR).ok_or("it has no separator")?;
-        let authorization =
+        let authorization_id =
             header.strip_prefix("n,").and_then(|rest| rest.strip_suffix(',')).ok_or("it does not start with n,,")?;
-        let authorization = match authorization {
+        let authorization_id = match authorization_id {
             "" => None,
             name => Some(
                 name.strip_prefix("a=")
@@ -48,7 +48,7 @@ impl<'a> ClientFirst<'a> {
         if !is_token(token) {
             return Err("it contains no valid token");
         }
-        Ok(ClientFirst { authorization, token })
+        Ok(ClientFirst { authorization_id, token })
     }
 }
 

@@ -35,8 +35,8 @@ impl Server {
                 self.rejection = Some(reason);
                 Ok(SaslStep::Challenge(INVALID_TOKEN_CHALLENGE.into()))
             }
-            Ok(bearer) if first.authorization.is_some_and(|other| other != bearer.user) => {
-                let requested = first.authorization.unwrap_or_default();
+            Ok(bearer) if first.authorization_id.is_some_and(|other| other != bearer.user) => {
+                let requested = first.authorization_id.unwrap_or_default();
                 let client_message = format!(
                     "Authentication failed: Client requested an authorization id ({requested}) that is different from the \
                      token's principal name ({})",

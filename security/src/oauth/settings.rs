@@ -4,18 +4,18 @@ use super::claims::ClaimRules;
 use super::location::ResourceLocation;
 use crate::{SettingLookup, TlsSettings, parse_jaas};
 
-pub(super) const URL: &str = "sasl.oauthbearer.jwks.endpoint.url";
-const ISSUER: &str = "sasl.oauthbearer.expected.issuer";
-const AUDIENCE: &str = "sasl.oauthbearer.expected.audience";
+pub(super) const JWKS_URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";
+const ISSUER_KEY: &str = "sasl.oauthbearer.expected.issuer";
+const AUDIENCE_KEY: &str = "sasl.oauthbearer.expected.audience";
 /// Accepts unsigned tokens, which anyone can forge. For development only.
-const UNSECURED: &str = "ottla.oauthbearer.unsecured";
+const UNSECURED_KEY: &str = "ottla.oauthbearer.unsecured";
 
 /// The token validation settings.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BearerSettings {
     pub(super) rules: ClaimRules,
     /// `None` if the listener accepts unsigned tokens.
-    pub(super) keys: Option<JwksSettings>,
+    pub(super) jwks: Option<JwksSettings>,
 }
 
 /// The JWKS location and its refresh intervals.
@@ -25,22 +25,24 @@ pub(super) struct JwksSettings {
     /// The TLS settings for an https URL.
     pub(super) tls: Option<TlsSettings>,
     pub(super) refresh_ms: i64,
-    pub(super) retry_ms: i64,
-    pub(super) retry_max_ms: i64,
+    pub(super) retry_backoff_ms: i64,
+    pub(super) retry_backoff_max_ms: i64,
 }
 
 impl BearerSettings {
     /// Returns a warning for each insecure setting.
     pub fn warnings(&self) -> Vec<String> {
-        if self.keys.is_none() {
-            return vec![format!("{UNSECURED}=true accepts unsigned tokens, so any client can impersonate any user")];
+        if self.jwks.is_none() {
+            return vec![format!(
+                "{UNSECURED_KEY}=true accepts unsigned tokens, so any client can impersonate any user"
+            )];
         }
         let mut warnings = Vec::new();
         if self.rules.issuer.is_none() {
-            warnings.push(format!("validly signed tokens from any issuer are accepted: set {ISSUER}"));
+            warnings.push(format!("validly signed tokens from any issuer are accepted: set {ISSUER_KEY}"));
         }
         if self.rules.audience.is_empty() {
-            warnings.push(format!("tokens for any audience are accepted: set {AUDIENCE}"));
+            warnings.push(format!("tokens for any audience are accepted: set {AUDIENCE_KEY}"));
         }
         warnings
     }
@@ -60,34 +62,38 @@ impl BearerSettings {
         let module = value("sasl.jaas.config").map(|text| parse_jaas(&text)).transpose();
         let module = module.map_err(|problem| format!("sasl.jaas.config: {problem}"))?;
         let option = |key: &str| Some(module.as_ref()?.option(key)?.reveal().to_owned());
-        match (value(URL), is_on(UNSECURED)?) {
+        match (value(JWKS_URL_KEY), is_on(UNSECURED_KEY)?) {
             (Some(_), true) => Err(format!(
-                "{UNSECURED}=true accepts unsigned tokens, but {URL} requires signed tokens: remove one of the two"
+                "{UNSECURED_KEY}=true accepts unsigned tokens, but {JWKS_URL_KEY} requires signed tokens: remove one of the two"
             )),
             (None, false) => Err(format!(
-                "{URL} is not set, so token signatures cannot be verified: set it together with {ISSUER} and \
-                 {AUDIENCE}; for development, {UNSECURED}=true accepts unsigned tokens"
+                "{JWKS_URL_KEY} is not set, so token signatures cannot be verified: set it together with {ISSUER_KEY} and \
+                 {AUDIENCE_KEY}; for development, {UNSECURED_KEY}=true accepts unsigned tokens"
             )),
-            (None, true) => Ok(BearerSettings { rules: unsecured_rules(&option)?, keys: None }),
+            (None, true) => Ok(BearerSettings { rules: unsecured_rules(&option)?, jwks: None }),
             (Some(url), false) => {
-                let location = ResourceLocation::parse(URL, &url)?;
+                let location = ResourceLocation::parse(JWKS_URL_KEY, &url)?;
                 let tls = if location.is_tls() { Some(TlsSettings::for_client(&option)?) } else { None };
-                let keys = JwksSettings {
+                let jwks = JwksSettings {
                     location,
                     tls,
                     refresh_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.refresh.ms", 3_600_000)?,
-                    retry_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?,
-                    retry_max_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms", 10_000)?,
+                    retry_backoff_ms: number(&value, "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", 100)?,
+                    retry_backoff_max_ms: number(
+                        &value,
+                        "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+                        10_000,
+                    )?,
                 };
                 let expected = [
-                    (ISSUER, "sasl.oauthbearer.allow.unverified.issuer", "the iss of your tokens"),
-                    (AUDIENCE, "sasl.oauthbearer.allow.unverified.audience", "the aud of your tokens"),
+                    (ISSUER_KEY, "sasl.oauthbearer.allow.unverified.issuer", "the iss of your tokens"),
+                    (AUDIENCE_KEY, "sasl.oauthbearer.allow.unverified.audience", "the aud of your tokens"),
                 ];
                 // For each missing setting: its key, the remedy, and the setting that skips the check.
                 let mut missing: Vec<[String; 3]> = Vec::new();
-                for (key, waiver, meaning) in expected {
-                    if !is_on(waiver)? && value(key).is_none() {
-                        missing.push([key.to_owned(), format!("{key} to {meaning}"), format!("{waiver}=true")]);
+                for (key, skip_key, meaning) in expected {
+                    if !is_on(skip_key)? && value(key).is_none() {
+                        missing.push([key.to_owned(), format!("{key} to {meaning}"), format!("{skip_key}=true")]);
                     }
                 }
                 if !missing.is_empty() {
@@ -101,7 +107,7 @@ impl BearerSettings {
                         all(2)
                     ));
                 }
-                let (issuer, audience) = (value(ISSUER), value(AUDIENCE).unwrap_or_default());
+                let (issuer, audience) = (value(ISSUER_KEY), value(AUDIENCE_KEY).unwrap_or_default());
                 let rules = ClaimRules {
                     issuer,
                     audience: audience
@@ -114,7 +120,7 @@ impl BearerSettings {
                     required_scope: Vec::new(),
                     skew_ms: number(&value, "sasl.oauthbearer.clock.skew.seconds", 30)?.saturating_mul(1000),
                 };
-                Ok(BearerSettings { rules, keys: Some(keys) })
+                Ok(BearerSettings { rules, jwks: Some(jwks) })
             }
         }
     }

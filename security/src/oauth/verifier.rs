@@ -3,7 +3,7 @@
 use super::jwks::{ALGORITHMS, Jwk, read_keys};
 use super::jwt::Jwt;
 use super::location::{HTTP_LIMITS, ResourceLocation};
-use super::settings::{BearerSettings, JwksSettings, URL};
+use super::settings::{BearerSettings, JWKS_URL_KEY, JwksSettings};
 use crate::escape::sanitize_for_log;
 use crate::tls::concerns_truststore_location;
 use crate::{BearerIdentity, ClientTls};
@@ -28,7 +28,7 @@ pub struct BearerVerifier {
 struct KeyCache {
     keys: Arc<[Jwk]>,
     /// The error of the last refresh, if it failed.
-    problem: Option<String>,
+    last_error: Option<String>,
     failures: u32,
     /// The time of the last refresh attempt.
     attempted_unix_ms: i64,
@@ -41,7 +41,7 @@ impl BearerVerifier {
     pub fn new(settings: BearerSettings) -> BearerVerifier {
         let cache = KeyCache {
             keys: Arc::new([]),
-            problem: None,
+            last_error: None,
             failures: 0,
             attempted_unix_ms: i64::MIN,
             due_unix_ms: i64::MIN,
@@ -55,7 +55,7 @@ impl BearerVerifier {
     /// The reason for rejection, for the log.
     pub fn verify(&self, token: &str, now_unix_ms: i64) -> Result<BearerIdentity, String> {
         let jwt = Jwt::read(token)?;
-        match &self.settings.keys {
+        match &self.settings.jwks {
             Some(settings) => self.check_signature(settings, &jwt)?,
             None if jwt.algorithm != "none" || !jwt.signature.is_empty() => {
                 return Err(
@@ -71,7 +71,7 @@ impl BearerVerifier {
     /// Whether the token fails only its signature check, so that a key refresh could help. An issuer may reuse a key
     /// id or set none, so a signature mismatch is treated like an unknown key id.
     pub fn may_need_new_key(&self, token: &str, now_unix_ms: i64) -> bool {
-        let (Some(settings), Ok(jwt)) = (&self.settings.keys, Jwt::read(token)) else { return false };
+        let (Some(settings), Ok(jwt)) = (&self.settings.jwks, Jwt::read(token)) else { return false };
         ALGORITHMS.contains(&jwt.algorithm.as_str())
             && self.settings.rules.check(&jwt.claims, now_unix_ms).is_ok()
             && self.check_signature(settings, &jwt).is_err()
@@ -105,7 +105,7 @@ impl BearerVerifier {
     pub fn needs_refresh(&self, now_unix_ms: i64) -> bool {
         let cache = self.cache();
         // Also refresh if the clock was set back, so that the keys do not stay cached indefinitely.
-        self.settings.keys.is_some() && (now_unix_ms >= cache.due_unix_ms || now_unix_ms < cache.attempted_unix_ms)
+        self.settings.jwks.is_some() && (now_unix_ms >= cache.due_unix_ms || now_unix_ms < cache.attempted_unix_ms)
     }
 
     /// Fetches the key set, blocking for up to 10 seconds. If it cannot be read, the current keys are kept. A key set
@@ -114,7 +114,7 @@ impl BearerVerifier {
     /// # Errors
     /// The reason that the refresh failed. [`BearerVerifier::needs_refresh`] reports when to retry.
     pub fn refresh(&self, now_unix_ms: i64) -> Result<(), String> {
-        let Some(settings) = &self.settings.keys else { return Ok(()) };
+        let Some(settings) = &self.settings.jwks else { return Ok(()) };
         let fetched = fetch(settings);
         let mut cache = self.cache();
         cache.attempted_unix_ms = now_unix_ms;
@@ -128,15 +128,15 @@ impl BearerVerifier {
         });
         match replaced {
             Ok(()) => {
-                (cache.failures, cache.problem) = (0, None);
+                (cache.failures, cache.last_error) = (0, None);
                 cache.due_unix_ms = now_unix_ms.saturating_add(settings.refresh_ms.max(1000));
                 Ok(())
             }
             Err(problem) => {
-                let wait_ms = settings.retry_ms.max(1).saturating_mul(1 << cache.failures.min(20));
+                let backoff_ms = settings.retry_backoff_ms.max(1).saturating_mul(1 << cache.failures.min(20));
                 cache.failures = cache.failures.saturating_add(1);
-                cache.due_unix_ms = now_unix_ms.saturating_add(wait_ms.min(settings.retry_max_ms.max(1)));
-                cache.problem = Some(problem.clone());
+                cache.due_unix_ms = now_unix_ms.saturating_add(backoff_ms.min(settings.retry_backoff_max_ms.max(1)));
+                cache.last_error = Some(problem.clone());
                 Err(problem)
             }
         }
@@ -154,12 +154,12 @@ impl BearerSettings {
     /// # Errors
     /// A message that names the setting, the file and the remedy.
     pub fn check_file(&self) -> Result<(), String> {
-        let Some(settings) = self.keys.as_ref().filter(|keys| matches!(keys.location, ResourceLocation::File(_)))
+        let Some(settings) = self.jwks.as_ref().filter(|keys| matches!(keys.location, ResourceLocation::File(_)))
         else {
             return Ok(());
         };
         let invalid = |problem| {
-            format!("{URL} refers to {problem}: save the issuer's JWKS there, in the form {{\"keys\": [...]}}")
+            format!("{JWKS_URL_KEY} refers to {problem}: save the issuer's JWKS there, in the form {{\"keys\": [...]}}")
         };
         if fetch(settings).map_err(invalid)?.is_empty() {
             Err(invalid(format!("{}: {NO_KEYS}", settings.location)))
@@ -173,8 +173,8 @@ impl KeyCache {
     /// Explains why there is no key with this id.
     fn explain_missing_key(&self, id: &str, location: &ResourceLocation) -> String {
         let id = sanitize_for_log(id);
-        if let Some(problem) = &self.problem {
-            return format!("key [{id}] is unknown, and the JWKS refresh failed: {problem}");
+        if let Some(last_error) = &self.last_error {
+            return format!("key [{id}] is unknown, and the JWKS refresh failed: {last_error}");
         }
         if self.keys.is_empty() {
             return format!("the keys from {location} have not been loaded yet");

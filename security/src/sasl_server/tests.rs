@@ -62,7 +62,7 @@ impl CredentialStore for TestCredentials {
 /// Returns the client-facing error of an exchange that fails on the first message.
 fn client_error(mechanism: Mechanism, message: &str) -> String {
     match ServerExchange::new(mechanism).next(message.as_bytes(), &TestCredentials::new()) {
-        SaslStep::Failed { client_message: client_error, .. } => client_error,
+        SaslStep::Failed { client_message, .. } => client_message,
         other => panic!("{message:?}: {other:?}"),
     }
 }

@@ -9,7 +9,7 @@ use crate::{Mechanism, Secret, base64};
 /// Limits the CPU time that a server can make the client spend. Kafka stores at most 16384 iterations.
 const ITERATIONS_MAX: u32 = 1_000_000;
 /// The GS2 header: no channel binding and no authorization id.
-const HEADER: &str = "n,,";
+const GS2_HEADER: &str = "n,,";
 
 pub(crate) struct Client {
     mechanism: Mechanism,
@@ -20,9 +20,9 @@ pub(crate) struct Client {
 }
 
 enum State {
-    First,
+    AwaitingServerFirst,
     /// Holds the expected server signature.
-    Final(Vec<u8>),
+    AwaitingServerFinal(Vec<u8>),
     Finished,
 }
 
@@ -46,15 +46,15 @@ impl Client {
     ) -> (Client, Vec<u8>) {
         let extension = if is_token { ",tokenauth=true" } else { "" };
         let first_bare = format!("n={},r={nonce}{extension}", write_name(user));
-        let message = format!("{HEADER}{first_bare}").into_bytes();
-        (Client { mechanism, password, nonce, first_bare, state: State::First }, message)
+        let message = format!("{GS2_HEADER}{first_bare}").into_bytes();
+        (Client { mechanism, password, nonce, first_bare, state: State::AwaitingServerFirst }, message)
     }
 
     /// Returns the next message, or `None` once the server's signature is verified.
     pub(crate) fn next(&mut self, challenge: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match std::mem::replace(&mut self.state, State::Finished) {
-            State::First => self.prove(challenge).map(Some),
-            State::Final(expected) => {
+            State::AwaitingServerFirst => self.prove(challenge).map(Some),
+            State::AwaitingServerFinal(expected) => {
                 let signature = read_server_final(challenge).map_err(|problem| self.malformed("last", &problem))?;
                 if !constant_time_eq(&signature, &expected) {
                     return Err(
@@ -81,11 +81,11 @@ impl Client {
         let hash = ScramHash::for_mechanism(self.mechanism);
         let salted = salted_password(self.mechanism, &self.password, &first.salt, first.iterations);
         let client_key = client_key(hash, &salted);
-        let without_proof = format!("c={},r={}", base64::encode(HEADER.as_bytes()), first.nonce);
+        let without_proof = format!("c={},r={}", base64::encode(GS2_HEADER.as_bytes()), first.nonce);
         let challenge = String::from_utf8_lossy(challenge);
         let auth_message = format!("{},{challenge},{without_proof}", self.first_bare);
         let proof = xor(&client_key, &hash.hmac(&hash.digest(&client_key), auth_message.as_bytes()));
-        self.state = State::Final(hash.hmac(&server_key(hash, &salted), auth_message.as_bytes()));
+        self.state = State::AwaitingServerFinal(hash.hmac(&server_key(hash, &salted), auth_message.as_bytes()));
         Ok(format!("{without_proof},p={}", base64::encode(&proof)).into_bytes())
     }
 

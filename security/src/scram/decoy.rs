@@ -1,7 +1,7 @@
 //! Salts and iteration counts for names that have no stored credential.
 //!
 //! The server's first message shows both before the client has proven anything, and each admin tool generates salts in its own
-//! way. A decoy therefore takes the form of one of the stored credentials, chosen and filled by a keyed hash of the name.
+//! way. A decoy therefore takes the shape of one of the stored credentials, chosen and filled by a keyed hash of the name.
 
 use std::collections::BTreeSet;
 
@@ -19,11 +19,11 @@ const ALPHABETS: [&[u8]; 7] = [
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/",
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
 ];
-/// The form that Ottla's own tools create, so that adding the first such user does not change the decoys.
+/// The shape that Ottla's own tools create, so that adding the first such user does not change the decoys.
 const DEFAULT_SHAPE: CredentialShape =
     CredentialShape { salt: SaltShape::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
 
-/// The distinct forms of the credentials that are stored for one mechanism.
+/// The distinct shapes (salt format and iteration count) of the credentials stored for one mechanism.
 #[derive(Debug, Default)]
 pub struct ScramDecoys(BTreeSet<CredentialShape>);
 
@@ -54,9 +54,9 @@ enum SaltShape {
 }
 
 impl ScramDecoys {
-    /// Adds the form of a stored credential. `other_salt` is the same user's salt for the other mechanism.
+    /// Adds the shape of a stored credential. `other_salt` is the same user's salt for the other mechanism.
     pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
-        // Accounts defined in the settings get these forms too, and clients reject an empty salt or too few
+        // Accounts defined in the settings get these shapes too, and clients reject an empty salt or too few
         // iterations.
         if salt.is_empty() || iterations < ITERATIONS_MIN {
             return;
@@ -68,12 +68,12 @@ impl ScramDecoys {
         });
     }
 
-    /// The parameters for `user`. They depend only on the arguments and on the set of forms.
+    /// The parameters for `user`. They depend only on the arguments and on the set of shapes.
     pub fn parameters(&self, key: &Secret, mechanism: Mechanism, user: &str) -> ScramParameters {
         // A name may be as long as a request, so it is hashed once.
         let name = HmacAlgorithm::Sha512.sign(key, user.as_bytes());
         let hash = |label: &[u8]| HmacAlgorithm::Sha512.sign(key, &[&name, label].concat());
-        // Rendezvous hashing: a new form takes over some names and leaves the others as they were.
+        // Rendezvous hashing: a new shape takes over some names and leaves the others as they were.
         let shape = self.0.iter().max_by_key(|shape| hash(&shape.label())).unwrap_or(&DEFAULT_SHAPE);
         let scope = if shape.is_shared { "" } else { mechanism.name() };
         let random =
@@ -83,7 +83,7 @@ impl ScramDecoys {
 }
 
 impl CredentialShape {
-    /// Identifies the form in hashes. Changing it changes every decoy.
+    /// Identifies the shape in hashes. Changing it changes every decoy.
     fn label(&self) -> Vec<u8> {
         let salt = match self.salt {
             SaltShape::Binary { bytes } => format!("binary {bytes}"),
@@ -113,7 +113,7 @@ impl SaltShape {
         }
     }
 
-    /// Generates a salt of this form. `random` must be infinite.
+    /// Generates a salt of this shape. `random` must be infinite.
     fn generate(self, random: impl Iterator<Item = u8>) -> Vec<u8> {
         match self {
             SaltShape::Binary { bytes } => random.take(bytes).collect(),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn new_salt_format_changes_only_the_decoys_it_takes_over() {
+    fn new_salt_shape_changes_only_the_decoys_assigned_to_it() {
         let mut stored = ScramDecoys::default();
         let before = decoys(&stored, Mechanism::ScramSha512);
         stored.observe(&[200; 24], 4096, None);

@@ -9,7 +9,7 @@ pub(super) struct ClientFirst<'a> {
     /// The message without the GS2 header.
     pub(super) bare: &'a str,
     /// The requested authorization id.
-    pub(super) authorization: Option<String>,
+    pub(super) authorization_id: Option<String>,
     pub(super) user: String,
     pub(super) nonce: &'a str,
     /// Whether `user` is a delegation token id.
@@ -26,8 +26,8 @@ impl<'a> ClientFirst<'a> {
             _ if flag.starts_with("p=") => return Err("it requires channel binding, which is not supported"),
             _ => return Err("it does not start with n or y"),
         }
-        let (authorization, bare) = rest.split_once(',').ok_or("its GS2 header is incomplete")?;
-        let authorization = match authorization {
+        let (authorization_id, bare) = rest.split_once(',').ok_or("its GS2 header is incomplete")?;
+        let authorization_id = match authorization_id {
             "" => None,
             name => Some(name.strip_prefix("a=").and_then(read_name).ok_or("its authorization ID (a=) is invalid")?),
         };
@@ -41,7 +41,7 @@ impl<'a> ClientFirst<'a> {
             .ok_or("an extension is not in the form key=value")?;
         let is_token = extensions.iter().any(|(key, value)| *key == "tokenauth" && value.eq_ignore_ascii_case("true"));
         let header = &text[..text.len() - bare.len()];
-        Ok(ClientFirst { header, bare, authorization, user, nonce, is_token })
+        Ok(ClientFirst { header, bare, authorization_id, user, nonce, is_token })
     }
 }
 

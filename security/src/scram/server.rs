@@ -53,14 +53,14 @@ impl Server {
     ) -> Result<SaslStep, AuthnFailure> {
         let first =
             ClientFirst::read(message).map_err(|problem| format!("the first message is malformed: {problem}"))?;
-        if first.authorization.as_ref().is_some_and(|other| *other != first.user) {
+        if first.authorization_id.as_ref().is_some_and(|other| *other != first.user) {
             return Err(AuthnFailure::mismatched_authorization_id(&first.user));
         }
         // Computed for existing users too, so that the response time is the same.
-        let decoy = credentials.decoy(self.mechanism, &first.user);
+        let decoy_credential = credentials.decoy(self.mechanism, &first.user);
         let (account, credential) = match self.look_up(&first, credentials) {
             Ok((account, credential)) => (Ok(account), credential),
-            Err(reason) => (Err(reason), self.decoy(decoy)),
+            Err(reason) => (Err(reason), self.decoy_credential(decoy_credential)),
         };
         let nonce = format!("{}{server_nonce}", first.nonce);
         let response = format!("r={nonce},s={},i={}", base64::encode(&credential.salt), credential.iterations);
@@ -105,27 +105,30 @@ impl Server {
     }
 
     /// Builds a fake credential for an unknown user. No proof matches it.
-    fn decoy(&self, ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
+    fn decoy_credential(&self, ScramParameters { salt, iterations }: ScramParameters) -> ScramCredential {
         let key = vec![0; ScramHash::for_mechanism(self.mechanism).digest.output_len()];
         ScramCredential { salt, stored_key: key.clone(), server_key: key, iterations }
     }
 
     fn finish(&self, message: &[u8], pending: PendingProof) -> Result<SaslStep, AuthnFailure> {
-        let last = ClientFinal::read(message).map_err(|problem| format!("the last message is malformed: {problem}"))?;
-        if last.header != pending.header.as_bytes() {
+        let client_final =
+            ClientFinal::read(message).map_err(|problem| format!("the last message is malformed: {problem}"))?;
+        if client_final.header != pending.header.as_bytes() {
             return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
         // librdkafka before 2.6.1, still shipped by Debian and many images, prepends its own nonce a second time.
         // Accepting that is safe, because the proof still covers the server's nonce.
-        let before = last.nonce.strip_suffix(&pending.nonce);
-        if !before.is_some_and(|before| before.is_empty() || before == &pending.nonce[..pending.client_nonce_bytes]) {
+        let nonce_prefix = client_final.nonce.strip_suffix(&pending.nonce);
+        if !nonce_prefix.is_some_and(|nonce_prefix| {
+            nonce_prefix.is_empty() || nonce_prefix == &pending.nonce[..pending.client_nonce_bytes]
+        }) {
             return Err("the nonce of the final message (r=) does not match the negotiated nonce".to_owned().into());
         }
         let hash = ScramHash::for_mechanism(self.mechanism);
-        let auth_message = format!("{},{}", pending.messages, last.without_proof);
+        let auth_message = format!("{},{}", pending.messages, client_final.without_proof);
         let signature = hash.hmac(&pending.credential.stored_key, auth_message.as_bytes());
-        let client_key = xor(&signature, &last.proof);
-        let is_valid = last.proof.len() == signature.len()
+        let client_key = xor(&signature, &client_final.proof);
+        let is_valid = client_final.proof.len() == signature.len()
             && constant_time_eq(&hash.digest(&client_key), &pending.credential.stored_key);
         let response =
             format!("v={}", base64::encode(&hash.hmac(&pending.credential.server_key, auth_message.as_bytes())));

@@ -12,14 +12,14 @@ const FAILED: &str =
 /// computed with another implementation and has special characters in the name and password.
 #[test]
 fn client_and_server_match_test_vectors() {
-    let (short, long) = (Mechanism::ScramSha256, Mechanism::ScramSha512);
+    let (sha256, sha512) = (Mechanism::ScramSha256, Mechanism::ScramSha512);
     let salt = base64::decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
     let mut store = TestCredentials::new();
-    store.add(short, "user", "pencil", &salt);
-    store.add(long, "alice,admin", "päss,=word", b"0123456789");
+    store.add(sha256, "user", "pencil", &salt);
+    store.add(sha512, "alice,admin", "päss,=word", b"0123456789");
     for (mechanism, user, password, nonces, messages) in [
         (
-            short,
+            sha256,
             "user",
             "pencil",
             ["rOprNGfwEbeRWgbNEkqO", "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0"],
@@ -32,7 +32,7 @@ fn client_and_server_match_test_vectors() {
             ],
         ),
         (
-            long,
+            sha512,
             "alice,admin",
             "päss,=word",
             ["aaaabbbbcccc", "ddddeeee"],

@@ -73,7 +73,7 @@ impl Ciphers {
                 other => unsupported.push(other),
             }
         }
-        // Only warn if possible: Kafka's default once included older versions, and config files still do.
+        // Only warn if a supported version remains: Kafka's default once had older ones, and config files still do.
         if !unsupported.is_empty() {
             let message = format!(
                 "ssl.enabled.protocols includes {}, but only TLSv1.2 and TLSv1.3 are supported, because older \

@@ -47,14 +47,15 @@ pub fn explain_tls(error: &Error) -> String {
 
 /// Like [`explain_tls`], for a client whose peer is an HTTP server and not a broker.
 pub(super) fn explain_https(error: &Error) -> String {
-    CertificateRejection::of(error).map_or_else(|| explain_tls(error), |rejection| rejection.message("its certificate"))
+    CertificateRejection::from_error(error)
+        .map_or_else(|| explain_tls(error), |rejection| rejection.message("its certificate"))
 }
 
 /// Whether the explanation of a client's `error` refers the user to `ssl.truststore.location`.
 pub(crate) fn concerns_truststore_location(error: &Error) -> bool {
     match error {
         Error::AlertReceived(alert) => is_distrust(*alert),
-        _ => CertificateRejection::of(error).is_some_and(CertificateRejection::concerns_truststore_location),
+        _ => CertificateRejection::from_error(error).is_some_and(CertificateRejection::concerns_truststore_location),
     }
 }
 

@@ -16,7 +16,7 @@ use crate::keystore::{self, IterationBudget, Keystore, KeystoreError, ProtectedP
 /// More keys than a listener needs for all its host names.
 const MAX_KEYS: usize = 100;
 /// Peers reject longer chains anyway.
-const MAX_CHAIN: usize = 8;
+const MAX_CHAIN_LENGTH: usize = 8;
 
 /// An endpoint's private keys, each with its certificate chain.
 pub(super) struct TlsIdentity {
@@ -27,7 +27,7 @@ pub(super) struct TlsIdentity {
     pub(super) root: Option<Vec<u8>>,
 }
 
-/// Reads a store, converting any fault to a user-facing message.
+/// Reads a store, converting any error to a user-facing message.
 pub(super) fn read_store(
     source: &KeystoreSource,
     content: &[u8],
@@ -39,23 +39,23 @@ pub(super) fn read_store(
 
 /// Returns each password, and also its variant without the trailing newline that `echo` adds to files and secrets.
 fn password_candidates<const N: usize>(passwords: [Option<&str>; N]) -> Vec<&str> {
-    let mut all: Vec<&str> = Vec::new();
+    let mut candidates: Vec<&str> = Vec::new();
     for password in passwords.into_iter().flatten() {
         for password in [password, password.trim_end_matches(['\r', '\n'])] {
-            if !all.contains(&password) {
-                all.push(password);
+            if !candidates.contains(&password) {
+                candidates.push(password);
             }
         }
     }
-    all
+    candidates
 }
 
-/// Formats a fault as a message with the setting, the file and the remedy.
+/// Formats an error as a message with the setting, the file and the remedy.
 pub(super) fn error_message(source: &KeystoreSource, error: &KeystoreError, has_password: bool) -> String {
     let (name, path) = (source.name(), ShellWord(source.path()));
     match error {
-        KeystoreError::Other { problem: found, remedy } => {
-            format!("{name} {found}: {}", remedy.replace("FILE", &path.to_string()))
+        KeystoreError::Other { problem, remedy } => {
+            format!("{name} {problem}: {}", remedy.replace("FILE", &path.to_string()))
         }
         KeystoreError::WrongPassword { format, part: ProtectedPart::Store } => {
             let setting = source.password_setting;
@@ -79,7 +79,7 @@ pub(super) fn error_message(source: &KeystoreSource, error: &KeystoreError, has_
 }
 
 impl TlsIdentity {
-    /// Parses the keys and certificates of `settings.own`. `contents` holds the bytes of those sources, in the same
+    /// Parses the keys and certificates of `settings.key_sources`. `contents` holds their bytes, in the same
     /// order.
     pub(super) fn read(
         settings: &TlsSettings,
@@ -87,7 +87,7 @@ impl TlsIdentity {
         warnings: &mut Vec<String>,
     ) -> Result<TlsIdentity, String> {
         let key_password = settings.key_password.as_ref().map(|password| password.reveal());
-        let (mut keys, mut certificates, mut is_text) = (Vec::new(), Vec::new(), true);
+        let (mut keys, mut certificates, mut is_pem) = (Vec::new(), Vec::new(), true);
         for (source, content) in settings.key_sources.iter().zip(contents) {
             let store = read_store(source, content, key_password)?;
             if source.password.is_some() && !store.has_password {
@@ -98,7 +98,7 @@ impl TlsIdentity {
                     source.password_setting
                 ));
             }
-            is_text &= !store.has_password;
+            is_pem &= !store.has_password;
             let before = certificates.len();
             keys.extend(
                 store.keys.into_iter().map(|key| (source, key.der, key.certificate.map(|index| before + index))),
@@ -106,16 +106,17 @@ impl TlsIdentity {
             certificates.extend(store.certificates);
         }
         let sources = settings.key_sources.iter().map(KeystoreSource::name).collect::<Vec<_>>().join(" and ");
-        let all: Vec<Certificate<'_>> = certificates.iter().filter_map(|der| Certificate::read(der)).collect();
-        if all.is_empty() || keys.is_empty() || keys.len() > MAX_KEYS {
+        let all_certificates: Vec<Certificate<'_>> =
+            certificates.iter().filter_map(|der| Certificate::read(der)).collect();
+        if all_certificates.is_empty() || keys.is_empty() || keys.len() > MAX_KEYS {
             return Err(explain_incomplete_store(
                 &sources,
-                settings.key_sources.first().filter(|_| is_text),
-                all.len(),
+                settings.key_sources.first().filter(|_| is_pem),
+                all_certificates.len(),
                 keys.len(),
             ));
         }
-        if is_text
+        if is_pem
             && key_password.is_some()
             && keys.iter().all(|(_, der, _)| der.as_ref().is_ok_and(|der| !is_encrypted(der)))
         {
@@ -131,7 +132,7 @@ impl TlsIdentity {
                 .and_then(|der| PrivateKey::read(&der))
                 .map_err(|error| error_message(source, &error, !passwords.is_empty()));
             let linked_certificate = certificate.and_then(|index| Certificate::read(&certificates[index]));
-            match key.and_then(|key| certify(&sources, &key, linked_certificate, &all)) {
+            match key.and_then(|key| certify(&sources, &key, linked_certificate, &all_certificates)) {
                 Ok((key, leaf, root)) => identity.add(key, leaf, root),
                 Err(error) => errors.push(error),
             }
@@ -150,10 +151,15 @@ impl TlsIdentity {
     }
 }
 
-/// Explains a missing certificate or key, or too many keys. `text` is set for PEM sources, where the key and the
+/// Explains a missing certificate or key, or too many keys. `pem_source` is set for PEM, where the key and the
 /// certificates may be separate.
-fn explain_incomplete_store(sources: &str, text: Option<&KeystoreSource>, certificates: usize, keys: usize) -> String {
-    let path = ShellWord(text.map_or("", KeystoreSource::path));
+fn explain_incomplete_store(
+    sources: &str,
+    pem_source: Option<&KeystoreSource>,
+    certificates: usize,
+    keys: usize,
+) -> String {
+    let path = ShellWord(pem_source.map_or("", KeystoreSource::path));
     match (certificates, keys) {
         (_, MAX_KEYS..) if keys > MAX_KEYS => {
             format!(
@@ -165,7 +171,7 @@ fn explain_incomplete_store(sources: &str, text: Option<&KeystoreSource>, certif
             "{sources} has a private key but no certificate for it: add the certificate to the same file, for example \
              with `cat {path} CERTIFICATE.crt > both.pem`, or set ssl.certificate.location and ssl.key.location"
         ),
-        _ if text.is_none() => format!(
+        _ if pem_source.is_none() => format!(
             "{sources} has certificates but no private key, so it may be a trust store: use the store in which `keytool \
              -list` shows a PrivateKeyEntry"
         ),
@@ -182,14 +188,14 @@ fn certify<'a>(
     sources: &str,
     key: &PrivateKey,
     linked_certificate: Option<Certificate<'a>>,
-    all: &[Certificate<'a>],
+    all_certificates: &[Certificate<'a>],
 ) -> Result<(CertifiedKey, CertificateInfo, Option<&'a [u8]>), String> {
     let matching = linked_certificate
         .iter()
-        .chain(all)
+        .chain(all_certificates)
         .find_map(|certificate| Some((certificate, key.signing_key_for(certificate)?)));
     let Some((leaf, key)) = matching else {
-        let subjects: Vec<_> = all.iter().take(3).map(|certificate| certificate.info().subject).collect();
+        let subjects: Vec<_> = all_certificates.iter().take(3).map(|certificate| certificate.info().subject).collect();
         return Err(format!(
             "{sources} has a private key that does not match its certificate ({}): use the key with which the \
              certificate was requested; `openssl x509 -noout -pubkey` and `openssl pkey -pubout` print the same \
@@ -197,17 +203,20 @@ fn certify<'a>(
             subjects.join("; ")
         ));
     };
-    let (chain, root) = build_chain(leaf, all);
+    let (chain, root) = build_chain(leaf, all_certificates);
     let chain = chain.iter().map(|link| CertificateDer::from(link.der.to_vec())).collect();
     Ok((CertifiedKey::new(chain, key), leaf.info(), root.map(|root| root.der)))
 }
 
 /// Builds the chain from the leaf to the last intermediate, regardless of file order. Also returns the root, if
 /// present.
-fn build_chain<'a>(leaf: &Certificate<'a>, all: &[Certificate<'a>]) -> (Vec<Certificate<'a>>, Option<Certificate<'a>>) {
+fn build_chain<'a>(
+    leaf: &Certificate<'a>,
+    all_certificates: &[Certificate<'a>],
+) -> (Vec<Certificate<'a>>, Option<Certificate<'a>>) {
     let mut chain = vec![*leaf];
-    while let Some(last) = chain.last().filter(|last| !last.is_self_issued() && chain.len() < MAX_CHAIN) {
-        let named = || all.iter().filter(|issuer| issuer.subject == last.issuer);
+    while let Some(last) = chain.last().filter(|last| !last.is_self_issued() && chain.len() < MAX_CHAIN_LENGTH) {
+        let named = || all_certificates.iter().filter(|issuer| issuer.subject == last.issuer);
         // Prefer a matching signature, because a CA may have been recreated under the same name.
         let issuer = named().find(|issuer| is_signed_with(last, &issuer.key)).or_else(|| named().next());
         match issuer.filter(|issuer| chain.iter().all(|link| link.der != issuer.der)) {

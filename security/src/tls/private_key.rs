@@ -45,9 +45,9 @@ impl PrivateKey {
 
     fn pkcs8(der: &[u8], mut inside: Reader<'_>) -> Result<PrivateKey, KeystoreError> {
         let mut algorithm = inside.enter(SEQUENCE).ok_or_else(unreadable)?;
-        let name = algorithm.take(OID).ok_or_else(unreadable)?;
+        let oid = algorithm.take(OID).ok_or_else(unreadable)?;
         let key = inside.take(OCTET_STRING).ok_or_else(unreadable)?;
-        match name {
+        match oid {
             RSA => PrivateKey::rsa(key),
             EC => PrivateKey::sec1(key, algorithm.take(OID)),
             ED25519 => signer(PrivatePkcs8KeyDer::from(der.to_vec()).into()).map(PrivateKey::Complete),

@@ -92,7 +92,7 @@ pub(super) enum TrustProblem {
 
 impl CertificateRejection {
     /// Returns the rejection that `error` wraps, if any.
-    pub(super) fn of(error: &Error) -> Option<&CertificateRejection> {
+    pub(super) fn from_error(error: &Error) -> Option<&CertificateRejection> {
         let Error::InvalidCertificate(CertificateError::Other(OtherError(inner))) = error else { return None };
         inner.downcast_ref()
     }

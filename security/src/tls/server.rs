@@ -99,8 +99,8 @@ impl ServerTls {
             client_verifier,
             warnings,
             digest: content_digest(&contents),
-            may_change_subject: settings.may_change_subject,
-            may_change_names: settings.may_change_names,
+            may_change_subject: settings.allow_dn_changes,
+            may_change_names: settings.allow_san_changes,
         })))
     }
 

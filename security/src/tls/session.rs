@@ -27,7 +27,7 @@ const PLAINTEXT_MAX_BYTES: usize = 1 << 14;
 /// TLS 1.3 allows less expansion than TLS 1.2 (RFC 8446, section 5.2).
 const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAINTEXT_MAX_BYTES + 256;
 /// The maximum number of consecutive records without application data.
-const IDLE_RECORDS_MAX: u8 = 32;
+const EMPTY_RECORDS_MAX: u8 = 32;
 const WARNING: u8 = 1;
 const FATAL: u8 = 2;
 /// The ClientHello message type, which starts a renegotiation in TLS 1.2.
@@ -50,7 +50,7 @@ pub struct TlsSession {
     sent_bytes: usize,
     /// A partly received handshake message.
     partial_handshake: Vec<u8>,
-    idle_records: u8,
+    empty_records: u8,
     /// Whether `outgoing` holds a response to a handshake message. At most one is queued, so a peer that does not read
     /// cannot grow the queue.
     has_queued_response: bool,
@@ -89,7 +89,7 @@ impl TlsSession {
             outgoing: VecDeque::new(),
             sent_bytes: 0,
             partial_handshake: Vec::new(),
-            idle_records: 0,
+            empty_records: 0,
             has_queued_response: false,
             has_peer_closed: false,
             has_sent_close: false,
@@ -158,7 +158,7 @@ impl TlsSession {
         }
         match message.typ {
             ContentType::ApplicationData if !message.payload.is_empty() => {
-                self.idle_records = 0;
+                self.empty_records = 0;
                 let start = message.payload.as_ptr().addr() - address;
                 return Ok(start..start + message.payload.len());
             }
@@ -175,8 +175,12 @@ impl TlsSession {
             }
             kind => return Err(unexpected(kind)),
         }
-        self.idle_records += 1;
-        if self.idle_records > IDLE_RECORDS_MAX { Err(PeerMisbehaved::TooManyEmptyFragments.into()) } else { Ok(0..0) }
+        self.empty_records += 1;
+        if self.empty_records > EMPTY_RECORDS_MAX {
+            Err(PeerMisbehaved::TooManyEmptyFragments.into())
+        } else {
+            Ok(0..0)
+        }
     }
 
     fn handle_alert(&mut self, alert: &[u8]) -> Result<(), Error> {

@@ -35,8 +35,8 @@ pub struct TlsSettings {
     pub(super) verifies_host_name: bool,
     /// Whether the certificate chain is verified against the trust store.
     pub(super) verifies_chain: bool,
-    pub(super) may_change_subject: bool,
-    pub(super) may_change_names: bool,
+    pub(super) allow_dn_changes: bool,
+    pub(super) allow_san_changes: bool,
     pub(super) warnings: Vec<String>,
 }
 
@@ -172,8 +172,8 @@ impl TlsSettings {
             ciphers,
             verifies_host_name: verifies_host_name(get("ssl.endpoint.identification.algorithm").as_deref())?,
             verifies_chain: true,
-            may_change_subject: value("ssl.allow.dn.changes").is_some_and(|value| is_true(&value)),
-            may_change_names: value("ssl.allow.san.changes").is_some_and(|value| is_true(&value)),
+            allow_dn_changes: value("ssl.allow.dn.changes").is_some_and(|value| is_true(&value)),
+            allow_san_changes: value("ssl.allow.san.changes").is_some_and(|value| is_true(&value)),
             warnings,
         })
     }

@@ -132,9 +132,9 @@ impl TrustStore {
         if !certificate.knows_critical_extensions() {
             return Err(CertificateError::UnhandledCriticalExtension.into());
         }
-        let signed = self.is_signed_by_root(certificate);
-        if signed.is_ok() {
-            return signed;
+        let root_result = self.is_signed_by_root(certificate);
+        if root_result.is_ok() {
+            return root_result;
         }
         let candidates = intermediates.iter().filter_map(|der| Certificate::read(der)).filter(|other| {
             other.subject == certificate.issuer
@@ -145,9 +145,8 @@ impl TrustStore {
                 && !other.has_name_constraints()
                 && check_validity(other, now).is_ok()
         });
-        let mut intermediate =
-            candidates.take(INTERMEDIATES_MAX).filter(|other| is_signed_with(certificate, &other.key));
-        if intermediate.any(|intermediate| self.is_signed_by_root(&intermediate).is_ok()) { Ok(()) } else { signed }
+        let mut issuers = candidates.take(INTERMEDIATES_MAX).filter(|other| is_signed_with(certificate, &other.key));
+        if issuers.any(|issuers| self.is_signed_by_root(&issuers).is_ok()) { Ok(()) } else { root_result }
     }
 
     fn is_signed_by_root(&self, certificate: &Certificate<'_>) -> Result<(), Error> {
@@ -160,10 +159,10 @@ impl TrustStore {
     }
 
     fn issuers<'a>(&'a self, certificate: &Certificate<'a>) -> impl Iterator<Item = Certificate<'a>> {
-        self.with_subject(certificate.issuer).filter(Certificate::can_sign_certificates)
+        self.certificates_with_subject(certificate.issuer).filter(Certificate::can_sign_certificates)
     }
 
-    fn with_subject<'a>(&'a self, subject: &'a [u8]) -> impl Iterator<Item = Certificate<'a>> {
+    fn certificates_with_subject<'a>(&'a self, subject: &'a [u8]) -> impl Iterator<Item = Certificate<'a>> {
         self.certificates.iter().filter_map(|der| Certificate::read(der)).filter(move |known| known.subject == subject)
     }
 
@@ -173,7 +172,7 @@ impl TrustStore {
         let (issuer, store) = (sanitize_peer_text(&info.issuer), self.origin.clone());
         let problem = match error {
             CertificateError::UnknownIssuer
-                if self.with_subject(certificate.issuer).any(|known| !known.can_sign_certificates()) =>
+                if self.certificates_with_subject(certificate.issuer).any(|known| !known.can_sign_certificates()) =>
             {
                 TrustProblem::IssuerIsNotCa { issuer, store }
             }

@@ -9,7 +9,7 @@ use super::file;
 
 /// The memory limit: a multiple of the store's size plus a fixed allowance, both above what any test store needs.
 const MEMORY_PER_BYTE: usize = 64;
-const FREE_MEMORY_BYTES: usize = 256 << 10;
+const BASE_MEMORY_BYTES: usize = 256 << 10;
 /// The number of mutations per store, some read with a password and some without.
 const MUTATIONS: usize = 300;
 
@@ -21,7 +21,7 @@ fn check(bytes: &[u8], password: Option<&Secret>, describe: &dyn Fn() -> String)
         let _ = KeystoreInfo::read(bytes, password);
         let _ = CertificateInfo::read(bytes);
     });
-    let allowed = FREE_MEMORY_BYTES + MEMORY_PER_BYTE * bytes.len();
+    let allowed = BASE_MEMORY_BYTES + MEMORY_PER_BYTE * bytes.len();
     assert!(peak <= allowed, "{} held {peak} of {allowed} bytes", describe());
 }
 

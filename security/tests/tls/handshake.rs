@@ -154,8 +154,8 @@ fn client_verifies_broker_host_name_and_issuer() {
     assert_eq!(connect(&ca.anonymous_client(&[("ssl.endpoint.identification.algorithm", "")]), "localhost"), Ok(()));
     let errors = connect(&TestCa::new("other").anonymous_client(&[]), "kafka").unwrap_err();
     assert!(errors.contains("CN=kafka is signed by CN=ca"), "{errors}");
-    let trusting = client(&[("enable.ssl.certificate.verification", "false")]).unwrap();
-    assert_eq!((connect(&trusting, "localhost"), trusting.warnings().len()), (Ok(()), 1));
+    let insecure_client = client(&[("enable.ssl.certificate.verification", "false")]).unwrap();
+    assert_eq!((connect(&insecure_client, "localhost"), insecure_client.warnings().len()), (Ok(()), 1));
     // A CA that was recreated under the same name.
     let errors = connect(&TestCa::new("ca").anonymous_client(&[]), "kafka").unwrap_err();
     assert!(errors.contains("recreated"), "{errors}");
@@ -195,11 +195,12 @@ fn trusted_self_signed_certificate_is_accepted() {
     let self_signed = CertificateAuthority::create("kafka", 3).unwrap();
     let (certificate, key) = (self_signed.certificate_pem(), self_signed.key_pem().reveal());
     let keystore_settings = [("ssl.keystore.certificate.chain", certificate), ("ssl.keystore.key", key)];
-    let trusting = ("ssl.truststore.certificates", certificate);
+    let truststore = ("ssl.truststore.certificates", certificate);
     let broker =
-        server(&[keystore_settings[0], keystore_settings[1], trusting, ("ssl.client.auth", "required")]).unwrap();
+        server(&[keystore_settings[0], keystore_settings[1], truststore, ("ssl.client.auth", "required")]).unwrap();
     let outcome =
-        handshake(&broker, &client(&[keystore_settings[0], keystore_settings[1], trusting]).unwrap(), "kafka").unwrap();
+        handshake(&broker, &client(&[keystore_settings[0], keystore_settings[1], truststore]).unwrap(), "kafka")
+            .unwrap();
     assert_eq!(outcome.client.as_deref(), Some("CN=kafka"));
 }
 
@@ -242,14 +243,14 @@ fn x509_v1_certificates_are_verified_like_java() {
     let ca = TestCa::new("ca");
     for version in ["TLSv1.2", "TLSv1.3"] {
         let requiring_client_auth = |store: &str| requiring_client_auth(&ca, store);
-        let old = client(&[
+        let v1_client = client(&[
             ("ssl.keystore.location", &file("old-client.pem")),
             ("ssl.ca.pem", ca.0.certificate_pem()),
             ("ssl.enabled.protocols", version),
         ]);
-        let outcome = handshake(&requiring_client_auth("old-ca.pem"), old.as_ref().unwrap(), "kafka").unwrap();
+        let outcome = handshake(&requiring_client_auth("old-ca.pem"), v1_client.as_ref().unwrap(), "kafka").unwrap();
         assert_eq!(outcome.client.as_deref(), Some("CN=old client,O=acme"));
-        let errors = handshake(&requiring_client_auth("ca.pem"), &old.unwrap(), "kafka").unwrap_err().broker;
+        let errors = handshake(&requiring_client_auth("ca.pem"), &v1_client.unwrap(), "kafka").unwrap_err().broker;
         assert!(errors.contains("CN=old client,O=acme (X.509 version 1) is signed by CN=old ca,O=acme"), "{errors}");
     }
 }
@@ -297,8 +298,8 @@ fn truststore_key_entry_trusts_only_its_own_certificate() {
     std::fs::write(store.path(), trusted.pkcs12(&Secret::new("changeit")).unwrap()).unwrap();
     let (path, password) = (store.path().to_str().unwrap(), ("ssl.truststore.password", "changeit"));
     let issued = ca.0.issue("kafka", &["kafka".to_owned()], 2).unwrap();
-    let requiring_client_auth = [("ssl.truststore.location", path), password, ("ssl.client.auth", "required")];
-    let broker = server(&[&keystore_settings(&issued)[..], &requiring_client_auth].concat()).unwrap();
+    let client_auth_settings = [("ssl.truststore.location", path), password, ("ssl.client.auth", "required")];
+    let broker = server(&[&keystore_settings(&issued)[..], &client_auth_settings].concat()).unwrap();
     let truststore = [("ssl.ca.pem", ca.0.certificate_pem())];
     let alice = client(&[&keystore_settings(&trusted)[..], &truststore].concat()).unwrap();
     assert!(handshake(&broker, &alice, "kafka").is_ok());
@@ -316,8 +317,8 @@ fn trusted_leaf_certificate_cannot_act_as_ca() {
         CertificateAuthority::load(&alice.certificate_pem, &alice.key_pem).unwrap().issue("admin", &[], 1).unwrap();
     let leaf_only = alice.certificate_pem.split_inclusive("-----END CERTIFICATE-----").next().unwrap();
     let issued = ca.0.issue("kafka", &["kafka".to_owned()], 2).unwrap();
-    let requiring_client_auth = [("ssl.truststore.certificates", leaf_only), ("ssl.client.auth", "required")];
-    let broker = server(&[&keystore_settings(&issued)[..], &requiring_client_auth].concat()).unwrap();
+    let client_auth_settings = [("ssl.truststore.certificates", leaf_only), ("ssl.client.auth", "required")];
+    let broker = server(&[&keystore_settings(&issued)[..], &client_auth_settings].concat()).unwrap();
     let truststore = [("ssl.ca.pem", ca.0.certificate_pem())];
     let connect = |issued_certificate: &IssuedCertificate| {
         handshake(
@@ -354,8 +355,8 @@ fn client_certificate_is_rejected_on_controller_listener() {
 fn generated_keystores_load_and_handshake() {
     let ca = TestCa::new("ca");
     // A CA that was saved and reloaded can still sign.
-    let again = CertificateAuthority::load(ca.0.certificate_pem(), ca.0.key_pem()).unwrap();
-    let issued = again.issue("kafka", &["kafka".to_owned(), "::1".to_owned()], 2).unwrap();
+    let reloaded_ca = CertificateAuthority::load(ca.0.certificate_pem(), ca.0.key_pem()).unwrap();
+    let issued = reloaded_ca.issue("kafka", &["kafka".to_owned(), "::1".to_owned()], 2).unwrap();
     let store = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(store.path(), issued.pkcs12(&Secret::new("päss")).unwrap()).unwrap();
     let broker =

@@ -24,17 +24,17 @@ const SUITES: [&str; 5] = [
 ];
 const TLS13: &str = SUITES[0];
 const TLS12: &str = SUITES[2];
-const PLAIN_MAX_BYTES: usize = 1 << 14;
+const PLAINTEXT_MAX_BYTES: usize = 1 << 14;
 
 /// Both ends of a connection, and the bytes in transit to the server.
-struct Pair {
+struct ConnectionPair {
     client: ClientConnection,
     session: TlsSession,
     wire: Vec<u8>,
     received: Vec<u8>,
 }
 
-fn connect(suite: &str, fragment: Option<usize>) -> Pair {
+fn connect(suite: &str, fragment: Option<usize>) -> ConnectionPair {
     let ca = CertificateAuthority::create("town", 3).unwrap();
     let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
     let settings: Settings<'_> = &[
@@ -50,7 +50,7 @@ fn connect(suite: &str, fragment: Option<usize>) -> Pair {
     complete_handshake(&tls, client)
 }
 
-fn complete_handshake(tls: &ServerTls, mut client: ClientConnection) -> Pair {
+fn complete_handshake(tls: &ServerTls, mut client: ClientConnection) -> ConnectionPair {
     let mut hello = ClientHelloReader::default();
     let mut handshake = loop {
         // Deliver one byte at a time, as a slow network might.
@@ -71,7 +71,7 @@ fn complete_handshake(tls: &ServerTls, mut client: ClientConnection) -> Pair {
         client.write_tls(&mut handshake.incoming).unwrap();
     }
     let accepted = handshake.finish().unwrap();
-    Pair { client, session: accepted.session, wire: accepted.incoming, received: Vec::new() }
+    ConnectionPair { client, session: accepted.session, wire: accepted.incoming, received: Vec::new() }
 }
 
 fn advance(handshake: &mut TlsHandshake, client: &mut ClientConnection) -> bool {
@@ -84,7 +84,7 @@ fn advance(handshake: &mut TlsHandshake, client: &mut ClientConnection) -> bool 
     is_complete
 }
 
-impl Pair {
+impl ConnectionPair {
     /// Sends data from the client.
     fn client_write(&mut self, data: &[u8]) {
         let mut rest = data;
@@ -130,7 +130,7 @@ impl Pair {
     }
 
     /// Extracts the client's keys from rustls, so that it can send arbitrary records.
-    fn forge(self) -> Forger {
+    fn forge(self) -> RecordForger {
         let suite = self.client.negotiated_cipher_suite().unwrap();
         let (write_sequence, secrets) = self.client.dangerous_extract_secrets().unwrap().tx;
         let (ConnectionTrafficSecrets::Aes128Gcm { key, iv } | ConnectionTrafficSecrets::Aes256Gcm { key, iv }) =
@@ -142,17 +142,17 @@ impl Pair {
             SupportedCipherSuite::Tls13(suite) => suite.aead_alg.encrypter(key, iv),
             SupportedCipherSuite::Tls12(suite) => suite.aead_alg.encrypter(key, &iv.as_ref()[..4], &iv.as_ref()[4..]),
         };
-        Forger { session: self.session, encrypter, write_sequence }
+        RecordForger { session: self.session, encrypter, write_sequence }
     }
 }
 
-struct Forger {
+struct RecordForger {
     session: TlsSession,
     encrypter: Box<dyn MessageEncrypter>,
     write_sequence: u64,
 }
 
-impl Forger {
+impl RecordForger {
     fn send_record(&mut self, typ: ContentType, payload: &[u8]) -> Result<usize, Error> {
         let plain = OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload: payload.into() };
         let mut record = self.encrypter.encrypt(plain, self.write_sequence).unwrap().encode();
@@ -178,7 +178,9 @@ fn data_round_trips_at_every_size() {
         let mut random = Rng::with_seed(seed as u64);
         for fragment in [None, Some(40)] {
             let mut pair = connect(suite, fragment);
-            for length in [1, PLAIN_MAX_BYTES - 1, PLAIN_MAX_BYTES, PLAIN_MAX_BYTES + 1, 100_000, 3, 0, 40_000] {
+            for length in
+                [1, PLAINTEXT_MAX_BYTES - 1, PLAINTEXT_MAX_BYTES, PLAINTEXT_MAX_BYTES + 1, 100_000, 3, 0, 40_000]
+            {
                 let (request, response) = (random_bytes(&mut random, length), random_bytes(&mut random, length));
                 pair.client_write(&request);
                 pair.server_read().unwrap();

@@ -4,7 +4,7 @@ use security::{KeystoreInfo, Secret};
 
 use super::{Settings, file, server};
 
-const STORE: &str = "ssl.keystore.location";
+const KEYSTORE_LOCATION: &str = "ssl.keystore.location";
 const PASSWORD: (&str, &str) = ("ssl.keystore.password", "changeit");
 
 #[test]
@@ -52,19 +52,25 @@ fn listeners_start_with_every_kind_of_store() {
     let key_password = ("ssl.key.password", "secret");
     let (certificate, ca) = (file("certificate.pem"), file("ca.pem"));
     let text = |name: &str| std::fs::read_to_string(file(name)).unwrap();
-    let both = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(both.path(), ["ca.pem", "key-sec1.pem", "certificate.pem"].map(text).join("And a comment.\r\n"))
-        .unwrap();
+    let combined_pem = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        combined_pem.path(),
+        ["ca.pem", "key-sec1.pem", "certificate.pem"].map(text).join("And a comment.\r\n"),
+    )
+    .unwrap();
     let chain = text("certificate.pem").replace('\n', " ");
     let cases: &[(Settings<'_>, &str)] = &[
-        (&[(STORE, &file("keytool-rsa.p12")), PASSWORD, ("ssl.keystore.type", "JKS")], r"CN=kafka,OU=a\, b,O=acme"),
-        (&[(STORE, &file("keytool-ec.p12")), ("ssl.keystore.password", "changeit\n")], "CN=kafka-ec"),
-        (&[(STORE, &file("keytool-old.p12")), PASSWORD], "CN=kafka-ec"),
-        (&[(STORE, &file("openssl-old.p12")), PASSWORD], "CN=kafka-ec"),
-        (&[(STORE, &file("openssl-empty-password.p12"))], "CN=kafka-ec"),
-        (&[(STORE, &file("own-password.jks")), PASSWORD, key_password], "CN=kafka-ec"),
-        (&[(STORE, &file("own-password.jceks")), PASSWORD, key_password], "CN=kafka-ec"),
-        (&[(STORE, both.path().to_str().unwrap())], "CN=kafka-ec"),
+        (
+            &[(KEYSTORE_LOCATION, &file("keytool-rsa.p12")), PASSWORD, ("ssl.keystore.type", "JKS")],
+            r"CN=kafka,OU=a\, b,O=acme",
+        ),
+        (&[(KEYSTORE_LOCATION, &file("keytool-ec.p12")), ("ssl.keystore.password", "changeit\n")], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, &file("keytool-old.p12")), PASSWORD], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, &file("openssl-old.p12")), PASSWORD], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, &file("openssl-empty-password.p12"))], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, &file("own-password.jks")), PASSWORD, key_password], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, &file("own-password.jceks")), PASSWORD, key_password], "CN=kafka-ec"),
+        (&[(KEYSTORE_LOCATION, combined_pem.path().to_str().unwrap())], "CN=kafka-ec"),
         (&[("ssl.keystore.certificate.chain", &chain), ("ssl.keystore.key", &text("key-pkcs8.pem"))], "CN=kafka-ec"),
         (
             &[
@@ -112,19 +118,25 @@ fn encrypted_keys_are_decrypted() {
 #[test]
 fn partly_compatible_settings_produce_warnings() {
     let text = std::fs::read_to_string(file("chain.pem")).unwrap();
-    let (_, without_middle) = text.split_once("-----END CERTIFICATE-----").unwrap();
-    let lacking = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(lacking.path(), without_middle).unwrap();
-    let lacking = lacking.path().to_str().unwrap();
+    let (_, without_intermediate) = text.split_once("-----END CERTIFICATE-----").unwrap();
+    let incomplete_chain = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(incomplete_chain.path(), without_intermediate).unwrap();
+    let incomplete_chain = incomplete_chain.path().to_str().unwrap();
     let cases: &[(Settings<'_>, &str)] = &[
-        (&[(STORE, lacking)], "the certificate chain of CN=leaf lacks the certificate of CN=middle"),
-        (&[(STORE, &file("chain.pem")), PASSWORD], "is a PEM file and needs no ssl.keystore.password"),
-        (&[(STORE, &file("chain.pem")), ("ssl.key.password", "x")], "remove ssl.key.password"),
         (
-            &[(STORE, &file("old-client.pem"))],
+            &[(KEYSTORE_LOCATION, incomplete_chain)],
+            "the certificate chain of CN=leaf lacks the certificate of CN=middle",
+        ),
+        (&[(KEYSTORE_LOCATION, &file("chain.pem")), PASSWORD], "is a PEM file and needs no ssl.keystore.password"),
+        (&[(KEYSTORE_LOCATION, &file("chain.pem")), ("ssl.key.password", "x")], "remove ssl.key.password"),
+        (
+            &[(KEYSTORE_LOCATION, &file("old-client.pem"))],
             "the certificate for CN=old client,O=acme has no subject alternative names",
         ),
-        (&[(STORE, &file("chain.pem")), ("ssl.provider", "SunJSSE")], "ssl.provider applies only to the JVM"),
+        (
+            &[(KEYSTORE_LOCATION, &file("chain.pem")), ("ssl.provider", "SunJSSE")],
+            "ssl.provider applies only to the JVM",
+        ),
     ];
     for (settings, expected) in cases {
         let tls = server(settings).unwrap();
@@ -149,19 +161,25 @@ fn unusable_keystore_errors_include_remedy() {
     let cases: &[(Settings<'_>, &[&str])] = &[
         (&[], &["ssl.keystore.location is not set"]),
         (&[PASSWORD], &["ssl.keystore.password is set", "ssl.keystore.location"]),
-        (&[(STORE, "/nowhere/kafka.jks")], &["ssl.keystore.location=/nowhere/kafka.jks", "No such file"]),
-        (&[(STORE, dir.path().to_str().unwrap())], &["specify a file instead of a directory"]),
-        (&[(STORE, &file("keytool-rsa.p12"))], &["keytool-rsa.p12", ": set ssl.keystore.password"]),
-        (&[(STORE, &file("keytool-rsa.p12")), ("ssl.keystore.password", "x")], &["cannot be opened", "keytool -list"]),
-        (&[(STORE, &file("own-password.jks")), PASSWORD], &["own-password.jks", "ssl.key.password"]),
-        (&[(STORE, &file("own-password.jceks")), PASSWORD], &["own-password.jceks", "ssl.key.password"]),
+        (&[(KEYSTORE_LOCATION, "/nowhere/kafka.jks")], &["ssl.keystore.location=/nowhere/kafka.jks", "No such file"]),
+        (&[(KEYSTORE_LOCATION, dir.path().to_str().unwrap())], &["specify a file instead of a directory"]),
+        (&[(KEYSTORE_LOCATION, &file("keytool-rsa.p12"))], &["keytool-rsa.p12", ": set ssl.keystore.password"]),
         (
-            &[(STORE, &write("cut.jceks", &read("own-password.jceks")[..99])), PASSWORD],
+            &[(KEYSTORE_LOCATION, &file("keytool-rsa.p12")), ("ssl.keystore.password", "x")],
+            &["cannot be opened", "keytool -list"],
+        ),
+        (&[(KEYSTORE_LOCATION, &file("own-password.jks")), PASSWORD], &["own-password.jks", "ssl.key.password"]),
+        (&[(KEYSTORE_LOCATION, &file("own-password.jceks")), PASSWORD], &["own-password.jceks", "ssl.key.password"]),
+        (
+            &[(KEYSTORE_LOCATION, &write("cut.jceks", &read("own-password.jceks")[..99])), PASSWORD],
             &["secret keys", "keytool -import"],
         ),
-        (&[(STORE, &file("trust.jks")), PASSWORD], &["no private key, so it may be a trust store", "PrivateKeyEntry"]),
-        (&[(STORE, &file("certificate.pem"))], &["certificates but no private key: ", "ssl.key.location"]),
-        (&[(STORE, &file("key-sec1.pem"))], &["no certificate", "cat "]),
+        (
+            &[(KEYSTORE_LOCATION, &file("trust.jks")), PASSWORD],
+            &["no private key, so it may be a trust store", "PrivateKeyEntry"],
+        ),
+        (&[(KEYSTORE_LOCATION, &file("certificate.pem"))], &["certificates but no private key: ", "ssl.key.location"]),
+        (&[(KEYSTORE_LOCATION, &file("key-sec1.pem"))], &["no certificate", "cat "]),
         (&[certificate, ("ssl.key.location", &file("key-pkcs1.pem"))], &["does not match", "(CN=kafka-ec)"]),
         (
             &[certificate, ("ssl.key.location", &file("key-proc-type.pem"))],
@@ -174,15 +192,21 @@ fn unusable_keystore_errors_include_remedy() {
         ),
         (&[certificate, ("ssl.key.location", &file("key-p521.pem"))], &["P-256"]),
         (&[certificate, ("ssl.key.location", &file("key-explicit.pem"))], &["explicit curve parameters"]),
-        (&[(STORE, &write("text.p12", text.as_bytes()))], &["text conversion"]),
-        (&[(STORE, &write("half.p12", &read("keytool-rsa.p12")[..900])), PASSWORD], &["half.p12", "truncated"]),
-        (&[(STORE, &write("cut.pem", truncated))], &["unterminated block"]),
-        (&[(STORE, &write("empty.pem", b""))], &["is empty"]),
-        (&[(STORE, &write("notes.txt", b"keys are in the safe"))], &["not in PKCS12, JKS or PEM format"]),
-        (&[("ssl.keystore.key", "hunter2"), certificate], &["ssl.keystore.key does not contain PEM text"]),
-        (&[(STORE, &file("openssl.p12")), PASSWORD, ("ssl.client.auth", "required")], &["ssl.truststore.location"]),
+        (&[(KEYSTORE_LOCATION, &write("text.p12", text.as_bytes()))], &["text conversion"]),
         (
-            &[(STORE, &file("openssl.p12")), PASSWORD, ("ssl.truststore.location", &file("key-sec1.pem"))],
+            &[(KEYSTORE_LOCATION, &write("half.p12", &read("keytool-rsa.p12")[..900])), PASSWORD],
+            &["half.p12", "truncated"],
+        ),
+        (&[(KEYSTORE_LOCATION, &write("cut.pem", truncated))], &["unterminated block"]),
+        (&[(KEYSTORE_LOCATION, &write("empty.pem", b""))], &["is empty"]),
+        (&[(KEYSTORE_LOCATION, &write("notes.txt", b"keys are in the safe"))], &["not in PKCS12, JKS or PEM format"]),
+        (&[("ssl.keystore.key", "hunter2"), certificate], &["ssl.keystore.key does not contain PEM text"]),
+        (
+            &[(KEYSTORE_LOCATION, &file("openssl.p12")), PASSWORD, ("ssl.client.auth", "required")],
+            &["ssl.truststore.location"],
+        ),
+        (
+            &[(KEYSTORE_LOCATION, &file("openssl.p12")), PASSWORD, ("ssl.truststore.location", &file("key-sec1.pem"))],
             &["ssl.truststore.location=", "no trusted certificates", "keytool -importcert"],
         ),
     ];

@@ -60,10 +60,10 @@ impl Image {
     }
 
     fn check_directory(&self, new: &RegisterBroker) -> Result<(), ApiError> {
-        let is_taken = |other: &&Arc<BrokerRegistration>| {
+        let has_same_directory = |other: &&Arc<BrokerRegistration>| {
             other.broker_id != new.broker_id && other.directory_id == new.directory_id
         };
-        let Some(other) = self.brokers().find(is_taken) else { return Ok(()) };
+        let Some(other) = self.brokers().find(has_same_directory) else { return Ok(()) };
         let message = format!(
             "Broker {} is already registered with directory id {}. Give broker {} an empty data directory, not a copy.",
             other.broker_id, new.directory_id, new.broker_id
@@ -136,7 +136,7 @@ impl Image {
         let id = broker.broker_id;
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
         let is_affected = |partition: &PartitionState| {
-            // A comparison of logs no longer waits for this broker's report.
+            // An election by log comparison no longer waits for this broker's report.
             partition.leader == id || partition.isr.contains(&id) || !partition.log_election.reports.is_empty()
         };
         self.update_partitions(is_affected, |partition| partition.move_to_elr(id));

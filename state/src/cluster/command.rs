@@ -116,7 +116,7 @@ pub enum Command {
         /// The affected partitions.
         partitions: Vec<PartitionId>,
     },
-    /// A broker's findings about its replicas, each applied on its own. Requires metadata version 2.
+    /// A broker's reports on its replicas, applied independently. Requires metadata version 2.
     ReportReplicas {
         /// The broker.
         replica: BrokerIncarnation,
@@ -247,19 +247,19 @@ pub struct ReplicaReport {
     /// The partition.
     pub partition: PartitionId,
     /// The replica's finding.
-    pub finding: Finding,
+    pub finding: ReplicaFinding,
 }
 
 /// A condition that a replica reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Finding {
+pub enum ReplicaFinding {
     /// The replica has lost records. It must stop fetching before it reports this.
     Loss(Loss),
     /// The replica's log, for the election in a leaderless partition.
     Log {
         /// The leaderless epoch, during which the log cannot change.
         leader_epoch: i32,
-        /// The log.
+        /// The summary of the log.
         report: LogReport,
     },
     /// The replica has records that the leader lacks and that are, or may be, committed.

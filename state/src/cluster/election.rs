@@ -25,7 +25,7 @@ pub(super) struct ElectionRules {
 /// How a leader was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ElectionMethod {
-    /// From the ISR or ELR, by the rules of metadata version 1, or not at all.
+    /// Without comparing logs: from the ISR or ELR, or by the rules of metadata version 1. Also if none was elected.
     Direct,
     /// By comparing logs.
     ByLog { is_complete: bool },
@@ -67,7 +67,7 @@ impl Image {
         mut next: PartitionState,
     ) -> PartitionState {
         next.finish_reassignment(rules.min_isr);
-        let before = next.leader;
+        let leader_before_election = next.leader;
         let method = self.elect(rules, &mut next);
         if next.isr.len() >= next.min_isr(rules.min_isr) {
             // From now on records can be committed without the ELR members.
@@ -79,7 +79,7 @@ impl Image {
             next.last_known_elr.clear();
         }
         let is_dropped = |id: &i32| !next.replicas.contains(id);
-        if next.leader != before || next.leader != old.leader || old.replicas.iter().any(is_dropped) {
+        if next.leader != leader_before_election || next.leader != old.leader || old.replicas.iter().any(is_dropped) {
             next.leader_epoch += 1;
             next.log_election.compared.clear();
         }
@@ -90,7 +90,7 @@ impl Image {
         next
     }
 
-    /// Updates what the next election and the followers need to know, once the leader epoch is final.
+    /// Records the election's outcome for the followers and the next election. The leader epoch must be final.
     fn record_election(&self, method: ElectionMethod, partition: &mut PartitionState) {
         match method {
             ElectionMethod::Direct => {}
@@ -132,9 +132,9 @@ impl Image {
         if self.metadata_version >= MetadataVersion::V2 {
             return self.elect_by_log(rules, partition);
         }
-        let last = partition.last_known_elr.iter().filter(|_| complete_replicas.is_empty());
+        let last_known_leaders = partition.last_known_elr.iter().filter(|_| complete_replicas.is_empty());
         let any_replica = partition.replicas.iter().filter(|_| rules.allow_unclean);
-        let unclean = last.chain(any_replica).copied().find(|id| self.is_active(*id));
+        let unclean = last_known_leaders.chain(any_replica).copied().find(|id| self.is_active(*id));
         partition.leader = unclean.unwrap_or(NO_LEADER);
         if let Some(leader) = unclean {
             partition.isr = vec![leader];
@@ -144,7 +144,7 @@ impl Image {
         ElectionMethod::Direct
     }
 
-    /// Elects a leader when no member of the ISR or ELR is in service.
+    /// Elects a leader when no member of the ISR or ELR is active.
     fn elect_by_log(&self, rules: ElectionRules, partition: &mut PartitionState) -> ElectionMethod {
         let accepts_loss = rules.is_forced || rules.allow_unclean && self.all_active_replicas_reported(partition);
         let winner = match self.compare_logs(partition) {

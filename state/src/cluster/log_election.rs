@@ -15,7 +15,7 @@ use super::partition::PartitionState;
 /// Why the reported logs do not decide an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderlessReason {
-    /// Reports are on their way, or other brokers may be about to start.
+    /// Some reports are still pending, or other brokers may be about to start.
     Collecting,
     /// These brokers are down and may have committed records that the others lack.
     ReplicasDown(Vec<i32>),
@@ -50,7 +50,7 @@ pub(super) struct BestLog {
 }
 
 impl PartitionState {
-    /// A broker has restarted, or its leader is disputed: it may lead again only after its log was compared.
+    /// Makes a replica ineligible until its log has been compared, after a restart or a dispute about the leader.
     pub(super) fn demote_to_candidate(&mut self, broker_id: i32) {
         if self.isr.contains(&broker_id) || self.elr.contains(&broker_id) {
             self.log_election.candidates.push(broker_id);
@@ -60,7 +60,7 @@ impl PartitionState {
         self.remove_from_isr_and_elr(broker_id);
     }
 
-    /// A replica has lost records.
+    /// Records that a replica has lost data, and removes it from the ISR and ELR.
     pub(super) fn record_loss(&mut self, broker_id: i32, loss: Loss) {
         self.demote_to_candidate(broker_id);
         let election = &mut self.log_election;
@@ -78,20 +78,21 @@ impl PartitionState {
     }
 
     /// The end of a log without the records that are known to be uncommitted.
-    fn relevant_end(&self, log: &LogSummary) -> LogPosition {
-        self.log_election.uncommitted_epoch.map_or(log.last(), |epoch| log.last_before(epoch))
+    fn end_without_uncommitted(&self, log: &LogSummary) -> LogPosition {
+        self.log_election.uncommitted_epoch.map_or(log.end_position(), |epoch| log.end_before_epoch(epoch))
     }
 
     /// The logs that have every record that any replica knows to be committed.
     fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
         // An unclean election voids what older logs consider committed.
         let is_current = |report: &&&LogReport| {
-            self.is_trusted(report.broker_id) || self.unclean_epoch.is_none_or(|epoch| report.log.last().epoch >= epoch)
+            self.is_trusted(report.broker_id)
+                || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
         };
-        let witnesses = reports.iter().filter(is_current);
-        let committed = witnesses.clone().map(|report| report.log.committed()).max();
+        let current_reports = reports.iter().filter(is_current);
+        let committed = current_reports.clone().map(|report| report.log.committed_position()).max();
         // Only committed records are deleted, and a log without records has no epoch to compare.
-        let deleted_end = witnesses.map(|report| report.log.start).max().unwrap_or(0);
+        let deleted_end = current_reports.map(|report| report.log.start).max().unwrap_or(0);
         let is_consistent = |report: &&LogReport| {
             report.log.end >= deleted_end && committed.is_none_or(|position| report.log.contains(position))
         };
@@ -112,12 +113,12 @@ impl Image {
         let reports = partition.consistent_reports(readable);
         let rank = |report: &&&LogReport| {
             let preference = partition.replicas.iter().position(|id| *id == report.broker_id);
-            (partition.relevant_end(&report.log), report.log.last(), Reverse(preference))
+            (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
         // A higher epoch alone does not beat a trusted log: it may belong to a deposed leader's uncommitted records.
         let extends_trusted = |report: &&&LogReport| {
-            let Some(end) = trusted.map(|trusted| partition.relevant_end(&trusted.log)) else { return true };
+            let Some(end) = trusted.map(|trusted| partition.end_without_uncommitted(&trusted.log)) else { return true };
             // If retention has emptied the trusted log, only the high watermark shows that the other one is a continuation.
             let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
             partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
@@ -132,16 +133,17 @@ impl Image {
         partition.replicas.iter().copied().filter(|id| self.broker(*id).is_some() && !has_reported(*id)).collect()
     }
 
-    /// Whether every replica that is in service has reported.
+    /// Whether every active replica has reported its log.
     pub(super) fn all_active_replicas_reported(&self, partition: &PartitionState) -> bool {
         !self.unreported_replicas(partition).iter().any(|id| self.is_active(*id))
     }
 
-    /// The replica to elect without an operator's consent.
+    /// Returns the replica that can be elected automatically, or the reason why none can.
     pub(super) fn compare_logs(&self, partition: &PartitionState) -> Result<BestLog, LeaderlessReason> {
         let unreported_replicas = self.unreported_replicas(partition);
-        let has_waited = self.active_reports(partition).any(|report| report.has_waited);
-        let is_collected = unreported_replicas.is_empty() || has_waited && self.all_active_replicas_reported(partition);
+        let grace_period_elapsed = self.active_reports(partition).any(|report| report.has_waited);
+        let is_collected =
+            unreported_replicas.is_empty() || grace_period_elapsed && self.all_active_replicas_reported(partition);
         if !is_collected {
             return Err(LeaderlessReason::Collecting);
         }

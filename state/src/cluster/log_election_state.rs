@@ -16,7 +16,7 @@ pub enum Loss {
     Everything,
 }
 
-/// A loss that lasts until the replica rejoins the ISR.
+/// A replica's data loss, which stays recorded until the replica rejoins the ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaLoss {
     /// The replica.
@@ -84,7 +84,7 @@ impl LogElection {
         !self.candidates.is_empty() || self.uncommitted_epoch.is_some()
     }
 
-    /// The leader has confirmed an ISR that is large enough to commit records.
+    /// Records that the leader has confirmed an ISR that is large enough to commit records.
     pub(super) fn confirm(&mut self) {
         self.candidates.clear();
         self.uncommitted_epoch = None;

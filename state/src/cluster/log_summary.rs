@@ -43,17 +43,17 @@ impl LogSummary {
     }
 
     /// The end of the log.
-    pub(super) fn last(&self) -> LogPosition {
+    pub(super) fn end_position(&self) -> LogPosition {
         self.position_at(self.end)
     }
 
     /// The end of the records that the replica knows to be committed.
-    pub(super) fn committed(&self) -> LogPosition {
+    pub(super) fn committed_position(&self) -> LogPosition {
         self.position_at(self.high_watermark)
     }
 
     /// The end of the log without the records of `epoch` and later epochs.
-    pub(super) fn last_before(&self, epoch: i32) -> LogPosition {
+    pub(super) fn end_before_epoch(&self, epoch: i32) -> LogPosition {
         let first_excluded = self.epochs.iter().find(|entry| entry.epoch >= epoch);
         self.position_at(first_excluded.map_or(self.end, |entry| entry.start))
     }

@@ -51,8 +51,8 @@ pub use changes::{Change, changes};
 pub use client_quota::{CLIENT_ID, IP, QuotaAlteration, QuotaEntity, QuotaValue, Quotas, USER};
 pub use command::{
     AlterPartition, BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation,
-    ElectionKind, Finding, IsrChange, NewPartitions, NewTopic, PartitionId, ProducerIdBlock, Reassignment,
-    RegisterBroker, ReplicaReport,
+    ElectionKind, IsrChange, NewPartitions, NewTopic, PartitionId, ProducerIdBlock, Reassignment, RegisterBroker,
+    ReplicaFinding, ReplicaReport,
 };
 pub use configs::CLIENT_METRICS_MAX;
 pub use delegation_token::DelegationToken;
@@ -62,11 +62,11 @@ pub use log_election_state::{LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
 pub use partition::{NO_LEADER, PartitionState};
-pub use placement::{PartitionCounts, TopicLayout, check_replicas, place_new_partitions, place_topic};
+pub use placement::{TopicDefaults, TopicLayout, check_replicas, place_new_partitions, place_topic};
 pub use quotas::QUOTA_ENTITIES_MAX;
 pub use recovery::RecoveryOutcome;
 pub use scram::{SCRAM_ITERATIONS, SCRAM_MECHANISMS, SCRAM_USERS_MAX};
-pub use scram_credential::{ScramAlteration, ScramCredentials, StoredScram};
+pub use scram_credential::{ScramAlteration, ScramCredentials, StoredScramCredential};
 pub use snapshot::{InvalidRecord, Record};
 pub use tokens::TOKENS_MAX;
 pub use topic_name::{

@@ -68,7 +68,7 @@ impl PartitionState {
     }
 
     /// Records that the current leader epoch began with an unclean election, so that followers adopt the leader's log
-    /// whatever they lose by it. Call it after raising the leader epoch, and only from metadata version 2.
+    /// even if they lose records. Call it after raising the leader epoch, and only from metadata version 2.
     pub(super) fn mark_unclean_election(&mut self) {
         self.unclean_epoch = Some(self.leader_epoch);
         self.log_election = LogElection::default();

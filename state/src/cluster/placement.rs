@@ -23,7 +23,7 @@ pub struct TopicLayout<'a> {
 
 /// The defaults `num.partitions` and `default.replication.factor`.
 #[derive(Clone, Copy, Debug)]
-pub struct PartitionCounts {
+pub struct TopicDefaults {
     /// The partition count, at least 1.
     pub partitions: i32,
     /// The replication factor, at least 1.
@@ -38,7 +38,7 @@ pub struct PartitionCounts {
 pub fn place_topic(
     image: &Image,
     layout: &TopicLayout<'_>,
-    defaults: PartitionCounts,
+    defaults: TopicDefaults,
     seed: u64,
 ) -> Result<Vec<Vec<i32>>, ApiError> {
     if !layout.assignments.is_empty() {
@@ -140,11 +140,11 @@ fn check_manual_assignment(image: &Image, layout: &TopicLayout<'_>) -> Result<Ve
 struct Candidate<'a> {
     id: i32,
     rack: Option<&'a str>,
-    is_fenced: bool,
+    is_inactive: bool,
 }
 
 /// Assigns leaders round-robin over the active brokers. Followers are the brokers after the leader, except that every
-/// rack gets one replica before any gets two and fenced brokers are used last. The follower offset grows with each
+/// rack gets one replica before any gets two and inactive brokers come last. The follower offset grows with each
 /// full round, so that a failed leader's partitions spread over all other brokers.
 fn assign_replicas(
     image: &Image,
@@ -164,13 +164,14 @@ fn assign_replicas(
             candidates.len()
         ));
     }
-    let alive = candidates.iter().filter(|broker| !broker.is_fenced).count();
-    if alive == 0 {
+    let active_count = candidates.iter().filter(|broker| !broker.is_inactive).count();
+    if active_count == 0 {
         return reject("All brokers are fenced, so no leader can be assigned.".to_owned());
     }
-    let start = usize::try_from(seed % alive as u64).unwrap_or(0);
+    let start = usize::try_from(seed % active_count as u64).unwrap_or(0);
     let replicas_of = |partition| {
-        let chosen = choose_replicas(&candidates, (start + partition) % alive, partition / alive, replicas);
+        let chosen =
+            choose_replicas(&candidates, (start + partition) % active_count, partition / active_count, replicas);
         chosen.into_iter().map(|index| candidates[index].id).collect()
     };
     Ok(partitions.map(replicas_of).collect())
@@ -185,7 +186,7 @@ fn choose_replicas(candidates: &[Candidate<'_>], leader: usize, follower_shift: 
             let in_rack = chosen.iter().filter(|other| candidates[**other].rack == broker.rack).count();
             let after_leader = (index + count - leader - 1) % count;
             let rotation = (after_leader + count - 1 - follower_shift % (count - 1)) % (count - 1);
-            (in_rack, broker.is_fenced, rotation)
+            (in_rack, broker.is_inactive, rotation)
         };
         let next = (0..count).filter(|index| !chosen.contains(index)).min_by_key(rank);
         chosen.extend(next);
@@ -197,15 +198,15 @@ fn choose_replicas(candidates: &[Candidate<'_>], leader: usize, follower_shift: 
 /// are usually just restarting.
 fn candidates(image: &Image) -> Vec<Candidate<'_>> {
     let mut candidates = Vec::new();
-    for is_fenced in [false, true] {
+    for is_inactive in [false, true] {
         let mut racks: BTreeMap<Option<&str>, Vec<i32>> = BTreeMap::new();
-        for broker in image.brokers().filter(|broker| image.is_active(broker.broker_id) != is_fenced) {
+        for broker in image.brokers().filter(|broker| image.is_active(broker.broker_id) != is_inactive) {
             racks.entry(broker.rack.as_deref()).or_default().push(broker.broker_id);
         }
         let longest = racks.values().map(Vec::len).max().unwrap_or(0);
         for round in 0..longest {
             let round_brokers = racks.iter().filter_map(|(rack, ids)| Some((*rack, *ids.get(round)?)));
-            candidates.extend(round_brokers.map(|(rack, id)| Candidate { id, rack, is_fenced }));
+            candidates.extend(round_brokers.map(|(rack, id)| Candidate { id, rack, is_inactive }));
         }
     }
     candidates

@@ -4,7 +4,7 @@
 use protocol::ErrorCode;
 
 use super::api_error::ApiError;
-use super::command::{BrokerIncarnation, Finding, ReplicaReport};
+use super::command::{BrokerIncarnation, ReplicaFinding, ReplicaReport};
 use super::image::Image;
 use super::log_election_state::{LogReport, Loss};
 use super::partition::{NO_LEADER, PartitionState};
@@ -23,15 +23,15 @@ impl Image {
             image.check_finding(broker_id, partition, &report.finding)?;
             let mut next = partition.clone();
             match &report.finding {
-                Finding::Loss(loss) => next.record_loss(broker_id, *loss),
-                Finding::Log { report, .. } => {
+                ReplicaFinding::Loss(loss) => next.record_loss(broker_id, *loss),
+                ReplicaFinding::Log { report, .. } => {
                     next.log_election.reports.retain(|existing| existing.broker_id != broker_id);
                     next.log_election.reports.push(LogReport { broker_id, ..report.clone() });
                 }
-                Finding::LeaderLacksRecords { .. } => next.dispute_leader(broker_id),
+                ReplicaFinding::LeaderLacksRecords { .. } => next.dispute_leader(broker_id),
             }
             let mut next = image.finalize_partition(rules, partition, next);
-            let fences_fetches = matches!(report.finding, Finding::Loss(loss) if loss > Loss::Unflushed);
+            let fences_fetches = matches!(report.finding, ReplicaFinding::Loss(loss) if loss > Loss::Unflushed);
             if fences_fetches && next.leader != NO_LEADER && next.leader_epoch == partition.leader_epoch {
                 // Otherwise the leader could add the replica to the ISR because of a fetch from before the loss.
                 next.leader_epoch += 1;
@@ -43,13 +43,18 @@ impl Image {
         self.update_each_partition(reports, |report| report.partition, change)
     }
 
-    fn check_finding(&self, broker_id: i32, partition: &PartitionState, finding: &Finding) -> Result<(), ApiError> {
+    fn check_finding(
+        &self,
+        broker_id: i32,
+        partition: &PartitionState,
+        finding: &ReplicaFinding,
+    ) -> Result<(), ApiError> {
         let is_current = match finding {
-            Finding::Loss(_) => true,
-            Finding::Log { leader_epoch, .. } => {
+            ReplicaFinding::Loss(_) => true,
+            ReplicaFinding::Log { leader_epoch, .. } => {
                 partition.leader == NO_LEADER && *leader_epoch == partition.leader_epoch
             }
-            Finding::LeaderLacksRecords { leader_epoch } => {
+            ReplicaFinding::LeaderLacksRecords { leader_epoch } => {
                 partition.leader != NO_LEADER && *leader_epoch == partition.leader_epoch
             }
         };
@@ -57,7 +62,7 @@ impl Image {
             _ if !partition.replicas.contains(&broker_id) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             _ if !is_current => ErrorCode::FENCED_LEADER_EPOCH,
             // The comparison would not count the log of a fenced broker.
-            Finding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
+            ReplicaFinding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
             _ => return Ok(()),
         };
         Err(ApiError::new(error, error.default_message()))
@@ -68,7 +73,7 @@ impl PartitionState {
     /// Deposes the leader, so that no log changes while the logs are compared.
     fn dispute_leader(&mut self, broker_id: i32) {
         if self.log_election.compared.contains(&broker_id) {
-            // The leader has won against this log, so it has committed other records at the same offsets.
+            // This log already lost the comparison, so the leader has committed other records at these offsets.
             self.unclean_epoch = Some(self.leader_epoch);
             return;
         }

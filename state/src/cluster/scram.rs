@@ -8,7 +8,7 @@ use protocol::ErrorCode;
 
 use super::api_error::ApiError;
 use super::image::Image;
-use super::scram_credential::{ScramAlteration, ScramCredentials, StoredScram};
+use super::scram_credential::{ScramAlteration, ScramCredentials, StoredScramCredential};
 
 /// Maximum number of SCRAM users, because every broker keeps all of them in memory.
 pub const SCRAM_USERS_MAX: usize = 100_000;
@@ -21,7 +21,7 @@ const SALT_MAX_BYTES: usize = 256;
 
 impl Image {
     /// Returns a user's credential for a mechanism code.
-    pub fn scram_credential(&self, user: &str, mechanism: i8) -> Option<&StoredScram> {
+    pub fn scram_credential(&self, user: &str, mechanism: i8) -> Option<&StoredScramCredential> {
         self.scram.get(user)?.get(&mechanism)
     }
 
@@ -104,7 +104,7 @@ fn check_user(user: &str) -> Result<(), ApiError> {
     }
 }
 
-fn check_credential(credential: &StoredScram) -> Result<(), ApiError> {
+fn check_credential(credential: &StoredScramCredential) -> Result<(), ApiError> {
     if credential.iterations < *SCRAM_ITERATIONS.start() {
         return unacceptable("Too few iterations");
     }

@@ -11,7 +11,7 @@ use super::serde_form;
 /// A server-side SCRAM credential (RFC 5802). It is not sufficient to authenticate, but is still redacted in `Debug`
 /// output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredScram {
+pub struct StoredScramCredential {
     /// The PBKDF2 salt.
     #[serde(with = "serde_form::bytes")]
     pub salt: Vec<u8>,
@@ -25,14 +25,14 @@ pub struct StoredScram {
     pub iterations: u32,
 }
 
-impl fmt::Debug for StoredScram {
+impl fmt::Debug for StoredScramCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("***")
     }
 }
 
 /// A user's credentials, by mechanism code.
-pub type ScramCredentials = Arc<BTreeMap<i8, StoredScram>>;
+pub type ScramCredentials = Arc<BTreeMap<i8, StoredScramCredential>>;
 
 /// An atomic change to one user's credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,5 +40,5 @@ pub struct ScramAlteration {
     /// The user name, without `User:`.
     pub user: String,
     /// The new credential for each mechanism code; `None` deletes it.
-    pub changes: BTreeMap<i8, Option<StoredScram>>,
+    pub changes: BTreeMap<i8, Option<StoredScramCredential>>,
 }

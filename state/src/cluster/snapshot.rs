@@ -15,7 +15,7 @@ use super::delegation_token::DelegationToken;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
-use super::scram_credential::StoredScram;
+use super::scram_credential::StoredScramCredential;
 use super::serde_form;
 
 /// One record of a snapshot.
@@ -41,7 +41,7 @@ pub enum Record {
         /// The default `unclean.leader.election.enable`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
-        /// Which commands the log may contain.
+        /// The metadata version, which determines the commands that the log may contain.
         #[serde(default, skip_serializing_if = "MetadataVersion::is_v1")]
         metadata_version: MetadataVersion,
     },
@@ -78,7 +78,7 @@ pub enum Record {
         /// The user name.
         user: String,
         /// Keyed by Kafka's SCRAM mechanism code.
-        credentials: BTreeMap<i8, StoredScram>,
+        credentials: BTreeMap<i8, StoredScramCredential>,
     },
     /// A delegation token.
     DelegationToken(DelegationToken),

@@ -78,8 +78,8 @@ impl Image {
     }
 
     pub(super) fn create_topics(&mut self, topics: &[NewTopic]) -> Vec<Result<(), ApiError>> {
-        let mut left = MAX_PARTITIONS_PER_COMMAND;
-        topics.iter().map(|new| self.create_topic(new, &mut left)).collect()
+        let mut partitions_left = MAX_PARTITIONS_PER_COMMAND;
+        topics.iter().map(|new| self.create_topic(new, &mut partitions_left)).collect()
     }
 
     fn create_topic(&mut self, new: &NewTopic, partitions_left: &mut usize) -> Result<(), ApiError> {
@@ -112,8 +112,8 @@ impl Image {
     }
 
     pub(super) fn create_partitions(&mut self, topics: &[NewPartitions]) -> Vec<Result<(), ApiError>> {
-        let mut left = MAX_PARTITIONS_PER_COMMAND;
-        topics.iter().map(|new_partitions| self.add_partitions(new_partitions, &mut left)).collect()
+        let mut partitions_left = MAX_PARTITIONS_PER_COMMAND;
+        topics.iter().map(|new_partitions| self.add_partitions(new_partitions, &mut partitions_left)).collect()
     }
 
     fn add_partitions(&mut self, new_partitions: &NewPartitions, partitions_left: &mut usize) -> Result<(), ApiError> {

@@ -33,7 +33,7 @@ pub(super) fn commit(
     if let Err(error) = scope.and_then(|scope| check_commit_scope(scope, &request.topics, ctx.config)) {
         return fail_all(request.topics, error);
     }
-    let mut committed = entry.map_or(0, GroupEntry::offset_count);
+    let mut offset_count = entry.map_or(0, GroupEntry::offset_count);
     if let Some(entry) = groups.get_mut(&request.group_id) {
         entry.classic.extend_committer_session(&request.committer, ctx);
     }
@@ -50,7 +50,7 @@ pub(super) fn commit(
         if !may_grow && offset_growth(entry.map(|entry| &entry.offsets), &topic.name, partition) > 0 {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        count_new_offset(entry, topic, partition, &mut committed, ctx)?;
+        count_new_offset(entry, topic, partition, &mut offset_count, ctx)?;
         let key = offset_key(&request.group_id, &topic.name, partition.partition_index);
         ctx.totals.offset_commits += 1;
         Ok(GroupRecord::OffsetCommit { key, value: Some(value) })
@@ -81,7 +81,7 @@ pub(super) fn commit_in_transaction(
     }
     let entry = groups.get(&request.group_id);
     let (producer_id, producer_epoch) = (request.producer_id, request.producer_epoch);
-    let mut committed = entry.map_or(0, GroupEntry::offset_count);
+    let mut offset_count = entry.map_or(0, GroupEntry::offset_count);
     let mut pending = entry.map_or(0, |entry| entry.offsets.pending_len());
     log_commits(request.topics, ctx, |topic, partition, ctx| {
         let value = offset_value(topic, partition, None, ctx)?;
@@ -93,7 +93,7 @@ pub(super) fn commit_in_transaction(
             }
             pending += 1;
         }
-        count_new_offset(entry, topic, partition, &mut committed, ctx)?;
+        count_new_offset(entry, topic, partition, &mut offset_count, ctx)?;
         let key = offset_key(&request.group_id, &topic.name, partition.partition_index);
         ctx.totals.offset_commits += 1;
         Ok(GroupRecord::TxnOffsetCommit { producer_id, producer_epoch, key, value: Some(value) })
@@ -192,14 +192,14 @@ fn count_new_offset(
     entry: Option<&GroupEntry>,
     topic: &CommitTopic,
     partition: &CommitPartition,
-    committed: &mut usize,
+    offset_count: &mut usize,
     ctx: &CallContext<'_>,
 ) -> Result<(), ErrorCode> {
     if !entry.is_some_and(|entry| entry.offsets.contains(&topic.name, partition.partition_index)) {
-        if *committed >= ctx.config.max_offsets_per_group {
+        if *offset_count >= ctx.config.max_offsets_per_group {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        *committed += 1;
+        *offset_count += 1;
     }
     Ok(())
 }
@@ -226,7 +226,7 @@ pub(super) fn delete_offsets(
         let mut partitions = Vec::with_capacity(topic.partition_indexes.len());
         for partition in topic.partition_indexes {
             if !is_subscribed && entry.offsets.contains(&topic.name, partition) {
-                ctx.log(tombstone(&request.group_id, &topic.name, partition));
+                ctx.log(offset_tombstone(&request.group_id, &topic.name, partition));
                 ctx.totals.offset_deletions += 1;
             }
             let error = if is_subscribed { ErrorCode::GROUP_SUBSCRIBED_TO_TOPIC } else { ErrorCode::NONE };
@@ -238,11 +238,11 @@ pub(super) fn delete_offsets(
 }
 
 /// Deletes every group's offsets for deleted topics. Offsets of a recreated topic with the same name are kept.
-pub(super) fn delete_topics(groups: &GroupRegistry, topics: &[(String, Uuid)], ctx: &mut CallContext<'_>) {
+pub(super) fn delete_topic_offsets(groups: &GroupRegistry, topics: &[(String, Uuid)], ctx: &mut CallContext<'_>) {
     for (group_id, entry) in groups.iter() {
         for (name, id) in topics {
             for partition in entry.offsets.topic_partitions(name, *id) {
-                ctx.log(tombstone(group_id, name, partition));
+                ctx.log(offset_tombstone(group_id, name, partition));
                 ctx.totals.offset_deletions += 1;
             }
         }
@@ -256,7 +256,7 @@ pub(super) fn delete_group(groups: &GroupRegistry, group_id: &str, ctx: &mut Cal
         return ErrorCode::NON_EMPTY_GROUP;
     }
     for (topic, partition) in entry.offsets.partitions() {
-        ctx.log(tombstone(group_id, topic, partition));
+        ctx.log(offset_tombstone(group_id, topic, partition));
         ctx.totals.offset_deletions += 1;
     }
     log_group_tombstones(group_id, entry, ctx);
@@ -282,7 +282,7 @@ impl GroupEntry {
 }
 
 /// Builds the tombstone for a committed offset.
-pub(super) fn tombstone(group_id: &str, topic: &str, partition: i32) -> GroupRecord {
+pub(super) fn offset_tombstone(group_id: &str, topic: &str, partition: i32) -> GroupRecord {
     GroupRecord::OffsetCommit { key: offset_key(group_id, topic, partition), value: None }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::call_context::CallContext;
-use super::commit::{log_group_tombstones, tombstone};
+use super::commit::{log_group_tombstones, offset_tombstone};
 use super::config::{SWEEP_GROUPS_PER_STEP, SWEEP_TOMBSTONES_PER_STEP};
 use super::group_state::ClassicGroupState;
 use super::record::OffsetValue;
@@ -74,7 +74,7 @@ fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, ctx: &mut
                 if ctx.out.records.len() >= max_records {
                     return false;
                 }
-                ctx.log(tombstone(group_id, topic, partition));
+                ctx.log(offset_tombstone(group_id, topic, partition));
                 ctx.totals.offset_expirations += 1;
             }
         }
@@ -110,7 +110,7 @@ impl RetentionBase {
             (Some(_), Some(empty_since_ms)) if is_empty => Some(RetentionBase::EmptySince(empty_since_ms)),
             (Some(_), None) if is_empty => Some(RetentionBase::CommitTime),
             // An active group: only offsets of unsubscribed topics can expire.
-            (Some(_), _) => (classic.state() == ClassicGroupState::Stable && classic.uses_consumer_protocol())
+            (Some(_), _) => (classic.state() == ClassicGroupState::Stable && classic.has_consumer_protocol_type())
                 .then_some(RetentionBase::CommitTime),
         }
     }

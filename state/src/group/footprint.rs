@@ -15,7 +15,7 @@ pub(super) const ASSIGNED_PARTITION_BYTES: usize = 128;
 /// One topic in a member's target or current assignment.
 pub(super) const ASSIGNED_TOPIC_BYTES: usize = 320;
 
-/// A string or byte field of that length.
+/// The memory used by a string or byte field of `length` bytes.
 pub(super) fn text_bytes(length: usize) -> usize {
     length + length / 4
 }

@@ -18,7 +18,7 @@ use std::fmt;
 ///   │                                ▼                                              │
 ///   │                             Stable ───────────────────────────────────────────┘
 ///   │
-///   └── created          Empty ──no offsets, or deleted──► Dead (no longer held)
+///   └── created          Empty ──no offsets, or deleted──► Dead (removed)
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ClassicGroupState {

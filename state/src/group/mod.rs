@@ -15,7 +15,7 @@
 //!   not committed; no response that depends on it has been sent.
 //! - The records of a call are appended atomically in one batch. A list too large for any batch is split, which most
 //!   lists tolerate. A protocol migration does not, and its records always fit in one batch.
-//! - When the machine is dropped, the caller must answer the requests still parked in it.
+//! - When the machine is dropped, the caller must respond to the requests still parked in it.
 //!
 //! `Machine::handle` dispatches each request to `classic/` or `consumer_heartbeat` (membership), `commit`, `fetch` or
 //! `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
@@ -88,7 +88,7 @@ impl GroupCoordinator {
     }
 
     /// Sets the compiler for regular expression subscriptions. Without one they are rejected.
-    pub fn with_patterns(mut self, compile: PatternCompiler) -> GroupCoordinator {
+    pub fn with_pattern_compiler(mut self, compile: PatternCompiler) -> GroupCoordinator {
         self.compile_pattern = Some(compile);
         self
     }
@@ -281,9 +281,9 @@ impl GroupCoordinator {
 
     /// Responds without waiting for the log: a heartbeat writes nothing, and slow replication must not expire members.
     fn heartbeat(&mut self, now: Now, reply_to: ReplyTo, request: &HeartbeatRequest) -> Output<Self> {
-        let no_group = request.group_id.is_empty();
-        let mut error = if no_group { ErrorCode::INVALID_GROUP_ID } else { ErrorCode::UNKNOWN_MEMBER_ID };
-        if !no_group {
+        let has_empty_group_id = request.group_id.is_empty();
+        let mut error = if has_empty_group_id { ErrorCode::INVALID_GROUP_ID } else { ErrorCode::UNKNOWN_MEMBER_ID };
+        if !has_empty_group_id {
             self.with_group(now, &request.group_id, |entry, ctx| {
                 error = match &mut entry.consumer {
                     Some(group) => group.classic_heartbeat(request, ctx).err().unwrap_or(ErrorCode::NONE),
@@ -455,14 +455,14 @@ impl Machine for GroupCoordinator {
                 GroupResponse::DeleteGroups(group_ids.into_iter().map(&mut delete).collect())
             }),
             GroupRequest::TopicsDeleted(topics) => self.with_registry(now, reply_to, |groups, ctx| {
-                commit::delete_topics(groups, &topics, ctx);
+                commit::delete_topic_offsets(groups, &topics, ctx);
                 GroupResponse::TopicsDeleted
             }),
         }
     }
 
     fn expire(&mut self, now: Now) -> Output<Self> {
-        let mut all = Output::default();
+        let mut output = Output::default();
         for group_id in self.groups.due(now.monotonic_ms) {
             let expired = self.with_group(now, &group_id, |entry, ctx| match &mut entry.consumer {
                 Some(group) => {
@@ -473,18 +473,18 @@ impl Machine for GroupCoordinator {
                 None => entry.classic.expire(ctx),
             });
             if let Some(out) = expired {
-                all.records.extend(out.records);
-                all.replies.extend(out.replies);
-                all.effects.extend(out.effects);
+                output.records.extend(out.records);
+                output.replies.extend(out.replies);
+                output.effects.extend(out.effects);
             }
             // The remaining groups stay due. One group's records must not be split; see the module's contract.
-            if all.records.iter().map(GroupRecord::size_bytes).sum::<usize>() > EXPIRY_BYTES_MAX {
+            if output.records.iter().map(GroupRecord::size_bytes).sum::<usize>() > EXPIRY_BYTES_MAX {
                 break;
             }
         }
-        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut all };
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut output };
         self.sweep.step(&self.groups, &mut ctx);
-        all
+        output
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {

@@ -23,7 +23,7 @@ pub(crate) struct GroupOffsets {
     committed: Offsets,
     /// Keyed by producer ID. An entry is empty only if tombstones emptied it while the transaction is open.
     pending: BTreeMap<i64, Offsets>,
-    count: usize,
+    committed_count: usize,
     pending_count: usize,
     /// The estimated heap size of `committed` and `pending`.
     bytes: usize,
@@ -41,7 +41,7 @@ impl GroupOffsets {
 
     /// The number of committed offsets.
     pub(crate) fn committed_len(&self) -> usize {
-        self.count
+        self.committed_count
     }
 
     /// The number of pending transactional offsets.
@@ -56,7 +56,7 @@ impl GroupOffsets {
 
     /// Whether nothing is committed and no transaction is open.
     pub(crate) fn is_empty(&self) -> bool {
-        self.count == 0 && self.pending.is_empty()
+        self.committed_count == 0 && self.pending.is_empty()
     }
 
     pub(crate) fn get(&self, topic: &str, partition: i32) -> Option<&OffsetValue> {
@@ -86,9 +86,9 @@ impl GroupOffsets {
             all.filter_map(|offsets| offsets.get(topic)).flatten()
         };
         let is_other_topic = |value: &OffsetValue| !value.topic_id.is_zero() && value.topic_id != topic_id;
-        let newer = offsets().filter(|(_, committed)| is_other_topic(&committed.value));
-        let newer: BTreeSet<i32> = newer.map(|(partition, _)| *partition).collect();
-        offsets().map(|(partition, _)| *partition).filter(|partition| !newer.contains(partition)).collect()
+        let recreated = offsets().filter(|(_, committed)| is_other_topic(&committed.value));
+        let recreated: BTreeSet<i32> = recreated.map(|(partition, _)| *partition).collect();
+        offsets().map(|(partition, _)| *partition).filter(|partition| !recreated.contains(partition)).collect()
     }
 
     /// Whether this producer's open transaction may change this offset.
@@ -110,7 +110,8 @@ impl GroupOffsets {
     /// Applies an offset commit record.
     pub(crate) fn commit(&mut self, key: &OffsetKey, value: OffsetValue, sequence: u64) {
         let committed = SequencedOffset { value, sequence };
-        self.count += usize::from(put(&mut self.committed, &key.topic, key.partition, committed, &mut self.bytes));
+        self.committed_count +=
+            usize::from(put(&mut self.committed, &key.topic, key.partition, committed, &mut self.bytes));
     }
 
     /// Applies a transactional offset commit record.
@@ -122,7 +123,7 @@ impl GroupOffsets {
 
     /// Applies a tombstone. Pending offsets are removed too, so that a deleted offset cannot reappear.
     pub(crate) fn delete(&mut self, topic: &str, partition: i32) {
-        self.count -= usize::from(remove(&mut self.committed, topic, partition, &mut self.bytes));
+        self.committed_count -= usize::from(remove(&mut self.committed, topic, partition, &mut self.bytes));
         for offsets in self.pending.values_mut() {
             self.pending_count -= usize::from(remove(offsets, topic, partition, &mut self.bytes));
         }
@@ -138,7 +139,8 @@ impl GroupOffsets {
                 self.bytes -= offset_bytes(&pending.value.metadata);
                 let existing = self.committed.get(&topic).and_then(|partitions| partitions.get(&partition));
                 if committed && existing.is_none_or(|existing| existing.sequence < pending.sequence) {
-                    self.count += usize::from(put(&mut self.committed, &topic, partition, pending, &mut self.bytes));
+                    self.committed_count +=
+                        usize::from(put(&mut self.committed, &topic, partition, pending, &mut self.bytes));
                 }
             }
         }
@@ -247,11 +249,13 @@ mod tests {
     fn recreated_topic_keeps_its_offsets() {
         let (old, new) = (Uuid([1; 16]), Uuid([2; 16]));
         let mut offsets = GroupOffsets::default();
-        let of = |topic_id, partition| (OffsetKey { partition, ..key() }, OffsetValue { topic_id, ..value(1) });
-        for (sequence, (key, value)) in (1..).zip([of(Uuid::ZERO, 0), of(old, 1), of(new, 2), of(new, 3)]) {
+        let entry_for = |topic_id, partition| (OffsetKey { partition, ..key() }, OffsetValue { topic_id, ..value(1) });
+        for (sequence, (key, value)) in
+            (1..).zip([entry_for(Uuid::ZERO, 0), entry_for(old, 1), entry_for(new, 2), entry_for(new, 3)])
+        {
             offsets.commit(&key, value, sequence);
         }
-        let (key, value) = of(old, 3);
+        let (key, value) = entry_for(old, 3);
         offsets.commit_pending(7, &key, value, 9);
         assert_eq!(offsets.topic_partitions("t", old), [0, 1].into());
         assert_eq!(offsets.topic_partitions("t", new), [0, 2].into());

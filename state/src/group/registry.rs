@@ -12,9 +12,9 @@ use super::group_state::ClassicGroupState;
 use super::offsets::GroupOffsets;
 use crate::machine::{Footprint, Headroom};
 
-/// Measuring a group's size visits every member, so large groups are measured less often: each change pays for this
-/// many members on average.
-const MEASURED_PER_CHANGE: usize = 8;
+/// Measuring a group's size visits every member, so large groups are measured less often: on average, this
+/// many members are visited per change.
+const MEMBERS_MEASURED_PER_CHANGE: usize = 8;
 /// Growth of at least this size forces an immediate measurement.
 const MEASURED_GROWTH_BYTES: usize = 16 * 1024;
 
@@ -37,14 +37,14 @@ pub(crate) struct GroupEntry {
     /// Whether the group has had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
     /// deleted or the next expiration scan removes it.
     had_offsets: bool,
-    /// The group's key in `GroupRegistry::wakes`.
+    /// The group's key in `GroupRegistry::wake_index`.
     indexed_wake_ms: Option<u64>,
     /// The group's contribution to `GroupRegistry::member_count`.
     counted_members: usize,
     /// The size of the group apart from its offsets, when it was last measured.
     measured_bytes: usize,
     /// The number of changes until the next measurement.
-    unmeasured_changes: usize,
+    changes_until_measurement: usize,
 }
 
 impl GroupEntry {
@@ -77,7 +77,7 @@ impl GroupEntry {
 
     /// Whether the members are consumers, whose subscriptions the coordinator can parse.
     pub(crate) fn has_consumer_members(&self) -> bool {
-        self.consumer.is_some() || self.classic.uses_consumer_protocol()
+        self.consumer.is_some() || self.classic.has_consumer_protocol_type()
     }
 
     /// The subscribed topics, or `None` if they cannot be determined.
@@ -116,7 +116,7 @@ impl GroupEntry {
 pub(crate) struct GroupRegistry {
     groups: BTreeMap<Arc<str>, GroupEntry>,
     /// One entry for each group with a deadline, keyed by a time no later than its earliest deadline.
-    wakes: BTreeSet<(u64, Arc<str>)>,
+    wake_index: BTreeSet<(u64, Arc<str>)>,
     member_count: usize,
     pub(crate) footprint: Footprint,
     pub(crate) headroom: Headroom,
@@ -167,7 +167,7 @@ impl GroupRegistry {
                     indexed_wake_ms: None,
                     counted_members: 0,
                     measured_bytes: group_bytes(group_id),
-                    unmeasured_changes: 0,
+                    changes_until_measurement: 0,
                 },
             );
         }
@@ -189,7 +189,7 @@ impl GroupRegistry {
         let (old_bytes, bytes) = match self.groups.get_mut(group_id) {
             Some(entry) => {
                 if bytes >= MEASURED_GROWTH_BYTES {
-                    entry.unmeasured_changes = 0;
+                    entry.changes_until_measurement = 0;
                 }
                 (entry.bytes(), bytes)
             }
@@ -210,29 +210,29 @@ impl GroupRegistry {
         let members = entry.classic.member_count() + consumers;
         self.member_count = self.member_count - entry.counted_members + members;
         entry.counted_members = members;
-        if entry.unmeasured_changes == 0 || members < MEASURED_PER_CHANGE {
+        if entry.changes_until_measurement == 0 || members < MEMBERS_MEASURED_PER_CHANGE {
             let old_bytes = entry.bytes();
             let consumer_bytes = entry.consumer.as_ref().map_or(0, |group| group.retained_bytes());
             entry.measured_bytes = group_bytes(group_id) + classic_bytes(&entry.classic) + consumer_bytes;
-            entry.unmeasured_changes = members / MEASURED_PER_CHANGE;
-            resize(&mut self.footprint, old_bytes, entry.bytes());
+            entry.changes_until_measurement = members / MEMBERS_MEASURED_PER_CHANGE;
+            update_footprint(&mut self.footprint, old_bytes, entry.bytes());
         } else {
-            entry.unmeasured_changes -= 1;
+            entry.changes_until_measurement -= 1;
         }
 
         let consumer_wake_ms = entry.consumer.as_ref().and_then(|group| group.wake_ms());
         let wake_ms = entry.classic.wake_ms().into_iter().chain(consumer_wake_ms).min().filter(|_| !has_no_state);
         if wake_ms != entry.indexed_wake_ms {
             if let Some(old_ms) = entry.indexed_wake_ms.take() {
-                self.wakes.remove(&(old_ms, Arc::clone(&id)));
+                self.wake_index.remove(&(old_ms, Arc::clone(&id)));
             }
             if let Some(wake_ms) = wake_ms {
-                self.wakes.insert((wake_ms, Arc::clone(&id)));
+                self.wake_index.insert((wake_ms, Arc::clone(&id)));
             }
             entry.indexed_wake_ms = wake_ms;
         }
         if has_no_state {
-            resize(&mut self.footprint, entry.bytes(), 0);
+            update_footprint(&mut self.footprint, entry.bytes(), 0);
             self.groups.remove(group_id);
         }
     }
@@ -242,7 +242,7 @@ impl GroupRegistry {
         let Some(entry) = self.groups.get_mut(group_id) else { return };
         let old_bytes = entry.bytes();
         change(&mut entry.offsets);
-        resize(&mut self.footprint, old_bytes, entry.bytes());
+        update_footprint(&mut self.footprint, old_bytes, entry.bytes());
     }
 
     /// Adds an offset to a group, which is created if necessary.
@@ -280,17 +280,17 @@ impl GroupRegistry {
 
     /// The earliest wake-up time of any group.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
-        self.wakes.first().map(|(wake_ms, _)| *wake_ms)
+        self.wake_index.first().map(|(wake_ms, _)| *wake_ms)
     }
 
     /// The groups whose wake-up time has passed.
     pub(crate) fn due(&self, monotonic_ms: u64) -> Vec<Arc<str>> {
-        let due = self.wakes.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms);
+        let due = self.wake_index.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms);
         due.map(|(_, id)| Arc::clone(id)).collect()
     }
 }
 
-fn resize(footprint: &mut Footprint, old_bytes: usize, new_bytes: usize) {
+fn update_footprint(footprint: &mut Footprint, old_bytes: usize, new_bytes: usize) {
     footprint.total_bytes = footprint.total_bytes - old_bytes + new_bytes;
     footprint.largest_bytes = footprint.largest_bytes.max(new_bytes);
 }

@@ -74,7 +74,7 @@ struct Session {
 
 /// The sessions of all brokers, held in memory by the active controller.
 ///
-/// Report heartbeats as they arrive, not when the controller gets around to processing them, and report each new image
+/// Report heartbeats as they arrive, not when the controller later processes them, and report each new image
 /// before anything else. At most one heartbeat interval is counted between two calls, so that a paused controller does
 /// not fence brokers for heartbeats that it could not receive.
 #[derive(Clone, Debug)]
@@ -94,12 +94,12 @@ impl Sessions {
     pub fn new(now_ms: u64, config: LivenessConfig, index: u64, image: &Image, replaced: Option<i32>) -> Sessions {
         let image = image.clone();
         let sessions = BTreeMap::new();
-        let mut all = Sessions { config, last_call_ms: now_ms, running_ms: 0, image, sessions };
-        all.on_image(now_ms, index, &all.image.clone());
-        if let Some(session) = replaced.and_then(|id| all.sessions.get_mut(&id)) {
+        let mut tracker = Sessions { config, last_call_ms: now_ms, running_ms: 0, image, sessions };
+        tracker.on_image(now_ms, index, &tracker.image.clone());
+        if let Some(session) = replaced.and_then(|id| tracker.sessions.get_mut(&id)) {
             session.disconnected_ms = Some(0);
         }
-        all
+        tracker
     }
 
     /// Updates the sessions from the image as of log entry `index`.
@@ -204,8 +204,9 @@ impl Sessions {
     /// Returns the milliseconds since each broker's last heartbeat. Brokers that were already down when this
     /// controller took over are omitted.
     pub fn heartbeat_ages_ms(&self) -> BTreeMap<i32, u64> {
-        let is_known = |session: &Session| session.applied_index > 0 || session.target_state != TargetState::Fenced;
-        let known = self.sessions.iter().filter(|(_, session)| is_known(session));
+        let has_been_seen =
+            |session: &Session| session.applied_index > 0 || session.target_state != TargetState::Fenced;
+        let known = self.sessions.iter().filter(|(_, session)| has_been_seen(session));
         known.map(|(id, session)| (*id, self.running_ms.saturating_sub(session.last_heartbeat_ms))).collect()
     }
 
@@ -255,7 +256,7 @@ impl Session {
         }
     }
 
-    /// Compares with the entries that concern this broker, not with the log end, which keeps advancing.
+    /// Whether the broker has applied the entries that concern it. The log end is not used: it keeps advancing.
     fn is_caught_up(&self) -> bool {
         self.applied_index >= self.required_index
     }

@@ -156,9 +156,9 @@ impl PartitionFollower {
         }
     }
 
-    /// The leader lacks the records from `offset` on.
+    /// Handles a leader that lacks the records from `offset` on: truncates, unless the guard protects them.
     fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
-        // An epoch above the leader's is a damaged one, and does not show that the log follows the last unclean election.
+        // An epoch above the leader's is corrupt, so it does not prove that the log postdates the unclean election.
         let is_after = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
         let protected_end = match self.guard {
             TruncationGuard::Off => 0,

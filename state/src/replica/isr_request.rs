@@ -41,7 +41,7 @@ impl IsrRequest {
         }
         if self.change.is_none() {
             let change = desired()?;
-            self.maximal_isr = change.isr.iter().map(|run| run.broker_id).collect();
+            self.maximal_isr = change.isr.iter().map(|incarnation| incarnation.broker_id).collect();
             self.change = Some(change);
         }
         self.is_in_flight = true;

@@ -145,17 +145,17 @@ impl PartitionLeader {
         let followers = others.map(|replica| {
             let id = replica.incarnation.broker_id;
             let previous = self.followers.iter().find(|follower| follower.replica.incarnation.broker_id == id);
-            let (on_fetch, caught_up_ms) =
+            let (last_fetch, caught_up_ms) =
                 previous.map_or((None, None), |previous| (previous.last_fetch, previous.caught_up_ms));
-            let leaves = old.isr.contains(&id) && !assignment.isr.contains(&id);
-            let left_isr_ms = match leaves && replica.is_active && !has_pending_proposal {
+            let leaves_isr = old.isr.contains(&id) && !assignment.isr.contains(&id);
+            let left_isr_ms = match leaves_isr && replica.is_active && !has_pending_proposal {
                 true => Some(now_ms),
                 false => previous.and_then(|previous| previous.left_isr_ms),
             };
             // A new ISR member gets the full lag time to catch up.
-            let joins = assignment.isr.contains(&id) && !old.isr.contains(&id);
-            let caught_up_ms = if joins { Some(now_ms) } else { caught_up_ms };
-            FollowerProgress { replica: *replica, last_fetch: on_fetch, caught_up_ms, left_isr_ms }
+            let joins_isr = assignment.isr.contains(&id) && !old.isr.contains(&id);
+            let caught_up_ms = if joins_isr { Some(now_ms) } else { caught_up_ms };
+            FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms }
         });
         self.followers = followers.collect();
         self.assignment = assignment;
@@ -167,7 +167,7 @@ impl PartitionLeader {
         // An incremental fetch session does not name an idle partition, so no fetch has refreshed `caught_up_ms`. An
         // ISR member at the old log end was caught up until this moment: its lag starts now.
         for follower in &mut self.followers {
-            let was_at_end = follower.last_fetch.is_some_and(|on_fetch| on_fetch.offset >= self.log.end);
+            let was_at_end = follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= self.log.end);
             if was_at_end && self.assignment.isr.contains(&follower.replica.incarnation.broker_id) {
                 follower.caught_up_ms = follower.caught_up_ms.max(Some(now_ms));
             }
@@ -193,8 +193,8 @@ impl PartitionLeader {
             // The leader or the follower has stale metadata.
             return FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH);
         };
-        let seen = follower.last_fetch.map_or(-1, |on_fetch| on_fetch.broker_epoch);
-        if fetch.replica.broker_epoch < follower.replica.incarnation.broker_epoch.max(seen) {
+        let last_broker_epoch = follower.last_fetch.map_or(-1, |on_fetch| on_fetch.broker_epoch);
+        if fetch.replica.broker_epoch < follower.replica.incarnation.broker_epoch.max(last_broker_epoch) {
             // The fetch is from an old incarnation, whose records the new one may have lost.
             return FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
@@ -301,7 +301,8 @@ impl PartitionLeader {
             // The follower must also reach the start of this epoch. Otherwise it could become leader without records
             // that are committed but still above this leader's high watermark.
             let min_offset = self.high_watermark.max(self.epoch_start);
-            follower.is_eligible(since_ms) && follower.last_fetch.is_some_and(|on_fetch| on_fetch.offset >= min_offset)
+            follower.is_eligible(since_ms)
+                && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
         };
         let change = self.isr_change(belongs_in_isr);
         let is_same = change.isr.len() == self.assignment.isr.len()
@@ -337,8 +338,8 @@ impl PartitionLeader {
                 // join.
                 || (follower.is_eligible(since_ms) && follower.is_caught_up(self.log.end, since_ms))
         };
-        let offsets = self.followers.iter().filter(is_waited_for);
-        let committed = offsets.map(|follower| follower.last_fetch.map_or(0, |on_fetch| on_fetch.offset));
-        self.high_watermark = committed.fold(self.log.acked_end, i64::min).max(self.high_watermark);
+        let awaited = self.followers.iter().filter(is_waited_for);
+        let fetch_offsets = awaited.map(|follower| follower.last_fetch.map_or(0, |last_fetch| last_fetch.offset));
+        self.high_watermark = fetch_offsets.fold(self.log.acked_end, i64::min).max(self.high_watermark);
     }
 }

@@ -282,14 +282,14 @@ mod tests {
     fn adding_partitions_keeps_the_start_timestamp() {
         let added = |index| Partitions::from([("t".to_owned(), BTreeSet::from([index]))]);
         let empty = TransactionMetadata::new(7, 1_000, 100);
-        let begun = empty.with_partitions(&added(1), TransactionVersion::V0, 200);
-        let more = begun.with_partitions(&added(2), TransactionVersion::V0, 300);
-        assert_eq!((more.start_timestamp_ms, more.last_update_timestamp_ms), (200, 300));
-        assert_eq!(more.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([1, 2]))]));
-        let ended = more.prepared(true, TransactionVersion::V0, NO_PRODUCER_ID, 400).completed(500);
+        let started = empty.with_partitions(&added(1), TransactionVersion::V0, 200);
+        let extended = started.with_partitions(&added(2), TransactionVersion::V0, 300);
+        assert_eq!((extended.start_timestamp_ms, extended.last_update_timestamp_ms), (200, 300));
+        assert_eq!(extended.partitions, Partitions::from([("t".to_owned(), BTreeSet::from([1, 2]))]));
+        let ended = extended.prepared(true, TransactionVersion::V0, NO_PRODUCER_ID, 400).completed(500);
         assert_eq!((ended.state, ended.start_timestamp_ms), (TransactionState::CompleteCommit, 200));
-        let again = ended.with_partitions(&added(3), TransactionVersion::V0, 600);
-        assert_eq!((again.start_timestamp_ms, again.partitions.len()), (600, 1));
+        let next_transaction = ended.with_partitions(&added(3), TransactionVersion::V0, 600);
+        assert_eq!((next_transaction.start_timestamp_ms, next_transaction.partitions.len()), (600, 1));
     }
 
     #[test]

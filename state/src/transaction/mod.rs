@@ -113,8 +113,8 @@ impl TransactionCoordinator {
             let wake_ms = match metadata.state {
                 TransactionState::Ongoing => {
                     let end_ms = metadata.start_timestamp_ms.saturating_add(metadata.timeout_ms.into());
-                    let left_ms = end_ms.saturating_sub(now.wall_ms).clamp(0, metadata.timeout_ms.max(0).into());
-                    self.next_timeout_check_ms(now, left_ms.unsigned_abs())
+                    let remaining_ms = end_ms.saturating_sub(now.wall_ms).clamp(0, metadata.timeout_ms.max(0).into());
+                    self.next_timeout_check_ms(now, remaining_ms.unsigned_abs())
                 }
                 _ => now.monotonic_ms,
             };
@@ -210,14 +210,14 @@ impl TransactionCoordinator {
     ) -> Result<(), ErrorCode> {
         let id = &request.transactional_id;
         let current = self.registry.metadata(id);
-        let begins = current.is_some_and(|current| current.state != TransactionState::Ongoing);
+        let starts_transaction = current.is_some_and(|current| current.state != TransactionState::Ongoing);
         let Some(value) = partitions::add(current, request, &self.config, now.wall_ms)? else { return Ok(()) };
         let old_bytes = current.map_or(0, |current| partitions_bytes(&current.partitions));
         if partitions_bytes(&value.partitions).saturating_sub(old_bytes) > self.headroom.existing_bytes {
             self.has_memory_rejection = true;
             return Err(ErrorCode::POLICY_VIOLATION);
         }
-        if begins {
+        if starts_transaction {
             let wake_ms = self.next_timeout_check_ms(now, value.timeout_ms.max(0).unsigned_abs().into());
             self.registry.wake_at(id, Some(wake_ms));
         }

@@ -83,8 +83,8 @@ fn to_log_value(value: &TransactionMetadata) -> TransactionLogValue {
 }
 
 fn from_log_value(value: TransactionLogValue) -> Result<TransactionMetadata, UnknownRecord> {
-    let number = usize::try_from(value.transaction_status).map_err(|_| UnknownRecord)?;
-    let state = *TransactionState::ALL.get(number).ok_or(UnknownRecord)?;
+    let state_code = usize::try_from(value.transaction_status).map_err(|_| UnknownRecord)?;
+    let state = *TransactionState::ALL.get(state_code).ok_or(UnknownRecord)?;
     if matches!(state, TransactionState::Dead | TransactionState::PrepareEpochFence) {
         // These states are never logged, and there is no transition out of them.
         return Err(UnknownRecord);
@@ -135,21 +135,21 @@ mod tests {
         let ended = ongoing().prepared(true, TransactionVersion::V2, 6, 11);
         for value in [None, Some(TransactionMetadata::new(5, 60_000, 9)), Some(ongoing()), Some(ended)] {
             let record = record(value);
-            let mut read = round_trip(&record, TransactionVersion::V2);
-            if let (Some(read), Some(value)) = (&mut read.value, &record.value) {
-                assert_eq!(read.last_producer_epoch, NO_PRODUCER_EPOCH, "the field is not persisted");
-                read.last_producer_epoch = value.last_producer_epoch;
+            let mut decoded = round_trip(&record, TransactionVersion::V2);
+            if let (Some(decoded), Some(value)) = (&mut decoded.value, &record.value) {
+                assert_eq!(decoded.last_producer_epoch, NO_PRODUCER_EPOCH, "the field is not persisted");
+                decoded.last_producer_epoch = value.last_producer_epoch;
             }
-            assert_eq!(read, record);
+            assert_eq!(decoded, record);
         }
     }
 
     #[test]
     fn version_0_drops_previous_and_next_producer_ids() {
         let ended = ongoing().prepared(true, TransactionVersion::V2, 6, 11);
-        let read = round_trip(&record(Some(ended)), TransactionVersion::V0).value.unwrap();
-        assert_eq!((read.producer_id, read.previous_producer_id, read.next_producer_id), (5, -1, -1));
-        assert_eq!(read.client_transaction_version, TransactionVersion::V0);
+        let decoded = round_trip(&record(Some(ended)), TransactionVersion::V0).value.unwrap();
+        assert_eq!((decoded.producer_id, decoded.previous_producer_id, decoded.next_producer_id), (5, -1, -1));
+        assert_eq!(decoded.client_transaction_version, TransactionVersion::V0);
     }
 
     #[test]
@@ -174,9 +174,9 @@ mod tests {
         assert_eq!(TransactionRecord::decode(b"\0\x01\0\x02id", Some(&value)), Err(UnknownRecord));
         assert_eq!(TransactionRecord::decode(&key, Some(&value[..20])), Err(UnknownRecord), "a truncated value");
         for state in [6, 7, 8, 255] {
-            let mut odd = value.to_vec();
-            odd[16] = state;
-            assert_eq!(TransactionRecord::decode(&key, Some(&odd)), Err(UnknownRecord), "state {state}");
+            let mut invalid_value = value.to_vec();
+            invalid_value[16] = state;
+            assert_eq!(TransactionRecord::decode(&key, Some(&invalid_value)), Err(UnknownRecord), "state {state}");
         }
     }
 

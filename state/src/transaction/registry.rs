@@ -49,7 +49,7 @@ pub(crate) struct TransactionRegistry {
     /// Boxed, because nodes of the map may be half empty.
     entries: BTreeMap<Arc<str>, Box<TransactionEntry>>,
     /// One for each entry with a `wake_ms`.
-    wakes: BTreeSet<(u64, Arc<str>)>,
+    wake_index: BTreeSet<(u64, Arc<str>)>,
     counts: TransactionCounts,
     footprint: Footprint,
 }
@@ -90,31 +90,31 @@ impl TransactionRegistry {
     pub(crate) fn wake_at(&mut self, transactional_id: &str, wake_ms: Option<u64>) {
         let Some((id, _)) = self.entries.get_key_value(transactional_id) else { return };
         let id = Arc::clone(id);
-        let Some(open_transaction_mut) = self.open_transaction_mut(transactional_id) else { return };
-        let before = std::mem::replace(&mut open_transaction_mut.wake_ms, wake_ms);
-        if let Some(before) = before {
-            self.wakes.remove(&(before, Arc::clone(&id)));
+        let Some(open) = self.open_transaction_mut(transactional_id) else { return };
+        let old_wake_ms = std::mem::replace(&mut open.wake_ms, wake_ms);
+        if let Some(old_wake_ms) = old_wake_ms {
+            self.wake_index.remove(&(old_wake_ms, Arc::clone(&id)));
         }
         if let Some(wake_ms) = wake_ms {
-            self.wakes.insert((wake_ms, id));
+            self.wake_index.insert((wake_ms, id));
         }
     }
 
     /// The earliest wake-up time of any transaction.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
-        self.wakes.first().map(|(wake_ms, _)| *wake_ms)
+        self.wake_index.first().map(|(wake_ms, _)| *wake_ms)
     }
 
     /// Returns up to `limit` IDs whose wake-up time has passed.
     pub(crate) fn due(&self, monotonic_ms: u64, limit: usize) -> Vec<Arc<str>> {
-        let due = self.wakes.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms).take(limit);
+        let due = self.wake_index.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms).take(limit);
         due.map(|(_, id)| Arc::clone(id)).collect()
     }
 
     /// Applies a log record.
     pub(crate) fn apply(&mut self, record: &TransactionRecord) {
         let id = record.transactional_id.as_str();
-        self.uncount(id);
+        self.remove_from_counts(id);
         let bytes = |metadata: &TransactionMetadata| id_bytes(id) + partitions_bytes(&metadata.partitions);
         let (old_bytes, new_bytes) = (self.metadata(id).map_or(0, bytes), record.value.as_ref().map_or(0, bytes));
         self.footprint.total_bytes = self.footprint.total_bytes - old_bytes + new_bytes;
@@ -124,7 +124,7 @@ impl TransactionRegistry {
             self.entries.remove(id);
             return;
         };
-        self.count(value.state);
+        self.add_to_counts(value.state);
         match self.entries.get_mut(id) {
             Some(entry) => entry.metadata = value.clone(),
             None => {
@@ -139,12 +139,12 @@ impl TransactionRegistry {
         }
     }
 
-    fn count(&mut self, state: TransactionState) {
+    fn add_to_counts(&mut self, state: TransactionState) {
         self.counts.ongoing += usize::from(state == TransactionState::Ongoing);
         self.counts.prepared += usize::from(state.is_prepared());
     }
 
-    fn uncount(&mut self, transactional_id: &str) {
+    fn remove_from_counts(&mut self, transactional_id: &str) {
         if let Some(state) = self.metadata(transactional_id).map(|metadata| metadata.state) {
             self.counts.ongoing -= usize::from(state == TransactionState::Ongoing);
             self.counts.prepared -= usize::from(state.is_prepared());

@@ -13,7 +13,7 @@ pub enum TransactionRequest {
     /// AddPartitionsToTxn, AddOffsetsToTxn, and the implicit additions by Produce and TxnOffsetCommit in transaction
     /// version 2.
     AddPartitions(AddPartitionsRequest),
-    /// A partition leader asks whether its partitions are in the transaction (KIP-890).
+    /// A partition leader checks whether its partitions are in the transaction (KIP-890).
     VerifyPartitions(AddPartitionsRequest),
     /// A producer commits or aborts.
     EndTxn(EndTxnRequest),

@@ -91,7 +91,7 @@ fn a_cluster_is_created_once() {
 }
 
 #[test]
-fn a_registration_is_fenced_by_the_next() {
+fn new_registration_fences_the_previous_incarnation() {
     let mut image = Image::default();
     assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0));
     assert_eq!(register(&mut image, registration(1, 1, -1)), Ok(0), "the same incarnation again");
@@ -159,8 +159,8 @@ fn serialized_commands_and_records_are_stable() {
     );
     assert_eq!(serde_json::to_string(&Command::AlterClientQuotas(vec![alteration])).unwrap(), text);
     let infinite = QuotaValue(f64::INFINITY);
-    let read: QuotaValue = serde_json::from_str(&serde_json::to_string(&infinite).unwrap()).unwrap();
-    assert_eq!(read, infinite);
+    let decoded: QuotaValue = serde_json::from_str(&serde_json::to_string(&infinite).unwrap()).unwrap();
+    assert_eq!(decoded, infinite);
     let mut image = cluster_with_brokers(1);
     create(&mut image, topic("t", 1, &[&[0]])).unwrap();
     let text = concat!(

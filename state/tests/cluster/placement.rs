@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
 use state::cluster::{
-    BrokerIncarnation, Command, Image, PartitionCounts, RegisterBroker, TopicLayout, place_new_partitions, place_topic,
+    BrokerIncarnation, Command, Image, RegisterBroker, TopicDefaults, TopicLayout, place_new_partitions, place_topic,
 };
 
 use crate::{cluster_with_brokers, create, error, register, registration, single_result, topic};
 
-const DEFAULTS: PartitionCounts = PartitionCounts { partitions: 3, replication_factor: 1 };
+const DEFAULTS: TopicDefaults = TopicDefaults { partitions: 3, replication_factor: 1 };
 
 #[test]
 fn placement_spreads_leaders_and_followers() {

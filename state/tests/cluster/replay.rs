@@ -7,7 +7,7 @@ use state::acl::{Operation, PatternType, Permission, ResourceType};
 use state::cluster::{
     AclBinding, AclFilter, AlterPartition, BrokerIncarnation, Change, Command, ConfigOperation, ConfigResource,
     DelegationToken, ElectionKind, Image, IsrChange, NO_LEADER, NewPartitions, NewTopic, PartitionId, Reassignment,
-    Record, RegisterBroker, ScramAlteration, StoredScram, changes,
+    Record, RegisterBroker, ScramAlteration, StoredScramCredential, changes,
 };
 
 use crate::{rebuilt, registration, update};
@@ -26,7 +26,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
     // Usually the broker's current epoch, sometimes a stale one.
     let epoch = image.broker(broker_id).map_or(-1, |broker| broker.epoch) - i64::from(random.u8(0..5) == 0);
     match random.u8(0..18) {
-        16 | 17 => random_access_command(random),
+        16 | 17 => random_security_command(random),
         12 => Command::FenceBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
         13 => Command::UnfenceBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
         14 if random.u8(0..8) == 0 => Command::StopBroker(BrokerIncarnation { broker_id, broker_epoch: epoch }),
@@ -75,7 +75,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
 }
 
 /// Returns a random ACL, credential or token command.
-fn random_access_command(random: &mut fastrand::Rng) -> Command {
+fn random_security_command(random: &mut fastrand::Rng) -> Command {
     let acl = |random: &mut fastrand::Rng| AclBinding {
         kind: ResourceType::Topic,
         name: random.u8(0..9).to_string(),
@@ -85,7 +85,8 @@ fn random_access_command(random: &mut fastrand::Rng) -> Command {
         operation: Operation::Read,
         permission: Permission::Allow,
     };
-    let credential = StoredScram { salt: vec![1], stored_key: vec![2], server_key: vec![3], iterations: 4096 };
+    let credential =
+        StoredScramCredential { salt: vec![1], stored_key: vec![2], server_key: vec![3], iterations: 4096 };
     let id = random.u8(0..9).to_string();
     match random.u8(0..6) {
         0 | 1 => Command::CreateAcls((0..random.usize(1..9)).map(|_| acl(random)).collect()),
@@ -137,64 +138,64 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
 }
 
 /// Checks the invariants of every image.
-fn check_invariants(image: &Image, at: &str) {
+fn check_invariants(image: &Image, context: &str) {
     let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
-    assert_eq!(image.partition_count(), partitions, "{at}");
+    assert_eq!(image.partition_count(), partitions, "{context}");
     let names: Vec<&str> = image.topics().map(|topic| &*topic.name).collect();
-    assert!(names.is_sorted(), "{at}");
+    assert!(names.is_sorted(), "{context}");
     let metric_names: BTreeSet<String> = names.iter().map(|name| name.replace('.', "_")).collect();
-    assert_eq!(metric_names.len(), image.topic_count(), "{at}: two topics share a metric name");
+    assert_eq!(metric_names.len(), image.topic_count(), "{context}: two topics share a metric name");
     for topic in image.topics() {
-        assert_eq!(image.topic_by_id(topic.id), Some(topic), "{at}");
+        assert_eq!(image.topic_by_id(topic.id), Some(topic), "{context}");
         for partition in &topic.partitions {
             let has_valid_leader = partition.leader == NO_LEADER
                 || (partition.isr.contains(&partition.leader) && image.is_active(partition.leader));
-            assert!(has_valid_leader, "{at}: {partition:?}");
-            assert!(partition.isr.iter().all(|id| image.is_active(*id)), "{at}: {partition:?}");
+            assert!(has_valid_leader, "{context}: {partition:?}");
+            assert!(partition.isr.iter().all(|id| image.is_active(*id)), "{context}: {partition:?}");
             let members: Vec<i32> = [&partition.isr[..], &partition.elr, &partition.last_known_elr].concat();
-            assert!(members.iter().all(|id| partition.replicas.contains(id)), "{at}: {partition:?}");
-            assert!(!partition.elr.iter().any(|id| partition.isr.contains(id)), "{at}: {partition:?}");
+            assert!(members.iter().all(|id| partition.replicas.contains(id)), "{context}: {partition:?}");
+            assert!(!partition.elr.iter().any(|id| partition.isr.contains(id)), "{context}: {partition:?}");
             let moving = partition.adding.iter().chain(&partition.removing);
-            assert!(moving.clone().all(|id| partition.replicas.contains(id)), "{at}: {partition:?}");
+            assert!(moving.clone().all(|id| partition.replicas.contains(id)), "{context}: {partition:?}");
             let distinct: BTreeSet<&i32> = partition.replicas.iter().collect();
-            assert_eq!(distinct.len(), partition.replicas.len(), "{at}: {partition:?}");
+            assert_eq!(distinct.len(), partition.replicas.len(), "{context}: {partition:?}");
         }
     }
     for (resource, configs) in image.all_configs() {
-        assert!(!configs.is_empty(), "{at}: {resource}");
+        assert!(!configs.is_empty(), "{context}: {resource}");
         if let ConfigResource::Topic(name) = resource {
-            assert!(image.topic(name).is_some(), "{at}: configs of a deleted topic");
+            assert!(image.topic(name).is_some(), "{context}: configs of a deleted topic");
         }
     }
 }
 
 /// Updates `known` from `changes`, as a reconciler would.
-fn apply_changes(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, at: &str) {
+fn apply_changes(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, context: &str) {
     for change in changes(old, new) {
         match change {
             Change::TopicDeleted(topic) => {
                 let removed = known.remove(&*topic.name);
-                assert_eq!(removed.map(|(id, _)| id), Some(topic.id), "{at}");
+                assert_eq!(removed.map(|(id, _)| id), Some(topic.id), "{context}");
             }
             Change::TopicCreated(topic) => {
                 let before = known.insert(topic.name.to_string(), (topic.id, topic.partition_count()));
-                assert_eq!(before, None, "{at}");
+                assert_eq!(before, None, "{context}");
             }
             Change::TopicChanged { old, new } => {
-                assert_ne!(old, new, "{at}");
+                assert_ne!(old, new, "{context}");
                 let before = known.insert(new.name.to_string(), (new.id, new.partition_count()));
-                assert_eq!(before, Some((old.id, old.partition_count())), "{at}");
+                assert_eq!(before, Some((old.id, old.partition_count())), "{context}");
             }
             Change::ConfigsChanged { resource, configs } => {
-                assert_eq!(new.configs(&resource), configs.as_ref(), "{at}");
-                assert_ne!(old.configs(&resource), configs.as_ref(), "{at}");
+                assert_eq!(new.configs(&resource), configs.as_ref(), "{context}");
+                assert_ne!(old.configs(&resource), configs.as_ref(), "{context}");
             }
-            Change::BrokerChanged(broker) => assert_eq!(new.broker(broker.broker_id), Some(&broker), "{at}"),
+            Change::BrokerChanged(broker) => assert_eq!(new.broker(broker.broker_id), Some(&broker), "{context}"),
         }
     }
     let expected: BTreeMap<String, (Uuid, i32)> =
         new.topics().map(|topic| (topic.name.to_string(), (topic.id, topic.partition_count()))).collect();
-    assert_eq!(*known, expected, "{at}");
+    assert_eq!(*known, expected, "{context}");
 }
 
 /// Two replicas apply the same log; one is rebuilt from snapshots and parses commands from text. After every command
@@ -204,33 +205,33 @@ fn replaying_the_same_log_yields_the_same_image() {
     for seed in 0..60 {
         let mut random = fastrand::Rng::with_seed(seed);
         let (mut first, mut other) = (Image::default(), Image::default());
-        let (mut seen, mut known) = (Image::default(), BTreeMap::new());
+        let (mut reconciled_image, mut known) = (Image::default(), BTreeMap::new());
         let mut next_id = 0;
         for step in 0..400 {
-            let at = format!("seed {seed} step {step}");
+            let context = format!("seed {seed} step {step}");
             let command = random_command(&mut random, &first, step);
             let text = serde_json::to_string(&command).unwrap();
-            let read: Command = serde_json::from_str(&text).unwrap();
-            assert_eq!(read, command, "{at}");
-            let (outcome, same) = (first.apply(&command), other.apply(&read));
-            assert_eq!(outcome, same, "{at}");
+            let decoded: Command = serde_json::from_str(&text).unwrap();
+            assert_eq!(decoded, command, "{context}");
+            let (outcome, other_outcome) = (first.apply(&command), other.apply(&decoded));
+            assert_eq!(outcome, other_outcome, "{context}");
             if let Ok(block) = outcome.into_producer_ids() {
-                assert_eq!(block.first, next_id, "{at}: producer ids were reused or skipped");
+                assert_eq!(block.first, next_id, "{context}: producer ids were reused or skipped");
                 next_id += i64::from(block.count);
             }
             if random.u8(0..20) == 0 {
-                check_invariants(&first, &at);
-                apply_changes(&mut known, &seen, &first, &at);
-                seen = first.clone();
+                check_invariants(&first, &context);
+                apply_changes(&mut known, &reconciled_image, &first, &context);
+                reconciled_image = first.clone();
                 other = rebuilt(&other);
-                assert_eq!(other, first, "{at}");
+                assert_eq!(other, first, "{context}");
                 let text = |image: &Image| serde_json::to_string(&image.records().collect::<Vec<Record>>()).unwrap();
-                assert_eq!(text(&first), text(&other), "{at}");
+                assert_eq!(text(&first), text(&other), "{context}");
             }
         }
-        let access = (first.acl_count(), first.all_scram_credentials().count(), first.tokens().count());
+        let security_counts = (first.acl_count(), first.all_scram_credentials().count(), first.tokens().count());
         assert!(
-            first.topic_count() > 5 && next_id > 0 && access > (0, 0, 0),
+            first.topic_count() > 5 && next_id > 0 && security_counts > (0, 0, 0),
             "seed {seed}: too few commands took effect"
         );
     }

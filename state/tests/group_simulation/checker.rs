@@ -141,7 +141,7 @@ impl Checker {
             }
             Some(request) => panic!("{key:?} was deleted by {request:?}"),
             None => {
-                let visible = |commit: &&Commit| commit.key == *key && self.is_final(commit, usize::MAX);
+                let visible = |commit: &&Commit| commit.key == *key && self.has_taken_effect(commit, usize::MAX);
                 let value = &self.commits.iter().rfind(visible).expect("only a committed offset is deleted").value;
                 let empty_since_ms = self.newest_generation(&key.group_id).and_then(|newest| newest.empty_since_ms);
                 let since_ms = empty_since_ms.unwrap_or(value.commit_timestamp_ms);
@@ -242,7 +242,7 @@ impl Checker {
             commit.key == *key
                 && deleted.is_none_or(|deleted| commit.position > deleted)
                 && self.acknowledged.contains(&commit.value.offset)
-                && self.is_final(commit, committed)
+                && self.has_taken_effect(commit, committed)
         });
         let min_position = min_position.map(|commit| commit.position).max();
         if offset == -1 {
@@ -250,15 +250,19 @@ impl Checker {
             return;
         }
         self.offsets_seen += 1;
-        let seen = self.commits.iter().rfind(|commit| commit.key == *key && commit.value.offset == offset);
-        let seen = seen.unwrap_or_else(|| panic!("{key:?} has an offset that was never committed: {offset}"));
-        assert!(min_position.is_none_or(|min_position| seen.position >= min_position), "{key:?} went back to {offset}");
-        assert!(deleted.is_none_or(|deleted| seen.position > deleted), "{key:?} reappeared after deletion");
+        let fetched_commit = self.commits.iter().rfind(|commit| commit.key == *key && commit.value.offset == offset);
+        let fetched_commit =
+            fetched_commit.unwrap_or_else(|| panic!("{key:?} has an offset that was never committed: {offset}"));
+        assert!(
+            min_position.is_none_or(|min_position| fetched_commit.position >= min_position),
+            "{key:?} went back to {offset}"
+        );
+        assert!(deleted.is_none_or(|deleted| fetched_commit.position > deleted), "{key:?} reappeared after deletion");
     }
 
     /// Whether a commit has taken effect: immediately outside a transaction, otherwise once its commit marker is
     /// committed.
-    fn is_final(&self, commit: &Commit, committed: usize) -> bool {
+    fn has_taken_effect(&self, commit: &Commit, committed: usize) -> bool {
         let Some(producer) = commit.producer else { return true };
         let end = self.markers.iter().find(|(at, id, _)| *id == producer && *at > commit.position);
         end.is_some_and(|(at, _, is_commit)| *is_commit && *at < committed)

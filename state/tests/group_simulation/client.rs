@@ -97,7 +97,7 @@ impl Client {
         self.joined_topics != self.topics
     }
 
-    pub(crate) fn join(&mut self, fresh: u64) -> GroupRequest {
+    pub(crate) fn join(&mut self, unique_number: u64) -> GroupRequest {
         self.joined_topics.clone_from(&self.topics);
         self.require_rejoin();
         let metadata = subscription(&self.topics);
@@ -105,7 +105,7 @@ impl Client {
         GroupRequest::Join(JoinRequest {
             group_id: self.group_id.clone(),
             member_id: self.member_id.clone(),
-            fresh_member_id: format!("{id_prefix}-{fresh}"),
+            fresh_member_id: format!("{id_prefix}-{unique_number}"),
             group_instance_id: self.instance.clone(),
             client_id: "client".to_owned(),
             client_host: "/127.0.0.1".to_owned(),
@@ -151,9 +151,9 @@ impl Client {
         GroupRequest::Leave(LeaveRequest { group_id: self.group_id.clone(), members: vec![member] })
     }
 
-    /// Commits an offset of a partition it owns.
-    pub(crate) fn commit(&self, owned: usize, offset: i64) -> GroupRequest {
-        let (topic, partition) = self.owned[owned].split_once(':').expect("topic:partition");
+    /// Builds a commit for one of the client's owned partitions.
+    pub(crate) fn commit(&self, owned_index: usize, offset: i64) -> GroupRequest {
+        let (topic, partition) = self.owned[owned_index].split_once(':').expect("topic:partition");
         let committer = Committer {
             generation_id: self.generation_id,
             member_id: self.member_id.clone(),
@@ -194,8 +194,8 @@ impl Client {
             self.member_id.clone_from(&response.member_id);
             self.generation_id = response.generation_id;
             self.phase = Phase::Joined;
-            let leads = response.leader == response.member_id && !response.skip_assignment;
-            self.assignments = if leads { assign(response) } else { Vec::new() };
+            let is_leader = response.leader == response.member_id && !response.skip_assignment;
+            self.assignments = if is_leader { assign(response) } else { Vec::new() };
         }
     }
 

@@ -47,7 +47,7 @@ impl Outcome {
     }
 }
 
-/// A request that the machine has not answered.
+/// A request that has no response yet.
 struct PendingRequest {
     client: Option<usize>,
     request: GroupRequest,
@@ -55,7 +55,7 @@ struct PendingRequest {
 
 /// A response that waits for the log to commit.
 struct PendingResponse {
-    length: usize,
+    log_length: usize,
     id: u64,
     pending: PendingRequest,
     response: GroupResponse,
@@ -73,7 +73,7 @@ pub(crate) struct World {
     requests: Vec<(u64, PendingRequest)>,
     /// Duplicates of requests, to be delivered late.
     duplicates: Vec<GroupRequest>,
-    /// Requests that the machine has received but not answered.
+    /// Requests that the machine has received but not responded to.
     pending: BTreeMap<u64, PendingRequest>,
     /// Responses that wait for the log to commit.
     waiting: Vec<PendingResponse>,
@@ -269,7 +269,7 @@ impl World {
             let group_replies = out.replies.iter().filter(|reply| {
                 let pending =
                     self.pending.get(&reply.to.0).unwrap_or_else(|| panic!("{} got two responses", reply.to.0));
-                group_of(&pending.request) == Some(group)
+                join_group_id(&pending.request) == Some(group)
             });
             self.checker.check_join_batch(&joins(group_replies.map(|reply| &reply.response)));
         }
@@ -281,7 +281,7 @@ impl World {
             match reply.when {
                 SendWhen::Now => self.release(id, pending, reply.response, length),
                 SendWhen::Committed => {
-                    self.waiting.push(PendingResponse { length, id, pending, response: reply.response })
+                    self.waiting.push(PendingResponse { log_length: length, id, pending, response: reply.response })
                 }
             }
         }
@@ -311,9 +311,9 @@ impl World {
 
     fn release_committed(&mut self) {
         let (ready, waiting) =
-            std::mem::take(&mut self.waiting).into_iter().partition(|item| item.length <= self.committed);
+            std::mem::take(&mut self.waiting).into_iter().partition(|item| item.log_length <= self.committed);
         self.waiting = waiting;
-        for PendingResponse { length, id, pending, response } in ready {
+        for PendingResponse { log_length: length, id, pending, response } in ready {
             self.release(id, pending, response, length);
         }
     }
@@ -429,7 +429,7 @@ impl World {
             0 => GroupRequest::DeleteGroups(vec![group]),
             1 => GroupRequest::TopicsDeleted(vec![(topic, Uuid::ZERO)]),
             2 => GroupRequest::OffsetDelete(OffsetDeleteRequest { group_id: group, topics: vec![partitions] }),
-            3..6 => return self.transact(group, topic, partition),
+            3..6 => return self.send_txn_offset_commit(group, topic, partition),
             6..8 => {
                 let producer_id = PRODUCERS[self.rng.usize(0..PRODUCERS.len())];
                 return self.end_transaction(producer_id);
@@ -443,7 +443,7 @@ impl World {
         self.send(None, request);
     }
 
-    fn transact(&mut self, group_id: String, topic: String, partition: i32) {
+    fn send_txn_offset_commit(&mut self, group_id: String, topic: String, partition: i32) {
         self.next_offset += 1;
         let non_member = Committer { generation_id: -1, member_id: String::new(), group_instance_id: None };
         let producer_id = PRODUCERS[self.rng.usize(0..PRODUCERS.len())];
@@ -527,7 +527,7 @@ impl World {
         }
     }
 
-    /// Stops all clients, gracefully or not. After the timeouts, no state and no unanswered request may remain.
+    /// Stops all clients, gracefully or not. After the timeouts, no state and no pending request may remain.
     fn shut_down(&mut self) {
         for index in 0..self.clients.len() {
             if self.clients[index].is_running && self.rng.bool() {
@@ -554,7 +554,7 @@ impl World {
     }
 }
 
-fn group_of(request: &GroupRequest) -> Option<&str> {
+fn join_group_id(request: &GroupRequest) -> Option<&str> {
     match request {
         GroupRequest::Join(request) => Some(&request.group_id),
         _ => None,

@@ -135,7 +135,7 @@ impl Client {
         revokes
     }
 
-    pub(crate) fn join(&mut self, fresh: u64, topics: &Topics) -> GroupRequest {
+    pub(crate) fn join(&mut self, unique_number: u64, topics: &Topics) -> GroupRequest {
         if self.protocol == RebalanceProtocol::Eager {
             self.owned_partitions.clear();
         }
@@ -148,7 +148,7 @@ impl Client {
         GroupRequest::Join(JoinRequest {
             group_id: "g".into(),
             member_id: self.member_id.clone(),
-            fresh_member_id: format!("{}-{fresh}", self.name),
+            fresh_member_id: format!("{}-{unique_number}", self.name),
             group_instance_id: None,
             client_id: "client".into(),
             client_host: "/127.0.0.1".into(),
@@ -163,7 +163,7 @@ impl Client {
         })
     }
 
-    pub(crate) fn on_join_response(&mut self, response: JoinResponse, counts: [i32; 2]) {
+    pub(crate) fn on_join_response(&mut self, response: JoinResponse, partition_counts: [i32; 2]) {
         self.phase = Phase::Unjoined;
         match response.error {
             ErrorCode::NONE => {}
@@ -175,8 +175,11 @@ impl Client {
         self.member_id = response.member_id;
         self.epoch = response.generation_id;
         self.phase = Phase::Syncing(0);
-        self.assignments =
-            if response.leader == self.member_id { compute_assignments(&response.members, counts) } else { Vec::new() };
+        self.assignments = if response.leader == self.member_id {
+            compute_assignments(&response.members, partition_counts)
+        } else {
+            Vec::new()
+        };
     }
 
     pub(crate) fn sync(&mut self, topics: &Topics) -> GroupRequest {
@@ -202,8 +205,8 @@ impl Client {
         let assigned = if response.assignment.is_empty() {
             BTreeSet::new()
         } else {
-            let read: ConsumerProtocolAssignment = internal::decode(response.assignment).unwrap();
-            with_topic_indexes(&read.assigned_partitions)
+            let decoded: ConsumerProtocolAssignment = internal::decode(response.assignment).unwrap();
+            with_topic_indexes(&decoded.assigned_partitions)
         };
         let revokes = !self.owned_partitions.is_subset(&assigned);
         self.owned_partitions = assigned;
@@ -249,19 +252,20 @@ fn with_topic_indexes(topics: &[TopicPartition]) -> BTreeSet<(usize, i32)> {
 }
 
 /// Computes the leader's balanced, sticky assignment, withholding partitions that another member still owns.
-fn compute_assignments(members: &[state::group::JoinedMember], counts: [i32; 2]) -> Vec<(String, Bytes)> {
+fn compute_assignments(members: &[state::group::JoinedMember], partition_counts: [i32; 2]) -> Vec<(String, Bytes)> {
     let claims = members.iter().map(|member| {
         let subscription: ConsumerProtocolSubscription = internal::decode(member.metadata.clone()).unwrap();
         with_topic_indexes(&subscription.owned_partitions)
     });
     let claims: Vec<BTreeSet<(usize, i32)>> = claims.collect();
-    let all = || (0..TOPICS.len()).flat_map(|topic| (0..counts[topic]).map(move |partition| (topic, partition)));
+    let all =
+        || (0..TOPICS.len()).flat_map(|topic| (0..partition_counts[topic]).map(move |partition| (topic, partition)));
     let total = all().count();
     let quota = |member: usize| total / members.len() + usize::from(member < total % members.len());
     let mut shares: Vec<BTreeSet<(usize, i32)>> = vec![BTreeSet::new(); members.len()];
     let mut assigned = BTreeSet::new();
     for (member, claimed) in claims.iter().enumerate() {
-        for partition in claimed.iter().filter(|partition| partition.1 < counts[partition.0]) {
+        for partition in claimed.iter().filter(|partition| partition.1 < partition_counts[partition.0]) {
             if shares[member].len() < quota(member) && assigned.insert(*partition) {
                 shares[member].insert(*partition);
             }

@@ -21,7 +21,7 @@ pub(crate) struct Outcome {
     pub(crate) migrations_lost: u64,
     pub(crate) upgrades: u64,
     pub(crate) downgrades: u64,
-    /// The number of times a classic member was told to rejoin.
+    /// The number of times a heartbeat response made a classic member rejoin.
     pub(crate) rejoins_requested: u64,
     pub(crate) revocations: u64,
 }
@@ -46,7 +46,7 @@ pub(crate) struct World {
     log: Vec<GroupRecord>,
     clients: Vec<Client>,
     /// The protocol of all classic clients in this schedule, because eager and cooperative clients share no assignor.
-    classic: RebalanceProtocol,
+    classic_protocol: RebalanceProtocol,
     next_client_number: usize,
     last_request_id: u64,
     responses: BTreeMap<u64, GroupResponse>,
@@ -75,7 +75,7 @@ impl World {
         };
         image.apply(&Command::CreateTopics(TOPICS.iter().enumerate().map(topic).collect()));
         World {
-            classic: if random.bool() { RebalanceProtocol::Eager } else { RebalanceProtocol::Cooperative },
+            classic_protocol: if random.bool() { RebalanceProtocol::Eager } else { RebalanceProtocol::Cooperative },
             random,
             now: Now { monotonic_ms: 1, wall_ms: 1 },
             topics: Topics::new(Arc::new(image.clone())),
@@ -130,7 +130,7 @@ impl World {
 
     fn add_client(&mut self) {
         self.next_client_number += 1;
-        let protocol = if self.random.usize(..3) == 0 { RebalanceProtocol::Consumer } else { self.classic };
+        let protocol = if self.random.usize(..3) == 0 { RebalanceProtocol::Consumer } else { self.classic_protocol };
         self.clients.push(Client::new(protocol, format!("client-{}", self.next_client_number)));
     }
 
@@ -213,8 +213,9 @@ impl World {
             panic!("expected ConsumerDescribe")
         };
         let consumers = groups.into_iter().flatten().flat_map(|group| group.members).map(|member| member.member_id);
-        let classic = self.machine.describe(&["g".into()]).remove(0).members.into_iter().map(|member| member.member_id);
-        consumers.chain(classic).collect()
+        let classic_protocol =
+            self.machine.describe(&["g".into()]).remove(0).members.into_iter().map(|member| member.member_id);
+        consumers.chain(classic_protocol).collect()
     }
 
     fn send(&mut self, request: GroupRequest, with_faults: bool) -> Option<u64> {
@@ -222,19 +223,19 @@ impl World {
             return None;
         }
         self.last_request_id += 1;
-        let last_request_id = self.last_request_id;
-        let out = self.machine.handle(self.now, ReplyTo(last_request_id), request);
+        let request_id = self.last_request_id;
+        let out = self.machine.handle(self.now, ReplyTo(request_id), request);
         let arrived = self.apply_output(out, with_faults);
         if arrived && with_faults && self.random.usize(..12) == 0 {
-            self.responses.remove(&last_request_id);
+            self.responses.remove(&request_id);
             return None;
         }
-        arrived.then_some(last_request_id)
+        arrived.then_some(request_id)
     }
 
     fn call(&mut self, request: GroupRequest, with_faults: bool) -> Option<GroupResponse> {
-        let last_request_id = self.send(request, with_faults)?;
-        self.responses.remove(&last_request_id)
+        let request_id = self.send(request, with_faults)?;
+        self.responses.remove(&request_id)
     }
 
     fn advance_client(&mut self, index: usize, with_faults: bool) {
@@ -255,12 +256,12 @@ impl World {
             Phase::Unjoined => {
                 self.next_client_number += 1;
                 let request = self.clients[index].join(self.next_client_number as u64, &self.topics);
-                if let Some(last_request_id) = self.send(request, with_faults) {
-                    self.clients[index].phase = Phase::Joining(last_request_id);
+                if let Some(request_id) = self.send(request, with_faults) {
+                    self.clients[index].phase = Phase::Joining(request_id);
                 }
             }
-            Phase::Joining(last_request_id) => {
-                if let Some(GroupResponse::Join(response)) = self.responses.remove(&last_request_id) {
+            Phase::Joining(request_id) => {
+                if let Some(GroupResponse::Join(response)) = self.responses.remove(&request_id) {
                     let partition_counts = self.partition_counts();
                     self.clients[index].on_join_response(response, partition_counts);
                     if self.clients[index].phase == Phase::Syncing(0) {
@@ -268,8 +269,8 @@ impl World {
                     }
                 }
             }
-            Phase::Syncing(last_request_id) => {
-                if let Some(GroupResponse::Sync(response)) = self.responses.remove(&last_request_id) {
+            Phase::Syncing(request_id) => {
+                if let Some(GroupResponse::Sync(response)) = self.responses.remove(&request_id) {
                     self.outcome.revocations += u64::from(self.clients[index].on_sync_response(response));
                 }
             }
@@ -288,7 +289,7 @@ impl World {
     fn send_sync(&mut self, index: usize, with_faults: bool) {
         let request = self.clients[index].sync(&self.topics);
         match self.send(request, with_faults) {
-            Some(last_request_id) => self.clients[index].phase = Phase::Syncing(last_request_id),
+            Some(request_id) => self.clients[index].phase = Phase::Syncing(request_id),
             None => self.clients[index].on_no_response(),
         }
     }
@@ -305,10 +306,10 @@ impl World {
     }
 
     fn check_exclusive_ownership(&self) {
-        let mut read = BTreeMap::new();
+        let mut owners = BTreeMap::new();
         for client in &self.clients {
             for partition in &client.owned_partitions {
-                let other = read.insert(partition, &client.name);
+                let other = owners.insert(partition, &client.name);
                 assert_eq!(other, None, "{partition:?} is also owned by {}", client.name);
             }
         }
@@ -331,7 +332,7 @@ impl World {
         let listed = self.machine.list(&ListRequest::default());
         assert_eq!(listed.iter().map(|group| group.group_type).collect::<Vec<_>>(), [expected], "{listed:?}");
         assert_eq!(listed[0].state, "Stable");
-        let read: BTreeSet<(usize, i32)> =
+        let owned: BTreeSet<(usize, i32)> =
             self.clients.iter().flat_map(|client| client.owned_partitions.clone()).collect();
         let partition_counts = self.partition_counts();
         // In a classic group only the leader reacts to new partitions, and the simulated leader does not. Partitions
@@ -339,9 +340,9 @@ impl World {
         let all: BTreeSet<_> =
             (0..TOPICS.len()).flat_map(|topic| (0..partition_counts[topic]).map(move |p| (topic, p))).collect();
         if expected == "consumer" {
-            assert_eq!(read, all, "every partition is assigned");
+            assert_eq!(owned, all, "every partition is assigned");
         } else {
-            assert!(read.is_subset(&all) && !read.is_empty());
+            assert!(owned.is_subset(&all) && !owned.is_empty());
         }
         for client in &self.clients {
             assert!(client.owned_partitions.len() <= fewest + 1, "{} has more than its share", client.name);
@@ -377,12 +378,12 @@ impl Migration {
             }
             _ => None,
         };
-        let members: BTreeSet<bool> = records.iter().filter_map(uses_classic).collect();
-        let ends =
+        let member_protocols: BTreeSet<bool> = records.iter().filter_map(uses_classic).collect();
+        let deletes_consumer_group =
             |record: &GroupRecord| matches!(record, GroupRecord::Consumer { record: ConsumerRecord::Epoch(None), .. });
-        if members.len() == 2 {
+        if member_protocols.len() == 2 {
             Some(Migration::Upgrade)
-        } else if becomes_classic && records.iter().any(ends) {
+        } else if becomes_classic && records.iter().any(deletes_consumer_group) {
             Some(Migration::Downgrade)
         } else {
             None

@@ -26,7 +26,7 @@ pub(crate) struct Client {
 
 #[derive(Clone, Copy)]
 struct PendingWrite {
-    at: ProcessId,
+    leader_process: ProcessId,
     leader_epoch: i32,
     end: i64,
     until_ms: u64,
@@ -45,8 +45,8 @@ impl World {
     }
 
     fn poll_pending_write(&mut self, number: usize, pending: PendingWrite) {
-        let broker = &self.brokers[pending.at.broker];
-        let process = broker.process.as_ref().filter(|process| process.number == pending.at.number);
+        let broker = &self.brokers[pending.leader_process.broker];
+        let process = broker.process.as_ref().filter(|process| process.number == pending.leader_process.number);
         let outcome = match process.map(|process| &process.role) {
             Some(_) if broker.paused_until_ms > self.now_ms => None,
             Some(Role::Leader(leader)) => leader.acks_all_result(pending.leader_epoch, pending.end),
@@ -89,12 +89,12 @@ impl World {
         if !self.acks_all {
             return self.acknowledge(number);
         }
-        let at = ProcessId {
+        let leader_process = ProcessId {
             broker: index,
             number: self.brokers[index].process.as_ref().map_or(0, |process| process.number),
         };
         let until_ms = self.now_ms + TIMEOUT_MS;
-        self.clients[number].pending = Some(PendingWrite { at, leader_epoch, end, until_ms });
+        self.clients[number].pending = Some(PendingWrite { leader_process, leader_epoch, end, until_ms });
     }
 
     /// Appends a record unless it is a duplicate, and returns the leader epoch and its end offset.

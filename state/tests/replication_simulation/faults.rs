@@ -58,7 +58,7 @@ impl World {
             self.end_process(index);
             let broker = &mut self.brokers[index];
             broker.log.truncate_to(self.rng.i64(broker.log.start()..=broker.log.end()));
-            broker.checked = broker.checked.min(broker.log.end());
+            broker.checked_offset = broker.checked_offset.min(broker.log.end());
             broker.checkpoint = broker.checkpoint.min(broker.log.end());
             self.damaged.push(broker.id);
             self.is_last_damaged_rolled_back = true;
@@ -88,7 +88,7 @@ impl World {
         let is_durable = self.setup.is_durable;
         let broker = &mut self.brokers[index];
         broker.log.lose_power(&mut self.rng);
-        broker.checked = broker.checked.min(broker.log.end());
+        broker.checked_offset = broker.checked_offset.min(broker.log.end());
         broker.checkpoint = broker.checkpoint.min(broker.log.end());
         if !is_durable {
             broker.lost_records = true;
@@ -101,7 +101,7 @@ impl World {
         if self.brokers[index].process.is_some() && self.try_allow_disk_damage(index) {
             self.end_process(index);
             let broker = &mut self.brokers[index];
-            (broker.log, broker.checked, broker.checkpoint) = (Log::default(), 0, 0);
+            (broker.log, broker.checked_offset, broker.checkpoint) = (Log::default(), 0, 0);
             broker.directory += 1;
             self.damaged.push(broker.id);
         }
@@ -125,13 +125,13 @@ impl World {
         is_allowed
     }
 
-    /// Starts a leadership transfer, followed by a shutdown if `stops`.
-    pub(crate) fn drain(&mut self, index: usize, stops: bool) {
+    /// Starts a leadership transfer, optionally followed by a shutdown.
+    pub(crate) fn drain(&mut self, index: usize, shuts_down: bool) {
         let until_ms = self.now_ms + 500;
         if let Some(process) = &mut self.brokers[index].process
             && process.broker_epoch.is_some()
         {
-            process.drain = Some(Drain { until_ms, stops });
+            process.drain = Some(Drain { until_ms, shuts_down });
         }
     }
 

@@ -98,8 +98,8 @@ impl Log {
 
     /// Simulates a power failure, which keeps a random prefix of the unflushed records.
     pub(crate) fn lose_power(&mut self, rng: &mut fastrand::Rng) {
-        let left = rng.i64(self.flushed..=self.end());
-        self.truncate_to(left);
-        self.flushed = left;
+        let surviving_end = rng.i64(self.flushed..=self.end());
+        self.truncate_to(surviving_end);
+        self.flushed = surviving_end;
     }
 }

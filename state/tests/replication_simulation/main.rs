@@ -44,10 +44,13 @@ fn random_schedules_preserve_all_invariants() {
         assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
         assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
         assert!(
-            total.disks_damaged > runs / 2 && total.reassigned > runs / 8 && total.from_elr > runs / 4,
+            total.disks_damaged > runs / 2 && total.reassigned > runs / 8 && total.elections_from_elr > runs / 4,
             "{total:?}"
         );
-        assert!(total.by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100, "{total:?}");
+        assert!(
+            total.elections_by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100,
+            "{total:?}"
+        );
     }
 }
 
@@ -60,9 +63,9 @@ fn the_same_seed_gives_the_same_run() {
 
 /// The killed broker may be the leader, a follower or the controller.
 #[test]
-fn a_killed_broker_stops_acknowledgements_for_less_than_a_second() {
+fn failover_after_a_broker_kill_takes_less_than_a_second() {
     for seed in 0..100 {
-        let gap_ms = World::new(seed, Setup::quiet(seed)).gap_after_a_kill_ms();
+        let gap_ms = World::new(seed, Setup::three_brokers(seed)).ack_gap_after_kill_ms();
         assert!(gap_ms < 1_000, "seed {seed}: {gap_ms} ms without an acknowledgement");
     }
 }
@@ -71,6 +74,6 @@ fn a_killed_broker_stops_acknowledgements_for_less_than_a_second() {
 #[test]
 fn planned_leadership_transfers_lose_no_records() {
     for seed in 0..50 {
-        World::new(seed, Setup::quiet(seed)).run_leadership_transfers();
+        World::new(seed, Setup::three_brokers(seed)).run_leadership_transfers();
     }
 }

@@ -20,7 +20,7 @@ const FETCH_TIMEOUT_MS: u64 = 120;
 pub(crate) struct Drain {
     pub(crate) until_ms: u64,
     /// Whether the broker then shuts down, or only yields to the preferred leader.
-    pub(crate) stops: bool,
+    pub(crate) shuts_down: bool,
 }
 
 /// Identifies one incarnation of a broker.
@@ -52,7 +52,7 @@ pub(crate) enum Role {
 pub(crate) struct Process {
     pub(crate) number: u64,
     pub(crate) broker_epoch: Option<i64>,
-    pub(crate) index: usize,
+    pub(crate) image_index: usize,
     pub(crate) role: Role,
     pub(crate) lease: Lease,
     pub(crate) target_state: TargetState,
@@ -71,7 +71,7 @@ pub(crate) struct Broker {
     /// Whether the log may have lost its end since the last registration.
     pub(crate) lost_records: bool,
     /// The offset up to which this log has been checked against the committed records.
-    pub(crate) checked: i64,
+    pub(crate) checked_offset: i64,
     /// The checkpointed high watermark, which a restart reads.
     pub(crate) checkpoint: i64,
     pub(crate) process: Option<Process>,
@@ -86,7 +86,7 @@ impl Broker {
             log: Log::default(),
             directory: 0,
             lost_records: false,
-            checked: 0,
+            checked_offset: 0,
             checkpoint: 0,
             process: None,
             paused_until_ms: 0,
@@ -113,7 +113,7 @@ impl Process {
         Process {
             number,
             broker_epoch: None,
-            index: 0,
+            image_index: 0,
             role: Role::None,
             lease: Lease::default(),
             target_state: TargetState::Fenced,
@@ -172,14 +172,17 @@ impl World {
         let (now_ms, is_durable) = (self.now_ms, self.setup.is_durable);
         let broker = &mut self.brokers[id.broker];
         let high_watermark = broker.high_watermark();
-        let Broker { id: broker_id, log, process: Some(process), checked, checkpoint, .. } = broker else { return };
+        let Broker { id: broker_id, log, process: Some(process), checked_offset: checked, checkpoint, .. } = broker
+        else {
+            return;
+        };
         let image = &self.images[index];
         let registered_epoch = image.broker(*broker_id).map(|known| known.epoch);
-        if index <= process.index || registered_epoch.is_none() || registered_epoch != process.broker_epoch {
+        if index <= process.image_index || registered_epoch.is_none() || registered_epoch != process.broker_epoch {
             // An image from before this registration describes an earlier incarnation.
             return;
         }
-        process.index = index;
+        process.image_index = index;
         let topic = image.topic_by_id(PARTITION.topic_id).expect("the topic is never deleted");
         let partition = &topic.partitions[0];
         if !partition.replicas.contains(broker_id) {
@@ -272,7 +275,9 @@ impl World {
         records: &[Record],
     ) {
         let is_durable = self.setup.is_durable;
-        let Broker { log, process: Some(process), checked, .. } = &mut self.brokers[id.broker] else { return };
+        let Broker { log, process: Some(process), checked_offset: checked, .. } = &mut self.brokers[id.broker] else {
+            return;
+        };
         let Role::Follower { follower, .. } = &mut process.role else { return };
         let mut is_idle = false;
         match follower.on_response(request, response, log.range(is_durable), |epoch| log.end_of_epoch(epoch)) {
@@ -354,16 +359,16 @@ impl World {
                 Role::Leader(leader) => leader.high_watermark() == log.end(),
                 Role::Follower { .. } | Role::None => true,
             };
-            if drain.stops && (is_drained || self.now_ms >= drain.until_ms) {
+            if drain.shuts_down && (is_drained || self.now_ms >= drain.until_ms) {
                 process.target_state = TargetState::Shutdown;
             }
-            transfers_leadership = !drain.stops && is_drained;
-            if !drain.stops && self.now_ms >= drain.until_ms {
+            transfers_leadership = !drain.shuts_down && is_drained;
+            if !drain.shuts_down && self.now_ms >= drain.until_ms {
                 process.drain = None;
             }
         }
         let heartbeat =
-            Heartbeat { incarnation, applied_index: process.index as u64, target_state: process.target_state };
+            Heartbeat { incarnation, applied_index: process.image_index as u64, target_state: process.target_state };
         let sent_ms = self.now_ms;
         self.send_to_controller(id.broker, Event::Heartbeat { from: id, sent_ms, heartbeat });
         if transfers_leadership {

@@ -41,7 +41,7 @@ impl Setup {
         Setup { brokers: rng.usize(3..6), min_isr, is_durable, version }
     }
 
-    pub(crate) fn quiet(seed: u64) -> Setup {
+    pub(crate) fn three_brokers(seed: u64) -> Setup {
         Setup { brokers: 3, min_isr: 2, is_durable: seed.is_multiple_of(2), version: MetadataVersion::LATEST }
     }
 }
@@ -52,8 +52,8 @@ pub(crate) struct Outcome {
     pub(crate) acknowledged: u64,
     pub(crate) leader_epochs: u64,
     pub(crate) isr_changes: u64,
-    pub(crate) from_elr: u64,
-    pub(crate) by_log: u64,
+    pub(crate) elections_from_elr: u64,
+    pub(crate) elections_by_log: u64,
     pub(crate) rollbacks: u64,
     pub(crate) disputes: u64,
     pub(crate) truncations: u64,
@@ -67,8 +67,8 @@ impl Outcome {
         self.acknowledged += other.acknowledged;
         self.leader_epochs += other.leader_epochs;
         self.isr_changes += other.isr_changes;
-        self.from_elr += other.from_elr;
-        self.by_log += other.by_log;
+        self.elections_from_elr += other.elections_from_elr;
+        self.elections_by_log += other.elections_by_log;
         self.rollbacks += other.rollbacks;
         self.disputes += other.disputes;
         self.truncations += other.truncations;
@@ -81,9 +81,9 @@ impl Outcome {
         let (old, new) = (partition_of(old), partition_of(new));
         self.leader_epochs += u64::from(new.leader_epoch > old.leader_epoch);
         self.isr_changes += u64::from(new.isr != old.isr);
-        self.from_elr += u64::from(old.elr.contains(&new.leader));
+        self.elections_from_elr += u64::from(old.elr.contains(&new.leader));
         let is_elected = old.leader == NO_LEADER && new.leader != NO_LEADER;
-        self.by_log += u64::from(is_elected && !old.elr.contains(&new.leader));
+        self.elections_by_log += u64::from(is_elected && !old.elr.contains(&new.leader));
         self.reassigned += u64::from(old.is_reassigning() && !new.is_reassigning());
     }
 }
@@ -236,7 +236,7 @@ impl World {
     }
 
     /// Kills a random broker and returns the longest time in which no client got an acknowledgement.
-    pub(crate) fn gap_after_a_kill_ms(mut self) -> u64 {
+    pub(crate) fn ack_gap_after_kill_ms(mut self) -> u64 {
         self.advance_ms(1_000);
         (self.longest_gap_ms, self.last_acknowledged_ms) = (0, self.now_ms);
         let victim = self.rng.usize(0..3);
@@ -363,11 +363,11 @@ impl World {
     pub(crate) fn check_visible_records(&mut self, index: usize) {
         let broker = &mut self.brokers[index];
         let high_watermark = broker.high_watermark();
-        if high_watermark > broker.checked {
+        if high_watermark > broker.checked_offset {
             let is_leader = broker.process.as_ref().is_some_and(|process| matches!(process.role, Role::Leader(_)));
             let before = self.checker.committed().len();
-            self.checker.check_visible(&broker.log, broker.checked, high_watermark, is_leader);
-            broker.checked = high_watermark;
+            self.checker.check_visible(&broker.log, broker.checked_offset, high_watermark, is_leader);
+            broker.checked_offset = high_watermark;
             if self.checker.committed().len() > before {
                 self.check_eligible_leaders(None);
             }

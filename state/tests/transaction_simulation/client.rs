@@ -158,9 +158,9 @@ impl Client {
         }
     }
 
-    /// Starts the next transaction, adopting the response's producer ID and epoch if `is_new_producer`.
-    fn begin_transaction(&mut self, result: ClientResponse, is_new_producer: bool, transaction: u64) {
-        if let (ClientResponse::Producer(response), true) = (result, is_new_producer) {
+    /// Starts the next transaction, adopting the response's producer ID and epoch if `adopts_producer_id`.
+    fn begin_transaction(&mut self, result: ClientResponse, adopts_producer_id: bool, transaction: u64) {
+        if let (ClientResponse::Producer(response), true) = (result, adopts_producer_id) {
             (self.producer_id, self.producer_epoch) = (response.producer_id, response.producer_epoch);
         }
         self.transaction = transaction;

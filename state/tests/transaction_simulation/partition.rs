@@ -27,12 +27,12 @@ struct Producer {
 #[derive(Default)]
 pub(crate) struct Partition {
     producers: BTreeMap<i64, Producer>,
-    seen: BTreeSet<u64>,
+    appended_ids: BTreeSet<u64>,
 }
 
 impl Partition {
     pub(crate) fn append(&mut self, record: Record) -> ErrorCode {
-        if self.seen.contains(&record.id) {
+        if self.appended_ids.contains(&record.id) {
             return ErrorCode::NONE;
         }
         let producer = self.producers.entry(record.producer_id).or_default();
@@ -43,7 +43,7 @@ impl Partition {
         assert!(!is_left_open, "{record:?} found {:?} open from the previous epoch", producer.open);
         producer.epoch = record.producer_epoch;
         producer.open.push(record);
-        self.seen.insert(record.id);
+        self.appended_ids.insert(record.id);
         ErrorCode::NONE
     }
 

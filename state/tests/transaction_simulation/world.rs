@@ -203,8 +203,8 @@ impl World {
     }
 
     fn start_client(&mut self, transactional_id: &str) -> usize {
-        let is_new = self.config.transaction_version.bumps_epoch() && self.rng.u8(0..3) > 0;
-        let version = if is_new { TransactionVersion::V2 } else { TransactionVersion::V0 };
+        let uses_v2 = self.config.transaction_version.bumps_epoch() && self.rng.u8(0..3) > 0;
+        let version = if uses_v2 { TransactionVersion::V2 } else { TransactionVersion::V0 };
         let transaction = self.next_unique_number();
         self.clients.push(Client::new(transactional_id, version, transaction));
         self.clients.len() - 1
@@ -271,16 +271,14 @@ impl World {
             self.duplicates.push(message.clone());
         }
         if self.faults_enabled && is_lost {
-            return self.lose(message);
+            return self.drop_message(message);
         }
         match message {
             Message::Request(sender, request) => self.handle_request(Some(sender), request),
             Message::Append(sender, record, partition) => self.append(sender, record, partition),
             Message::Marker(markers, partition) => self.write_marker(&markers, partition),
-            Message::Written(deliver_response) => {
-                self.handle_request(None, TransactionRequest::MarkersWritten(deliver_response))
-            }
-            Message::Response(sender, deliver_response) => self.deliver_response(sender, deliver_response),
+            Message::Written(payload) => self.handle_request(None, TransactionRequest::MarkersWritten(payload)),
+            Message::Response(sender, payload) => self.deliver_response(sender, payload),
         }
     }
 
@@ -296,7 +294,7 @@ impl World {
     }
 
     /// Drops a message. A lost marker is reported as failed; other senders have to time out.
-    fn lose(&mut self, message: Message) {
+    fn drop_message(&mut self, message: Message) {
         match message {
             Message::Marker(markers, partition) => {
                 let lost = MarkerResult::Response(ErrorCode::REQUEST_TIMED_OUT);
@@ -331,13 +329,13 @@ impl World {
     /// Records one partition's result. The attempt completes when all partitions have reported, and later results are
     /// ignored.
     fn on_marker_result(&mut self, attempt: MarkerAttempt, partition: i32, result: MarkerResult) {
-        let Some(start_marker_write) = self.marker_writes.get_mut(&attempt) else { return };
-        if start_marker_write.results.iter().any(|(_, reported, _)| *reported == partition) {
+        let Some(write) = self.marker_writes.get_mut(&attempt) else { return };
+        if write.results.iter().any(|(_, reported, _)| *reported == partition) {
             return;
         }
-        start_marker_write.results.push((TOPIC.to_owned(), partition, result));
-        start_marker_write.missing -= 1;
-        if start_marker_write.missing == 0 {
+        write.results.push((TOPIC.to_owned(), partition, result));
+        write.missing -= 1;
+        if write.missing == 0 {
             let MarkerWrite { markers, results, .. } =
                 self.marker_writes.remove(&attempt).expect("the write is pending");
             let written = MarkersWritten { transactional_id: markers.transactional_id, attempt, results };
@@ -345,11 +343,11 @@ impl World {
         }
     }
 
-    fn deliver_response(&mut self, sender: Sender, deliver_response: ClientResponse) {
+    fn deliver_response(&mut self, sender: Sender, response: ClientResponse) {
         let next_transaction = self.next_unique_number();
         let client = &mut self.clients[sender.client];
         if client.is_running && client.in_flight.is_some_and(|(message, _)| message == sender.message) {
-            client.on_response(deliver_response, self.now.monotonic_ms, next_transaction);
+            client.on_response(response, self.now.monotonic_ms, next_transaction);
             self.outcome.fenced += u64::from(!client.is_running);
         }
     }
@@ -424,13 +422,13 @@ impl World {
         for partition in partitions {
             self.network.push(Message::Marker(markers.clone(), partition));
         }
-        let start_marker_write = MarkerWrite { markers, results: Vec::new(), missing };
-        assert!(self.marker_writes.insert(attempt, start_marker_write).is_none(), "{attempt:?} was started twice");
+        let write = MarkerWrite { markers, results: Vec::new(), missing };
+        assert!(self.marker_writes.insert(attempt, write).is_none(), "{attempt:?} was started twice");
     }
 
     /// Sends a response. Its content must stay true from here on.
     fn reply(&mut self, sender: Sender, response: TransactionResponse) {
-        let deliver_response = match response {
+        let client_response = match response {
             TransactionResponse::InitProducerId(response) | TransactionResponse::EndTxn(response) => {
                 self.check_response(sender, response);
                 ClientResponse::Producer(response)
@@ -439,7 +437,7 @@ impl World {
             TransactionResponse::VerifyPartitions(topics) => ClientResponse::Error(topics[0].1[0].1),
             other => panic!("{other:?} to {sender:?}"),
         };
-        match (sender.operation, deliver_response) {
+        match (sender.operation, client_response) {
             (Operation::Write { record, partition }, ClientResponse::Error(ErrorCode::NONE)) => {
                 match self.clients[sender.client].version.bumps_epoch() {
                     true => self.network.push(Message::Append(sender, record, partition)),
@@ -447,7 +445,7 @@ impl World {
                     false => self.append(sender, record, partition),
                 }
             }
-            _ => self.network.push(Message::Response(sender, deliver_response)),
+            _ => self.network.push(Message::Response(sender, client_response)),
         }
     }
 

@@ -50,15 +50,15 @@ impl Content {
         self.change(UnsyncedChange::Reserve(end));
     }
 
-    fn change(&mut self, effect: UnsyncedChange) {
-        apply(&mut self.current, &effect);
-        self.unsynced.push(effect);
+    fn change(&mut self, change: UnsyncedChange) {
+        apply(&mut self.current, &change);
+        self.unsynced.push(change);
     }
 
     pub(crate) fn sync(&mut self) {
-        for effect in self.unsynced.drain(..) {
-            apply(&mut self.durable, &effect);
-            match effect {
+        for change in self.unsynced.drain(..) {
+            apply(&mut self.durable, &change);
+            match change {
                 UnsyncedChange::Reserve(end) => self.reserved = self.reserved.max(end),
                 UnsyncedChange::Truncate(length) => self.reserved = self.reserved.min(length),
                 UnsyncedChange::Write { .. } => {}
@@ -68,7 +68,7 @@ impl Content {
 
     /// A failed fsync as on Linux: the written pages stay readable and count as clean, so no later fsync writes them.
     pub(crate) fn fail_sync(&mut self) {
-        self.unsynced.retain(|effect| !matches!(effect, UnsyncedChange::Write { .. }));
+        self.unsynced.retain(|change| !matches!(change, UnsyncedChange::Write { .. }));
         // The length is the file system's metadata, which still reaches the disk.
         self.unsynced.push(UnsyncedChange::Truncate(self.current.len()));
     }
@@ -76,13 +76,13 @@ impl Content {
     /// Replaces the contents with one state that a power failure could leave. See the crate documentation.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng, behavior: &CrashBehavior, stale_data: &StaleData) {
         if self.unsynced.is_empty() {
-            // The two differ after a failed fsync.
+            // The current and durable contents differ after a failed fsync.
             self.current.clone_from(&self.durable);
             return;
         }
-        let effects = std::mem::take(&mut self.unsynced);
-        let lengths = lengths(self.durable.len(), &effects);
-        let (max_length, count) = (lengths.iter().copied().max().unwrap_or_default(), effects.len());
+        let changes = std::mem::take(&mut self.unsynced);
+        let lengths = lengths(self.durable.len(), &changes);
+        let (max_length, count) = (lengths.iter().copied().max().unwrap_or_default(), changes.len());
         let kept = rng.usize(..=count);
         let (order, length) = match rng.u32(..8) {
             0 => (WriteOrder::Prefix(0), self.durable.len()),
@@ -93,7 +93,7 @@ impl Content {
             5 => (WriteOrder::Prefix(0), random_length(rng, &lengths)),
             _ => (WriteOrder::Scattered, random_length(rng, &lengths)),
         };
-        let touched = effects
+        let touched = changes
             .iter()
             .filter_map(UnsyncedChange::first_position)
             .min()
@@ -103,8 +103,8 @@ impl Content {
         let durable_length = self.durable.len();
         let mut bytes = std::mem::take(&mut self.durable);
         bytes.resize(max_length, 0);
-        for (i, effect) in effects.iter().enumerate() {
-            sectors.apply_effect(i, effect, &mut bytes);
+        for (i, change) in changes.iter().enumerate() {
+            sectors.apply_change(i, change, &mut bytes);
         }
         if behavior.exposes_stale_data {
             let unallocated_from = durable_length.max(self.reserved).next_multiple_of(behavior.sector_bytes);
@@ -119,7 +119,7 @@ impl Content {
 }
 
 impl UnsyncedChange {
-    /// Returns the first position that the effect modifies, if any.
+    /// Returns the first position that the change modifies, if any.
     fn first_position(&self) -> Option<usize> {
         match self {
             UnsyncedChange::Write { position, .. } => Some(*position),
@@ -129,8 +129,8 @@ impl UnsyncedChange {
     }
 }
 
-fn apply(bytes: &mut Vec<u8>, effect: &UnsyncedChange) {
-    match effect {
+fn apply(bytes: &mut Vec<u8>, change: &UnsyncedChange) {
+    match change {
         UnsyncedChange::Write { position, bytes: written } => {
             let end = position + written.len();
             if bytes.len() < end {
@@ -143,12 +143,12 @@ fn apply(bytes: &mut Vec<u8>, effect: &UnsyncedChange) {
     }
 }
 
-/// Returns the file's length before the effects and after each effect.
-fn lengths(durable: usize, effects: &[UnsyncedChange]) -> Vec<usize> {
+/// Returns the file's length before the changes and after each change.
+fn lengths(durable: usize, changes: &[UnsyncedChange]) -> Vec<usize> {
     let mut lengths = vec![durable];
     let mut length = durable;
-    for effect in effects {
-        match effect {
+    for change in changes {
+        match change {
             UnsyncedChange::Write { position, bytes } => length = length.max(position + bytes.len()),
             UnsyncedChange::Truncate(to) => length = *to,
             UnsyncedChange::Reserve(_) => {}
@@ -185,34 +185,34 @@ impl CrashBehavior {
 
 /// Which writes reached the disk.
 enum WriteOrder {
-    /// The first `n` effects.
+    /// The first `n` changes.
     Prefix(usize),
-    /// Each sector received its own prefix of the effects.
+    /// Each sector received its own prefix of the changes.
     Scattered,
 }
 
-/// The sectors that unsynced effects touch. For each sector: how many effects reached it, and whether any of them was
+/// The sectors that unsynced changes touch. For each sector: how many changes reached it, and whether any of them was
 /// a write.
 struct Sectors {
-    first: usize,
+    first_sector: usize,
     bytes: usize,
     sectors: Vec<(usize, bool)>,
 }
 
 impl Sectors {
-    fn new(touched: Range<usize>, bytes: usize, order: WriteOrder, effects: usize, rng: &mut Rng) -> Sectors {
-        let first = touched.start / bytes;
-        let count = touched.end.div_ceil(bytes).saturating_sub(first);
-        let mut seen = || match order {
+    fn new(touched: Range<usize>, bytes: usize, order: WriteOrder, changes: usize, rng: &mut Rng) -> Sectors {
+        let first_sector = touched.start / bytes;
+        let count = touched.end.div_ceil(bytes).saturating_sub(first_sector);
+        let mut applied_changes = || match order {
             WriteOrder::Prefix(kept) => kept,
-            WriteOrder::Scattered => rng.usize(..=effects),
+            WriteOrder::Scattered => rng.usize(..=changes),
         };
-        Sectors { first, bytes, sectors: (0..count).map(|_| (seen(), false)).collect() }
+        Sectors { first_sector, bytes, sectors: (0..count).map(|_| (applied_changes(), false)).collect() }
     }
 
-    /// Applies effect `number` to the sectors that it reached.
-    fn apply_effect(&mut self, number: usize, effect: &UnsyncedChange, bytes: &mut [u8]) {
-        let range = match effect {
+    /// Applies change `number` to the sectors that it reached.
+    fn apply_change(&mut self, number: usize, change: &UnsyncedChange, bytes: &mut [u8]) {
+        let range = match change {
             UnsyncedChange::Write { position, bytes } => *position..position + bytes.len(),
             UnsyncedChange::Truncate(length) => *length..bytes.len(),
             UnsyncedChange::Reserve(_) => return,
@@ -221,9 +221,9 @@ impl Sectors {
         while at < range.end {
             let sector = at / self.bytes;
             let end = ((sector + 1) * self.bytes).min(range.end);
-            let (seen, is_written) = &mut self.sectors[sector - self.first];
-            if *seen > number {
-                match effect {
+            let (applied_changes, is_written) = &mut self.sectors[sector - self.first_sector];
+            if *applied_changes > number {
+                match change {
                     UnsyncedChange::Write { bytes: written, .. } => {
                         bytes[at..end].copy_from_slice(&written[at - range.start..end - range.start]);
                         *is_written = true;
@@ -238,7 +238,7 @@ impl Sectors {
     /// Fills a random subset of the unwritten sectors from `unallocated_from` on with stale data of other files.
     fn fill_unwritten(&self, unallocated_from: usize, stale_data: &StaleData, bytes: &mut [u8], rng: &mut Rng) {
         for (i, (_, is_written)) in self.sectors.iter().enumerate() {
-            let start = (self.first + i) * self.bytes;
+            let start = (self.first_sector + i) * self.bytes;
             if start >= unallocated_from && !is_written && rng.bool() {
                 let end = (start + self.bytes).min(bytes.len());
                 stale_data.copy_to(&mut bytes[start..end], self.bytes, rng);

@@ -35,13 +35,13 @@ type Change = Vec<Edit>;
 pub(crate) struct DirTree {
     dirs: BTreeMap<Inode, Dir>,
     /// The inode that the next file or directory gets.
-    next: Inode,
+    next_inode: Inode,
     unsynced: Vec<Change>,
 }
 
 impl Default for DirTree {
     fn default() -> DirTree {
-        DirTree { dirs: BTreeMap::from([(ROOT, Dir::default())]), next: ROOT + 1, unsynced: Vec::new() }
+        DirTree { dirs: BTreeMap::from([(ROOT, Dir::default())]), next_inode: ROOT + 1, unsynced: Vec::new() }
     }
 }
 
@@ -89,8 +89,8 @@ impl DirTree {
     }
 
     pub(crate) fn create(&mut self, dir: Inode, name: String, is_dir: bool) -> Inode {
-        let inode = self.next;
-        self.next += 1;
+        let inode = self.next_inode;
+        self.next_inode += 1;
         if is_dir {
             self.dirs.insert(inode, Dir::default());
         }
@@ -180,17 +180,19 @@ impl DirTree {
         let changes = std::mem::take(&mut self.unsynced);
         // Sometimes keep a prefix of the global order, as a single shared journal would.
         let journal = (rng.u32(..3) == 0).then(|| rng.usize(..=changes.len()));
-        let mut left: BTreeMap<Inode, usize> = BTreeMap::new();
-        changes.iter().flatten().for_each(|edit| *left.entry(edit.dir).or_default() += 1);
-        left.values_mut().for_each(|count| *count = rng.usize(..=*count));
+        let mut changes_to_keep: BTreeMap<Inode, usize> = BTreeMap::new();
+        changes.iter().flatten().for_each(|edit| *changes_to_keep.entry(edit.dir).or_default() += 1);
+        changes_to_keep.values_mut().for_each(|count| *count = rng.usize(..=*count));
         for (i, change) in changes.iter().enumerate() {
             let is_kept = match journal {
                 Some(kept) => i < kept,
-                None => change.iter().all(|edit| left[&edit.dir] > 0),
+                None => change.iter().all(|edit| changes_to_keep[&edit.dir] > 0),
             };
             for edit in change {
                 // A lost change also loses all later changes in the same directory.
-                left.entry(edit.dir).and_modify(|left| *left = if is_kept { left.saturating_sub(1) } else { 0 });
+                changes_to_keep.entry(edit.dir).and_modify(|changes_to_keep| {
+                    *changes_to_keep = if is_kept { changes_to_keep.saturating_sub(1) } else { 0 }
+                });
             }
             if is_kept {
                 self.make_durable(change);
@@ -213,7 +215,7 @@ impl DirTree {
             }
         }
         self.dirs.retain(|inode, _| reachable.contains(inode));
-        (0..self.next).filter(|inode| !reachable.contains(inode)).collect()
+        (0..self.next_inode).filter(|inode| !reachable.contains(inode)).collect()
     }
 }
 

@@ -51,7 +51,7 @@ struct DiskState {
     /// Incremented when the process ends. Files opened in an earlier generation must not be used.
     generation: u64,
     /// The number of power failures.
-    failures: u64,
+    power_failures: u64,
     locked: BTreeSet<Inode>,
 }
 
@@ -99,7 +99,7 @@ impl SimDisk {
     }
 
     /// Makes the power fail after `changes` more changes, including syncs. Every later modifying operation fails.
-    pub fn fail_after(&self, changes: u64) {
+    pub fn fail_power_after(&self, changes: u64) {
         self.state().changes_left = Some(changes);
     }
 
@@ -117,7 +117,7 @@ impl SimDisk {
     pub fn restart(&self, rng: &mut Rng) {
         let state = &mut *self.state();
         (state.changes_left, state.generation) = (None, state.generation + 1);
-        state.failures += 1;
+        state.power_failures += 1;
         state.locked.clear();
         let unlinked = state.tree.lose_power(rng);
         let behavior = CrashBehavior::random(rng, !state.hides_stale_data);
@@ -198,7 +198,7 @@ impl Disk for SimDisk {
     }
 
     fn boot_id(&self) -> Option<String> {
-        Some(self.state().failures.to_string())
+        Some(self.state().power_failures.to_string())
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {

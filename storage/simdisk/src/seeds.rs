@@ -19,11 +19,11 @@ pub fn run_seeds(label: &str, seeds: u64, states_min: u64, run: impl Fn(u64) -> 
         let states = run(seed);
         return println!("{label}: seed {seed}, {states} crash states");
     }
-    let wanted = env_number("OTTLA_SEEDS");
+    let seed_count_override = env_number("OTTLA_SEEDS");
     let mut states = 0;
-    for seed in 0..wanted.unwrap_or(seeds) {
+    for seed in 0..seed_count_override.unwrap_or(seeds) {
         match catch_unwind(AssertUnwindSafe(|| run(seed))) {
-            Ok(seen) => states += seen,
+            Ok(checked_states) => states += checked_states,
             Err(panic) => {
                 eprintln!("{label}: seed {seed} failed; OTTLA_SEED={seed} runs it alone");
                 resume_unwind(panic);
@@ -31,5 +31,5 @@ pub fn run_seeds(label: &str, seeds: u64, states_min: u64, run: impl Fn(u64) -> 
         }
     }
     println!("{label}: {states} crash states");
-    assert!(wanted.is_some() || states >= states_min, "{label}: only {states} crash states");
+    assert!(seed_count_override.is_some() || states >= states_min, "{label}: only {states} crash states");
 }

@@ -25,18 +25,18 @@ struct Cachestat {
 
 /// Whether every page of a file range is in the page cache, including pages whose read is still in progress. Returns
 /// false if the kernel cannot tell, as on overlayfs.
-pub(crate) fn is_cached(file: BorrowedFd<'_>, part: &Range<u64>) -> bool {
+pub(crate) fn is_cached(file: BorrowedFd<'_>, range: &Range<u64>) -> bool {
     let page_bytes = rustix::param::page_size() as u64;
-    let pages = part.end.div_ceil(page_bytes).saturating_sub(part.start / page_bytes);
-    let part = CachestatRange { position: part.start, length: part.end.saturating_sub(part.start) };
+    let pages = range.end.div_ceil(page_bytes).saturating_sub(range.start / page_bytes);
+    let range = CachestatRange { position: range.start, length: range.end.saturating_sub(range.start) };
     // The kernel would take a length of 0 to mean the rest of the file.
-    if part.length == 0 {
+    if range.length == 0 {
         return true;
     }
     let mut stat = Cachestat::default();
     // SAFETY: the descriptor is open, and both structures match the kernel's layout and outlive the call.
     #[allow(unsafe_code)]
-    let result = unsafe { libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), &raw const part, &raw mut stat, 0) };
+    let result = unsafe { libc::syscall(SYS_CACHESTAT, file.as_raw_fd(), &raw const range, &raw mut stat, 0) };
     result == 0 && stat.cached == pages
 }
 
@@ -56,8 +56,8 @@ mod tests {
         if !is_cached(file.as_fd(), &(0..1)) {
             return eprintln!("this kernel does not say");
         }
-        for part in [0..1 << 20, 5..6, 4095..4097, 70_000..140_001, 9..9] {
-            assert!(is_cached(file.as_fd(), &part), "{part:?}");
+        for range in [0..1 << 20, 5..6, 4095..4097, 70_000..140_001, 9..9] {
+            assert!(is_cached(file.as_fd(), &range), "{range:?}");
         }
         assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "the range is past the file end");
         file.sync_all().unwrap();

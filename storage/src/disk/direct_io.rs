@@ -18,15 +18,15 @@ pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::
     if fcntl_setfl(&file, OFlags::DIRECT | OFlags::NOATIME).or_else(|_| fcntl_setfl(&file, OFlags::DIRECT)).is_err() {
         return Ok(None);
     }
-    let lead = (position % ALIGNMENT as u64) as usize;
-    let length = (lead + buffer.len()).next_multiple_of(ALIGNMENT);
+    let leading_bytes = (position % ALIGNMENT as u64) as usize;
+    let length = (leading_bytes + buffer.len()).next_multiple_of(ALIGNMENT);
     let mut memory = vec![0; length + ALIGNMENT];
     let padding = memory.as_ptr().addr().wrapping_neg() % ALIGNMENT;
     let aligned = &mut memory[padding..padding + length];
     let mut filled = 0;
     // An unaligned count means the end of the file.
     while filled < length && filled.is_multiple_of(ALIGNMENT) {
-        match file.read_at(&mut aligned[filled..], position - lead as u64 + filled as u64) {
+        match file.read_at(&mut aligned[filled..], position - leading_bytes as u64 + filled as u64) {
             Ok(0) => break,
             Ok(count) => filled += count,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -34,8 +34,8 @@ pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::
             Err(error) => return Err(error),
         }
     }
-    let count = filled.saturating_sub(lead).min(buffer.len());
-    buffer[..count].copy_from_slice(&aligned[lead..lead + count]);
+    let count = filled.saturating_sub(leading_bytes).min(buffer.len());
+    buffer[..count].copy_from_slice(&aligned[leading_bytes..leading_bytes + count]);
     Ok(Some(count))
 }
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use crate::mutex::lock;
 
-/// An operation that moves much data may take as long as a disk of this speed needs for it, on top of any timeout.
+/// On top of any timeout, an operation is allowed the time that its data takes at this throughput.
 const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
 /// The limit of that allowance.
 const ALLOWANCE_MAX: Duration = Duration::from_secs(60);

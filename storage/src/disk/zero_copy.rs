@@ -131,10 +131,10 @@ impl SendMapping {
     pub(crate) fn is_resident(&self, range: &Range<usize>) -> bool {
         // Checking every page costs up to a tenth as much as sending it. The cheap page count includes reads in
         // progress, but those complete in order, so checking the last page is enough.
-        let last = range.end.saturating_sub(1)..range.end;
-        let in_file = range.start as u64..range.end as u64;
-        let is_counted = !CHECK_EVERY_PAGE.load(Ordering::Acquire) && is_cached(self.file.as_fd(), &in_file);
-        self.map.is_resident(if is_counted { &last } else { range })
+        let last_byte = range.end.saturating_sub(1)..range.end;
+        let file_range = range.start as u64..range.end as u64;
+        let is_cached_by_count = !CHECK_EVERY_PAGE.load(Ordering::Acquire) && is_cached(self.file.as_fd(), &file_range);
+        self.map.is_resident(if is_cached_by_count { &last_byte } else { range })
     }
 
     /// Fills a buffer from the page cache without blocking.

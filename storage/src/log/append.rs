@@ -162,7 +162,7 @@ impl PartitionLog {
         if let Some(completed) = completed.filter(|completed| !completed.committed) {
             segment.add_aborted(&*self.shared.disk, &completed.txn);
         }
-        lock(&self.unstable)
+        lock(&self.unstable_txns)
             .on_append(writer.producers.first_open_txn_offset(), completed.map(|completed| completed.txn));
     }
 
@@ -212,11 +212,11 @@ impl PartitionLog {
         let lag = config.max_compaction_lag_ms.filter(|_| config.compact).unwrap_or(u64::MAX);
         let limit = config.segment_ms.min(lag);
         // Derive the jitter from the partition and segment, so that rolls are staggered but deterministic.
-        let topic = crc32c::crc32c(self.partition.topic.as_bytes());
-        let name = crc32c::crc32c_append(topic, &self.partition.index.to_be_bytes());
-        let spread = crc32c::crc32c_append(name, &base_offset.to_be_bytes());
+        let topic_hash = crc32c::crc32c(self.partition.topic.as_bytes());
+        let partition_hash = crc32c::crc32c_append(topic_hash, &self.partition.index.to_be_bytes());
+        let segment_hash = crc32c::crc32c_append(partition_hash, &base_offset.to_be_bytes());
         // The jitter must not exceed the limit.
-        let jitter = (u128::from(config.segment_jitter_ms.min(limit)) * u128::from(spread)) >> 32;
+        let jitter = (u128::from(config.segment_jitter_ms.min(limit)) * u128::from(segment_hash)) >> 32;
         limit - jitter as u64
     }
 }

@@ -69,7 +69,7 @@ impl PartitionLog {
     pub(crate) fn sync_names_and_epochs(&self) -> Result<(), StorageError> {
         let saved_checksum = self.save_epochs()?;
         let level = self.unsynced_names.0.swap(0, Ordering::AcqRel);
-        let synced = self.flush_names(level);
+        let synced = self.sync_names(level);
         if synced.is_err() {
             self.unsynced_names.mark(level);
         } else if let Some(epochs_checksum) = saved_checksum.or((level >= DIRECTORY).then_some(0)) {
@@ -80,7 +80,7 @@ impl PartitionLog {
     }
 
     /// Fsyncs from the inside out, so that a directory that survives a power failure has its contents.
-    fn flush_names(&self, level: u8) -> Result<(), StorageError> {
+    fn sync_names(&self, level: u8) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let flush = |dir: &Path| disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
         if level >= DIRECTORY {

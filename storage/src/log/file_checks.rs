@@ -49,8 +49,8 @@ impl PartitionLog {
             return Ok(Some(previous_end));
         }
         let last_epoch = self.last_epoch();
-        let is_wrong = last_epoch > epoch.min(leader_epoch) && last_epoch >= 0;
-        Ok(self.end_offset_for_epoch(last_epoch - 1).filter(|_| is_wrong).map(|(_, start)| start))
+        let has_implausible_epoch = last_epoch > epoch.min(leader_epoch) && last_epoch >= 0;
+        Ok(self.end_offset_for_epoch(last_epoch - 1).filter(|_| has_implausible_epoch).map(|(_, start)| start))
     }
 
     fn compare_files(&self) -> Result<(), StorageError> {

@@ -31,7 +31,7 @@ pub struct FollowerAppendInfo {
 
 impl PartitionLog {
     /// Appends the leader's batches unchanged, stopping at the first batch that is corrupt, incomplete or of an epoch
-    /// above `epoch_max`. Offsets may have gaps left by compaction. The batches are readable on return, and durable
+    /// above `max_epoch`. Offsets may have gaps left by compaction. The batches are readable on return, and durable
     /// after the next [`PartitionLog::flush`].
     ///
     /// # Errors
@@ -42,13 +42,13 @@ impl PartitionLog {
     pub fn append_as_follower(
         &self,
         batches: Bytes,
-        epoch_max: i32,
+        max_epoch: i32,
         now_ms: i64,
     ) -> Result<FollowerAppendInfo, AppendError> {
         let mut writer = self.writer()?;
         writer.role.check_not_leader()?;
         let config = self.config();
-        let valid = self.valid_prefix(&batches, epoch_max)?;
+        let valid = self.valid_prefix(&batches, max_epoch)?;
         let (mut rest, mut position) = (&valid[..], 0);
         while let Some(first) = rest.first() {
             let segment = self.follower_segment_for(&mut writer, first, &config, now_ms)?;
@@ -63,7 +63,7 @@ impl PartitionLog {
     }
 
     /// Returns the leading batches that are valid and continue the log.
-    fn valid_prefix<'a>(&self, bytes: &'a [u8], epoch_max: i32) -> Result<Vec<Batch<'a>>, AppendError> {
+    fn valid_prefix<'a>(&self, bytes: &'a [u8], max_epoch: i32) -> Result<Vec<Batch<'a>>, AppendError> {
         let mut valid: Vec<Batch<'a>> = Vec::new();
         for batch in batches(bytes) {
             // The CRC does not cover the base offset. If a batch follows a gap and overlaps the next batch, its base
@@ -81,7 +81,7 @@ impl PartitionLog {
                 Ok(batch)
             });
             match checked {
-                Ok(batch) if batch.partition_leader_epoch() > epoch_max => break,
+                Ok(batch) if batch.partition_leader_epoch() > max_epoch => break,
                 Ok(batch) => valid.push(batch),
                 Err(error) if valid.is_empty() => return Err(error),
                 // The next fetch returns this batch first, and the error is reported then.
@@ -133,11 +133,11 @@ impl PartitionLog {
         }
     }
 
-    /// Returns how many of `next` fit into `segment`. The first batch is known to fit.
+    /// Returns how many of `remaining` fit into `segment`. The first batch is known to fit.
     fn count_fitting(
         &self,
         segment: &Segment,
-        next: &[Batch<'_>],
+        remaining: &[Batch<'_>],
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<usize, StorageError> {
@@ -145,8 +145,8 @@ impl PartitionLog {
         if segment.size() == 0 {
             return Ok(1);
         }
-        let (mut count, mut bytes) = (1, next[0].size_bytes() as u64);
-        for batch in &next[1..] {
+        let (mut count, mut bytes) = (1, remaining[0].size_bytes() as u64);
+        for batch in &remaining[1..] {
             let pending = PendingWrites { data_bytes: bytes, index_bytes: count as u64 * TIME_ENTRY_BYTES as u64 };
             if self.should_roll(segment, BatchSummary::from_batch(batch), pending, config, now_ms)? {
                 break;

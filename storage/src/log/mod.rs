@@ -120,7 +120,7 @@ pub struct PartitionLog {
     unsynced_names: UnsyncedNames,
     writer: Mutex<WriterState>,
     /// The transactions that hold back the last stable offset.
-    unstable: Mutex<UnstableTxns>,
+    unstable_txns: Mutex<UnstableTxns>,
     /// Lock order: after `writer`.
     restart_points: Mutex<RestartPoints>,
     cleaner: CleanerState,
@@ -175,7 +175,7 @@ impl PartitionLog {
             segments: RwLock::new(Arc::new(recovered.segments)),
             epochs: Mutex::new(recovered.epochs),
             unsynced_names: UnsyncedNames::default(),
-            unstable: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
+            unstable_txns: Mutex::new(UnstableTxns::new(recovered.producers.first_open_txn_offset())),
             writer: Mutex::new(WriterState {
                 producers: recovered.producers,
                 role: WriterRole::Unassigned,

@@ -158,8 +158,8 @@ impl PartitionLog {
             }
             let bytes = segment.read(&*self.shared.disk, &self.shared.map_budget, request)?;
             // An empty result normally means a compaction gap, and the next segment has the following records.
-            let bounded = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
-            if !bytes.is_empty() || bounded {
+            let hit_limit = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
+            if !bytes.is_empty() || hit_limit {
                 let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
                 let next_offset = batches(&bytes).filter_map(Result::ok).last().map(|batch| batch.next_offset());
                 let hit_size_limit = next_offset.unwrap_or(request.offset) < request.upper_bound;

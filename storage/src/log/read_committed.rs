@@ -118,16 +118,16 @@ mod tests {
 
     #[test]
     fn readers_continue_after_a_replacement_panics() {
-        let replacements = SegmentSeqlock::default();
+        let seqlock = SegmentSeqlock::default();
         let panicked =
-            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| replacements.write(|| panic!("injected panic"))));
+            std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| seqlock.write(|| panic!("injected panic"))));
         assert!(panicked.is_err());
-        assert_eq!(replacements.read(|| 7), 7);
+        assert_eq!(seqlock.read(|| 7), 7);
     }
 
-    struct NoLimit;
+    struct Unthrottled;
 
-    impl Throttler for NoLimit {
+    impl Throttler for Unthrottled {
         fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
             true
         }
@@ -185,21 +185,21 @@ mod tests {
     #[test]
     fn aborted_records_are_always_listed_despite_concurrent_compaction() {
         for tail_cache_bytes in [0, 1 << 20] {
-            let found = |interfere: &dyn Fn(&PartitionLog)| {
+            let aborted_after = |interfere: &dyn Fn(&PartitionLog)| {
                 let (read, aborted) = read_during(tail_cache_bytes, interfere).unwrap();
-                let reads = read.records.chunks().iter().flat_map(|chunk| batches(chunk));
+                let read_batches = read.records.chunks().iter().flat_map(|chunk| batches(chunk));
                 let has_aborted =
-                    reads.map(Result::unwrap).any(|batch| batch.is_transactional() && !batch.is_control());
+                    read_batches.map(Result::unwrap).any(|batch| batch.is_transactional() && !batch.is_control());
                 (has_aborted, aborted.len())
             };
-            assert_eq!(found(&|_| ()), (true, 1));
+            assert_eq!(aborted_after(&|_| ()), (true, 1));
             // The first pass drops the records, and the second drops the index entry.
             let compact = |log: &PartitionLog| {
-                log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap().unwrap();
+                log.compact(NOW_MS, 1 << 20, &Unthrottled).unwrap().unwrap();
                 (0..4).for_each(|_| append(log, false));
-                log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap().unwrap();
+                log.compact(NOW_MS, 1 << 20, &Unthrottled).unwrap().unwrap();
             };
-            assert_eq!(found(&compact), (false, 0), "cached: {}", tail_cache_bytes > 0);
+            assert_eq!(aborted_after(&compact), (false, 0), "cached: {}", tail_cache_bytes > 0);
         }
     }
 

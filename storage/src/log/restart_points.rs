@@ -12,7 +12,7 @@ use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
 use crate::segment::RestartPoint;
 
 /// The minimum distance between restart points, as a multiple of the snapshot's size.
-const INTERVAL_SNAPSHOTS: u64 = 8;
+const MIN_INTERVAL_SNAPSHOT_MULTIPLE: u64 = 8;
 
 /// A log's restart point bookkeeping.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ impl PartitionLog {
             if let Some(point) = taken {
                 let snapshot = writer.producers.encode(Some(&point));
                 restart_points.taken_at_bytes = self.appended_bytes();
-                restart_points.min_interval_bytes = snapshot.len() as u64 * INTERVAL_SNAPSHOTS;
+                restart_points.min_interval_bytes = snapshot.len() as u64 * MIN_INTERVAL_SNAPSHOT_MULTIPLE;
                 restart_points.pending = Some(Box::new((point, snapshot)));
             }
         }
@@ -45,7 +45,7 @@ impl PartitionLog {
         if restart_points.pending.as_ref().is_none_or(|pending| pending.0.offset > self.flushed_offset()) {
             return Ok(());
         }
-        // Closing or rolling the log takes this lock too. Either it drops the waiting point first, or it runs after
+        // Closing or rolling the log takes this lock too. Either it discards the pending point first, or it runs after
         // this write.
         match restart_points.pending.take() {
             Some(pending) if !self.is_closed() => self.write_restart_point(&pending.0, &pending.1),

@@ -64,15 +64,15 @@ impl PartitionLog {
     fn max_timestamp_from(&self, start: i64) -> Result<Option<OffsetAndTimestamp>, ReadError> {
         let mut newest: Option<(i64, i64)> = None;
         for segment in self.segments_from(start) {
-            let (timestamp, last_of_batch) = segment.max_timestamp_and_offset();
+            let (timestamp, batch_last_offset) = segment.max_timestamp_and_offset();
             if timestamp >= 0 && newest.is_none_or(|(newest, _)| timestamp > newest) {
-                newest = Some((timestamp, last_of_batch));
+                newest = Some((timestamp, batch_last_offset));
             }
         }
-        let Some((timestamp, last_of_batch)) = newest else { return self.first_at_or_after(start, i64::MIN) };
-        if last_of_batch >= start {
+        let Some((timestamp, batch_last_offset)) = newest else { return self.first_at_or_after(start, i64::MIN) };
+        if batch_last_offset >= start {
             let mut in_batch = None;
-            self.for_each_batch(last_of_batch, |batch| {
+            self.for_each_batch(batch_last_offset, |batch| {
                 in_batch = first_in_batch(batch, start, timestamp);
                 ControlFlow::Break(())
             })?;
@@ -104,7 +104,7 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// Calls `for_each_batch` with each batch, starting with the batch that contains `from`, until `for_each_batch` breaks. Transaction
+    /// Calls `visit` with each batch, starting with the batch that contains `from`, until it breaks. Transaction
     /// markers are included, because Kafka's timestamp lookup can return them too.
     fn for_each_batch(&self, from: i64, mut visit: impl FnMut(&Batch<'_>) -> ControlFlow<()>) -> Result<(), ReadError> {
         let end = self.log_end_offset();
@@ -163,7 +163,7 @@ fn max_timestamp_in_batch(batch: &Batch<'_>, from: i64) -> Option<OffsetAndTimes
 fn for_each_record(batch: &Batch<'_>, from: i64, mut visit: impl FnMut(OffsetAndTimestamp) -> ControlFlow<()>) {
     let append_time = (batch.timestamp_type() == TimestampType::LogAppendTime).then(|| batch.max_timestamp());
     let mut is_done = false;
-    // The walk streams, so a batch that decompresses to a hundred megabytes needs no more memory than any other.
+    // Records are streamed, so a batch that decompresses to a hundred megabytes needs no more memory than any other.
     let walked = walk_records(batch, UNCOMPRESSED_MAX_BYTES, |record| {
         let offset = batch.base_offset().saturating_add(i64::from(record.offset_delta));
         if !is_done && offset >= from {

@@ -16,7 +16,7 @@ use crate::segment::txn_index::AbortedTxn;
 
 /// The maximum number of completed transactions that wait for the high watermark. Beyond it, adjacent entries are
 /// merged.
-const COMPLETED_MAX: usize = 1_000;
+const UNREPLICATED_TXNS_MAX: usize = 1_000;
 
 /// An aborted transaction as reported to consumers, which skip the producer's records from `first_offset` to the abort
 /// marker.
@@ -66,19 +66,19 @@ impl PartitionLog {
     /// or whose marker is not below the high watermark. It bounds `read_committed` fetches, and is the latest offset
     /// for `read_committed` ListOffsets requests.
     pub fn last_stable_offset(&self, high_watermark: i64) -> i64 {
-        let first_unstable = lock(&self.unstable).first_unstable_offset(high_watermark);
+        let first_unstable = lock(&self.unstable_txns).first_unstable_offset(high_watermark);
         first_unstable.map_or(high_watermark, |offset| offset.max(self.log_start_offset()).min(high_watermark))
     }
 
     /// Returns the first offset of the oldest open transaction.
     pub fn first_open_txn_offset(&self) -> Option<i64> {
-        lock(&self.unstable).first_open
+        lock(&self.unstable_txns).first_open
     }
 
     /// Makes all markers written so far durable. Otherwise compaction could drop records based on a marker that a
     /// power failure then loses, and a later marker could decide differently.
     pub(crate) fn flush_markers(&self) -> Result<(), StorageError> {
-        let last_marker = lock(&self.unstable).last_marker;
+        let last_marker = lock(&self.unstable_txns).last_marker;
         if last_marker.is_some_and(|offset| offset >= self.flushed_offset()) {
             self.flush()?;
         }
@@ -172,14 +172,13 @@ impl UnstableTxns {
         self.last_marker = Some(txn.last_offset);
         let mut first_offset = txn.first_offset;
         // Transactions nested within this one no longer affect the last stable offset.
-        while self.unreplicated.back().is_some_and(|(first_unstable_offset, _)| *first_unstable_offset >= first_offset)
-        {
+        while self.unreplicated.back().is_some_and(|(earlier_first_offset, _)| *earlier_first_offset >= first_offset) {
             self.unreplicated.pop_back();
         }
-        if self.unreplicated.len() >= COMPLETED_MAX
-            && let Some((first_unstable_offset, _)) = self.unreplicated.pop_back()
+        if self.unreplicated.len() >= UNREPLICATED_TXNS_MAX
+            && let Some((earlier_first_offset, _)) = self.unreplicated.pop_back()
         {
-            first_offset = first_unstable_offset;
+            first_offset = earlier_first_offset;
         }
         self.unreplicated.push_back((first_offset, txn.last_offset));
     }
@@ -230,13 +229,13 @@ mod tests {
     #[test]
     fn unreplicated_transactions_are_bounded_and_never_become_stable_early() {
         let mut unstable = UnstableTxns::new(None);
-        let count = 3 * COMPLETED_MAX as i64;
+        let count = 3 * UNREPLICATED_TXNS_MAX as i64;
         for index in 0..count {
             let (first_offset, last_offset) = (index * 2, index * 2 + 1);
             let txn = AbortedTxn { producer_id: 1, first_offset, last_offset, last_stable_offset: 0 };
             unstable.on_append(None, Some(txn));
         }
-        assert_eq!(unstable.unreplicated.len(), COMPLETED_MAX);
+        assert_eq!(unstable.unreplicated.len(), UNREPLICATED_TXNS_MAX);
         for high_watermark in 0..2 * count {
             let exact = high_watermark / 2 * 2;
             assert!(unstable.first_unstable_offset(high_watermark).unwrap() <= exact, "{high_watermark}");

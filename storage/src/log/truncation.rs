@@ -2,7 +2,7 @@
 //!
 //! After a power failure at any point, recovery finds the old log, the new log, or a log that ends in between. No
 //! metadata may claim more than what remains, so recovery points, restart points and their snapshots are durably
-//! withdrawn first. Segments are then removed newest first, and finally the last retained segment is truncated.
+//! invalidated first. Segments are then removed newest first, and finally the last retained segment is truncated.
 //! Nothing is appended until all of that is durable; otherwise old batches could reappear after new batches.
 //!
 //! A running compaction is aborted first. Retention, flushes and appends wait for the truncation.
@@ -75,7 +75,7 @@ impl PartitionLog {
         self.sync_names_and_epochs()
     }
 
-    /// Withdraws all on-disk metadata that says the log extends beyond `end`.
+    /// Lowers or removes all on-disk metadata that says the log extends beyond `end`.
     fn cap_metadata_at(&self, end: i64) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         // Lower the in-memory offsets first, because concurrent checkpoints read them.
@@ -113,7 +113,7 @@ impl PartitionLog {
         self.sync_names_and_epochs()?;
         let mut producers = ProducerStates::new(self.shared.limits.producers_per_log);
         load_producers(disk, &self.dir, retained, end, wall_ms(), &mut producers)?;
-        lock(&self.unstable).truncate(producers.first_open_txn_offset(), end);
+        lock(&self.unstable_txns).truncate(producers.first_open_txn_offset(), end);
         writer.producers = producers;
         self.flushed_offset.store(end, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
@@ -133,7 +133,7 @@ impl PartitionLog {
     pub(crate) fn remove_all_segments(&self, writer: &mut WriterState, start: i64) -> Result<(), StorageError> {
         let _flushing = lock(&self.flush_lock);
         let (disk, segments) = (&*self.shared.disk, self.segments());
-        // Claim nothing as flushed or compacted while the log is partly removed.
+        // Report no offset as flushed or compacted while the log is partly removed.
         self.flushed_offset.store(0, Ordering::Release);
         self.cleaner.cleaned_offset.store(0, Ordering::Release);
         if self.high_watermark.load(Ordering::Acquire) != ALL_COMMITTED {
@@ -147,7 +147,7 @@ impl PartitionLog {
             lock(&self.epochs).truncate_from_end(i64::MIN);
         });
         writer.producers = ProducerStates::new(self.shared.limits.producers_per_log);
-        *lock(&self.unstable) = UnstableTxns::new(None);
+        *lock(&self.unstable_txns) = UnstableTxns::new(None);
         let dropped = self.shared.checkpoints.reset(disk, &self.partition, start).and_then(|()| {
             lock(&self.restart_points).discard_pending();
             if writer.has_dir {

@@ -65,9 +65,9 @@ impl LogDir {
 
     /// Returns what is recorded about a partition that should have a directory. A partition that the inventory does
     /// not mention is recognized by its recovery point.
-    fn expected(&self, partition: &TopicPartition) -> Option<PartitionDir> {
+    fn expected_dir(&self, partition: &TopicPartition) -> Option<PartitionDir> {
         let topic_id = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
-        let is_checkpointed = !self.shared.inventory.mentions(partition)
+        let is_checkpointed = !self.shared.inventory.has_entry(partition)
             && self.shared.checkpoints.recovery_point_and_log_start(partition).0 > 0;
         (topic_id.is_some() || is_checkpointed).then(|| PartitionDir { partition: partition.clone(), topic_id })
     }
@@ -76,17 +76,17 @@ impl LogDir {
     pub fn missing_partitions(&self, present: &BTreeSet<TopicPartition>) -> Vec<PartitionDir> {
         let recorded = [self.shared.inventory.partitions(), self.shared.checkpoints.partitions()].concat();
         let absent: BTreeSet<_> = recorded.into_iter().filter(|partition| !present.contains(partition)).collect();
-        absent.iter().filter_map(|partition| self.expected(partition)).collect()
+        absent.iter().filter_map(|partition| self.expected_dir(partition)).collect()
     }
 
     /// Whether this topic's partition had a directory that is gone. [`LogDir::open_log`] would restart it at offset 0.
     pub fn is_missing(&self, partition: &TopicPartition, topic_id: Uuid) -> bool {
         let is_expected =
-            self.expected(partition).is_some_and(|recorded| recorded.topic_id.is_none_or(|id| id == topic_id));
+            self.expected_dir(partition).is_some_and(|recorded| recorded.topic_id.is_none_or(|id| id == topic_id));
         is_expected && !self.has_dir(partition)
     }
 
-    /// Forgets a partition that has no directory.
+    /// Removes the checkpoint and inventory entries of a partition that has no directory.
     pub fn remove_missing_entries(&self, partition: &TopicPartition) {
         self.shared.checkpoints.remove(partition);
         self.shared.inventory.mark_removed(&*self.shared.disk, partition);
@@ -132,15 +132,15 @@ impl LogDir {
             return Ok(());
         }
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
-        let (bases, listed) = (segment_bases(disk, &dir)?, Manifest::read(disk, &dir)?);
+        let (bases, stored_manifest) = (segment_bases(disk, &dir)?, Manifest::read(disk, &dir)?);
         let (last, closed) = bases.split_last().map_or((None, &[][..]), |(last, closed)| (Some(*last), closed));
-        if listed.first_missing(&bases).is_some_and(|missing| Some(missing) < last) {
+        if stored_manifest.first_missing(&bases).is_some_and(|missing| Some(missing) < last) {
             return Ok(());
         }
         for base in closed {
             let path = dir.join(file_name(*base, ".log"));
             let size_bytes = disk.open(&path, false).and_then(|file| file.len());
-            if listed.check_size(&dir, *base, size_bytes.map_err(StorageError::io("read", &path))?).is_err() {
+            if stored_manifest.check_size(&dir, *base, size_bytes.map_err(StorageError::io("read", &path))?).is_err() {
                 return Ok(());
             }
         }

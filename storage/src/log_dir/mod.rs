@@ -83,7 +83,7 @@ impl LogDir {
     /// # Errors
     /// [`StorageError::Locked`] if another process holds the lock, or an I/O error.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, limits: SharedLimits) -> Result<LogDir, StorageError> {
-        // Use the unwatched disk, because the broker may not be permitted to fsync the parent directories.
+        // Bypass `FailStopDisk`, because the broker may not be permitted to fsync the parent directories.
         files::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
         let state = Arc::<LogDirState>::default();
         let disk: Arc<dyn Disk> = Arc::new(FailStopDisk::new(disk, Arc::clone(&state)));
@@ -162,7 +162,7 @@ impl LogDir {
     }
 
     /// Whether acknowledged records may be lost, because the machine rebooted after an unclean shutdown and unflushed
-    /// data went with it. Stays true, across restarts too, until [`LogDir::record_boot_id`] is called.
+    /// data was lost. Stays true, across restarts too, until [`LogDir::record_boot_id`] is called.
     pub fn lost_page_cache(&self) -> bool {
         self.lost_page_cache.load(Ordering::Acquire)
     }
@@ -238,13 +238,13 @@ impl LogDir {
     ) -> Result<PartitionLog, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
-        let found = self.stored_topic_id(partition)?;
+        let stored_topic_id = self.stored_topic_id(partition)?;
         let clean = self.clean && !self.needs_recovery().contains(partition);
-        if found != Some(topic_id) {
+        if stored_topic_id != Some(topic_id) {
             // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
-            self.move_foreign_dir(partition, &dir, found.is_some())?;
+            self.move_foreign_dir(partition, &dir, stored_topic_id.is_some())?;
         } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
-            // Without a recovery point, the last run may have been killed before it flushed the file, or failed to.
+            // Without a recovery point, the previous process may have been killed before it flushed the file, or failed to.
             partition_metadata::resync(disk, &dir)?;
         }
         let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
@@ -254,7 +254,7 @@ impl LogDir {
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
         if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
             // The cleaner offset refers to lost records, and must not apply to new records that reuse their offsets.
-            self.shared.checkpoints.set_cleaned(disk, partition, 0)?;
+            self.shared.checkpoints.set_cleaned_offset(disk, partition, 0)?;
         }
         if recovered.has_dir {
             let entry = InventoryEntry { topic_id, epochs_checksum: recovered.epochs.checksum() };

@@ -20,7 +20,7 @@ const VERSION: &str = "0";
 const CHECKSUM_PREFIX: &str = "__checksum -1 ";
 const RECOVERY_POINTS_FILE: &str = "recovery-point-offset-checkpoint";
 const LOG_STARTS_FILE: &str = "log-start-offset-checkpoint";
-const CLEANED_FILE: &str = "cleaner-offset-checkpoint";
+const CLEANER_OFFSETS_FILE: &str = "cleaner-offset-checkpoint";
 const HIGH_WATERMARKS_FILE: &str = "replication-offset-checkpoint";
 
 /// The contents of an offset checkpoint file.
@@ -106,7 +106,7 @@ impl Checkpoints {
         let tables = CheckpointTables {
             recovery_points: table(RECOVERY_POINTS_FILE)?,
             log_starts: table(LOG_STARTS_FILE)?,
-            cleaner_offsets: table(CLEANED_FILE)?,
+            cleaner_offsets: table(CLEANER_OFFSETS_FILE)?,
             high_watermarks: table(HIGH_WATERMARKS_FILE)?,
             stale: BTreeSet::new(),
         };
@@ -130,7 +130,7 @@ impl Checkpoints {
     }
 
     /// Persists the offset below which a partition is compacted.
-    pub(crate) fn set_cleaned(
+    pub(crate) fn set_cleaned_offset(
         &self,
         disk: &dyn Disk,
         partition: &TopicPartition,
@@ -198,18 +198,18 @@ impl Checkpoints {
     }
 
     /// Whether the files have a row for the partition, or may get one.
-    pub(crate) fn may_list(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn may_have_entry(&self, partition: &TopicPartition) -> bool {
         let mut tables = lock(&self.tables);
         tables.stale.contains(partition) || tables.tables().iter().any(|table| table.offsets.contains_key(partition))
     }
 
-    /// Every partition that a checkpoint names.
+    /// Every partition that has a checkpoint entry.
     pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
         lock(&self.tables).tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()
     }
 
-    /// Withdraws every claim beyond the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
-    pub(crate) fn limit_to_salvaged(&self, partition: &TopicPartition, end: i64) {
+    /// Caps the checkpointed offsets at the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
+    pub(crate) fn cap_at_salvaged_end(&self, partition: &TopicPartition, end: i64) {
         let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
         tables.high_watermarks.lower(partition, end);

@@ -62,7 +62,7 @@ impl Inventory {
     }
 
     /// Whether the inventory knows the partition, as present or as removed.
-    pub(crate) fn mentions(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn has_entry(&self, partition: &TopicPartition) -> bool {
         lock(&self.state).entries.contains_key(partition)
     }
 
@@ -97,7 +97,7 @@ impl Inventory {
     pub(crate) fn save(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
         let mut state = lock(&self.state);
         if !state.is_saved {
-            state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_list(partition));
+            state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_have_entry(partition));
             let text = render(&state.entries);
             write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
             state.is_saved = true;
@@ -144,7 +144,7 @@ mod tests {
             inventory.record(&OsDisk, &partition, InventoryEntry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
             inventory.mark_removed(&OsDisk, &partition);
             inventory.save(&OsDisk, &checkpoints).unwrap();
-            Inventory::open(&OsDisk, dir.path()).unwrap().mentions(&partition)
+            Inventory::open(&OsDisk, dir.path()).unwrap().has_entry(&partition)
         };
         assert!(is_marked_after_restart());
         checkpoints.remove(&partition);

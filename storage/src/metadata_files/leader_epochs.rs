@@ -62,7 +62,7 @@ impl LeaderEpochs {
         write_rows_without_dir_sync(disk, &path(dir), self.rows())
     }
 
-    /// Identifies the entries. The file has no room for a checksum, so the inventory keeps it.
+    /// Returns a checksum of the entries. Kafka's file format has no field for it, so the inventory stores it.
     pub(crate) fn checksum(&self) -> u32 {
         let add = |checksum, (epoch, start): &(i32, i64)| {
             crc32c::crc32c_append(crc32c::crc32c_append(checksum, &epoch.to_be_bytes()), &start.to_be_bytes())
@@ -135,7 +135,7 @@ impl LeaderEpochs {
         self.entries.retain(|(_, start)| *start < offset);
         let removed = before - self.entries.len();
         if removed > 0 {
-            // An idle epoch is always the last entry and is not in the file.
+            // An epoch without records is always the last entry and is not in the file.
             self.unsaved |= removed > usize::from(std::mem::take(&mut self.is_last_empty));
         }
         removed > 0

@@ -97,7 +97,7 @@ impl Manifest {
     }
 
     /// Rewrites the file if a recovered log has closed segments that it does not list.
-    pub(crate) fn extend(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
+    pub(crate) fn rewrite_if_incomplete(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
         if segments.len() > self.0.len().max(1) {
             write(disk, dir, segments, LastSegment::Active);
         }

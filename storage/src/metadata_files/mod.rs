@@ -1,4 +1,4 @@
-//! The small files that describe logs, beside their segments: offset checkpoints and the inventory in a log directory,
+//! Metadata files stored alongside the segments: offset checkpoints and the inventory in a log directory,
 //! and leader epochs, the segment manifest and the topic ID in a partition directory.
 
 pub(crate) mod checkpoint;

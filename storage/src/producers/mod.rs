@@ -108,7 +108,7 @@ pub(crate) struct ProducerStates {
     open_txns: BTreeMap<i64, i64>,
     verifications: Verifications,
     limit: usize,
-    counted: CountContribution,
+    count_contribution: CountContribution,
 }
 
 /// A transaction that a marker ended.
@@ -242,7 +242,7 @@ impl ProducerStates {
             if self.producers.len() >= self.limit {
                 self.evict_oldest();
             }
-            self.counted.set(self.producers.len() + 1);
+            self.count_contribution.set(self.producers.len() + 1);
         }
         let fresh = || ProducerEntry::new(batch.producer_epoch(), now_ms);
         let producer = self.producers.entry(batch.producer_id()).or_insert_with(fresh);
@@ -266,7 +266,7 @@ impl ProducerStates {
         let is_live = |since_ms: i64| now_ms.saturating_sub(since_ms) < expiration_ms;
         self.producers.retain(|_, producer| producer.txn_first_offset.is_some() || is_live(producer.last_seen_ms));
         self.verifications.retain(is_live);
-        self.counted.set(self.producers.len());
+        self.count_contribution.set(self.producers.len());
     }
 
     pub(crate) fn contains(&self, producer_id: i64) -> bool {
@@ -278,12 +278,12 @@ impl ProducerStates {
         self.producers.clear();
         self.open_txns.clear();
         self.verifications.clear();
-        self.counted.set(0);
+        self.count_contribution.set(0);
     }
 
     fn restore(&mut self, entries: impl Iterator<Item = (i64, ProducerEntry)>) {
         self.producers.extend(entries);
-        self.counted.set(self.producers.len());
+        self.count_contribution.set(self.producers.len());
         let open_txns = |(id, producer): (&i64, &ProducerEntry)| Some((producer.txn_first_offset?, *id));
         self.open_txns = self.producers.iter().filter_map(open_txns).collect();
     }

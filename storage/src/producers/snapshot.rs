@@ -70,7 +70,7 @@ impl ProducerStates {
 
     /// Loads a snapshot and returns its restart point. Returns `None` if the snapshot is missing, corrupt or has no
     /// restart point.
-    pub(crate) fn load_with_point(
+    pub(crate) fn load_with_restart_point(
         &mut self,
         disk: &dyn Disk,
         path: &Path,

@@ -94,7 +94,7 @@ impl ProducerStates {
         let (producer_id, sequence) = (batch.producer_id(), batch.base_sequence());
         let out_of_order = |expected| AppendError::OutOfOrderSequence { producer_id, sequence, expected };
         let has_batches = producer.is_some_and(|producer| !producer.batches.is_empty());
-        if let Some(highest) = self.verifications.highest_sequence(producer_id, has_batches)
+        if let Some(highest) = self.verifications.max_allowed_sequence(producer_id, has_batches)
             && sequence > highest
         {
             return Err(out_of_order(highest));
@@ -106,7 +106,7 @@ impl ProducerStates {
             return Ok(());
         }
         let last = producer.batches.back().filter(|_| producer.epoch == batch.producer_epoch());
-        let expected = last.map_or(0, |original| next_sequence(original.last_sequence));
+        let expected = last.map_or(0, |metadata| next_sequence(metadata.last_sequence));
         if sequence == expected { Ok(()) } else { Err(out_of_order(expected)) }
     }
 
@@ -134,7 +134,7 @@ impl ProducerEntry {
     /// Finds a retained batch with the same sequence range.
     fn find_duplicate(&self, batch: &Batch<'_>) -> Option<&BatchMetadata> {
         let sequences = (batch.base_sequence(), batch.last_sequence());
-        self.batches.iter().find(|original| (original.first_sequence, original.last_sequence) == sequences)
+        self.batches.iter().find(|retained| (retained.first_sequence, retained.last_sequence) == sequences)
     }
 }
 

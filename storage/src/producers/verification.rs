@@ -106,7 +106,7 @@ impl Verifications {
     }
 
     /// The sequence that a producer's next batch must not exceed, if one is known.
-    pub(super) fn highest_sequence(&self, producer_id: i64, has_batches: bool) -> Option<i32> {
+    pub(super) fn max_allowed_sequence(&self, producer_id: i64, has_batches: bool) -> Option<i32> {
         let entry = self.entries.get(&producer_id)?;
         // With transaction version 2, each transaction has a new epoch and so starts at sequence 0.
         Some(if entry.supports_epoch_bump && !has_batches { 0 } else { entry.lowest_sequence })

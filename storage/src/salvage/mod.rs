@@ -89,7 +89,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
             }
             sync_dir(disk, &dir)?;
         }
-        checkpoints.limit_to_salvaged(&analysis.plan.partition, analysis.plan.end_offset);
+        checkpoints.cap_at_salvaged_end(&analysis.plan.partition, analysis.plan.end_offset);
         plans.push(analysis.plan);
     }
     checkpoints.save(disk)?;

@@ -99,7 +99,7 @@ impl<const N: usize> IndexFile<N> {
             Err(error) => return Err(StorageError::io("open", &index.path)(error)),
         };
         let end = u64::from(mark.count) * N as u64;
-        let (mut position, mut before, mut block) = (0, None, vec![0; SCAN_BLOCK_BYTES / N * N]);
+        let (mut position, mut previous, mut block) = (0, None, vec![0; SCAN_BLOCK_BYTES / N * N]);
         while position < end {
             let wanted = usize::try_from(end - position).unwrap_or(usize::MAX).min(block.len());
             let count = file.read_at(&mut block[..wanted], position).map_err(StorageError::io("read", &index.path))?;
@@ -107,15 +107,15 @@ impl<const N: usize> IndexFile<N> {
                 return Ok(None);
             }
             for entry in block[..wanted].as_chunks::<N>().0 {
-                if before.as_ref().is_some_and(|before| !is_ordered(before, entry)) {
+                if previous.as_ref().is_some_and(|previous| !is_ordered(previous, entry)) {
                     return Ok(None);
                 }
-                before = Some(*entry);
+                previous = Some(*entry);
             }
             position += wanted as u64;
         }
-        (index.written, index.last) = (mark.count as usize, before);
-        Ok((before == Some(mark.last)).then_some(index))
+        (index.written, index.last) = (mark.count as usize, previous);
+        Ok((previous == Some(mark.last)).then_some(index))
     }
 
     /// Returns the index's current end as a mark.
@@ -281,8 +281,8 @@ impl<const N: usize> IndexFile<N> {
         if let Some(slot) = self.pending.partition_point(&is_before).checked_sub(1) {
             return Some(Some(self.pending[slot]));
         }
-        let near = (fraction * self.len() as f64) as usize;
-        search(self.written, near, read, is_before).ok().map(|(_, found)| found)
+        let hint = (fraction * self.len() as f64) as usize;
+        search(self.written, hint, read, is_before).ok().map(|(_, found)| found)
     }
 
     /// Returns the index file, if it has entries and supports non-blocking reads.
@@ -404,10 +404,10 @@ impl<const N: usize> IndexFile<N> {
 }
 
 /// Searches a file of `count` entries. Returns how many satisfy `is_before`, and the last of them. Reads the block
-/// around `near` first, then bisects.
+/// around `hint` first, then bisects.
 fn search<const N: usize>(
     count: usize,
-    mut near: usize,
+    mut hint: usize,
     read: impl Fn(&mut [u8], u64) -> std::io::Result<()>,
     is_before: impl Fn(&[u8; N]) -> bool,
 ) -> std::io::Result<(usize, Option<[u8; N]>)> {
@@ -415,7 +415,7 @@ fn search<const N: usize>(
     let mut block = [0; SEARCH_BLOCK_BYTES];
     while low < high {
         let length = (high - low).min(SEARCH_BLOCK_BYTES / N);
-        let first = near.saturating_sub(length / 2).clamp(low, high - length);
+        let first = hint.saturating_sub(length / 2).clamp(low, high - length);
         let block = &mut block[..length * N];
         read(block, (first * N) as u64)?;
         let entries = block.as_chunks::<N>().0;
@@ -426,7 +426,7 @@ fn search<const N: usize>(
         if before < length {
             high = first + before;
         }
-        near = low.midpoint(high);
+        hint = low.midpoint(high);
     }
     Ok((low, found))
 }

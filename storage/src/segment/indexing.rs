@@ -11,12 +11,12 @@ use crate::{StorageError, files};
 
 impl Segment {
     /// Loads the indexes from disk. Returns false if one is missing or corrupt. As in Kafka, a missing transaction
-    /// index means that there are no aborted transactions. `next` is the next segment's base offset, if any.
-    pub(crate) fn load_indexes(&self, disk: &dyn Disk, next: Option<i64>) -> Result<bool, StorageError> {
+    /// index means that there are no aborted transactions. `next_base_offset` is the next segment's base offset, if any.
+    pub(crate) fn load_indexes(&self, disk: &dyn Disk, next_base_offset: Option<i64>) -> Result<bool, StorageError> {
         let indexes = &mut *lock(&self.indexes);
         let offset = IndexFile::open(disk, indexes.offset.path().to_owned())?;
         let time = IndexFile::open(disk, indexes.time.path().to_owned())?;
-        let offsets = self.base_offset..next.unwrap_or(i64::MAX);
+        let offsets = self.base_offset..next_base_offset.unwrap_or(i64::MAX);
         let aborted = TxnIndex::open(disk, indexes.aborted.path().to_owned(), offsets)?;
         let (Some(offset), Some(time), Some(aborted)) = (offset, time, aborted) else { return Ok(false) };
         let size = self.size();
@@ -97,7 +97,7 @@ impl Segment {
     /// Fsyncs the rebuilt indexes and renames them into place. The caller must fsync the directory.
     pub(crate) fn finish_index_rebuild(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);
-        self.push_time(indexes, disk);
+        self.push_time_entry(indexes, disk);
         indexes.aborted.finish_rebuild(disk)?;
         indexes.offset.finish_rebuild(disk)?;
         indexes.time.finish_rebuild(disk)

@@ -99,7 +99,8 @@ impl Segment {
             return Ok(None);
         }
         let limit = first.position.saturating_add(request.max_bytes as u64).min(headers.size);
-        let entry = lock(&self.indexes).offset.last_where(disk, self.is_before(limit, request.upper_bound))?;
+        let entry =
+            lock(&self.indexes).offset.last_where(disk, self.index_entry_predicate(limit, request.upper_bound))?;
         let Some((end, next_offset)) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound)? else {
             return Ok(None);
         };
@@ -130,7 +131,8 @@ impl Segment {
         if !is_wanted || start + first.size_bytes > limit {
             return None;
         }
-        let (fraction, is_before) = (limit as f64 / headers.size as f64, self.is_before(limit, request.upper_bound));
+        let (fraction, is_before) =
+            (limit as f64 / headers.size as f64, self.index_entry_predicate(limit, request.upper_bound));
         let read_index = |block: &mut [u8], position| mapping.read_index_nowait(block, position);
         let entry = self.indexes.try_lock().ok()?.offset.last_where_near(fraction, read_index, is_before)?;
         let (end, next_offset) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound).ok()??;
@@ -163,7 +165,7 @@ impl Segment {
         Ok(None)
     }
 
-    /// Starting at `first`, finds the last batch that ends within position `limit` and starts below offset `below`.
+    /// Starting at `first`, finds the last batch that ends within position `limit` and starts below offset `upper_bound`.
     /// Returns its end position and next offset. `entry` is an index entry shortly before that batch.
     fn find_end(
         &self,
@@ -171,7 +173,7 @@ impl Segment {
         first: &BatchLocation,
         entry: Option<[u8; OFFSET_ENTRY_BYTES]>,
         limit: u64,
-        below: i64,
+        upper_bound: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {
         let (mut end, mut next_offset) = (first.position + first.size_bytes, first.last_offset + 1);
         if let Some((relative, position)) = entry.as_ref().map(parse_offset_entry)
@@ -185,12 +187,12 @@ impl Segment {
                 _ => return Ok(None),
             }
         }
-        headers.walk(end, next_offset, limit, below)
+        headers.advance(end, next_offset, limit, upper_bound)
     }
 
     /// Returns a predicate for index entries whose batch starts at or before position `limit` and ends below offset
     /// `below`.
-    fn is_before(&self, limit: u64, below: i64) -> impl Fn(&[u8; OFFSET_ENTRY_BYTES]) -> bool {
+    fn index_entry_predicate(&self, limit: u64, below: i64) -> impl Fn(&[u8; OFFSET_ENTRY_BYTES]) -> bool {
         let below = below.saturating_sub(self.base_offset);
         move |entry| {
             let (relative, position) = parse_offset_entry(entry);
@@ -208,7 +210,7 @@ struct HeaderReader<'a> {
     path: &'a Path,
     /// Published bytes of the file.
     size: u64,
-    left: usize,
+    headers_remaining: usize,
     /// The size of the last inspected batch. Neighboring batches are rarely much smaller.
     last_bytes: u64,
     block: [u8; BLOCK_BYTES],
@@ -217,22 +219,30 @@ struct HeaderReader<'a> {
 
 impl<'a> HeaderReader<'a> {
     fn new(read: ReadFn<'a>, path: &'a Path, size: u64) -> HeaderReader<'a> {
-        HeaderReader { read, path, size, left: HEADERS_MAX, last_bytes: 0, block: [0; BLOCK_BYTES], block_range: 0..0 }
+        HeaderReader {
+            read,
+            path,
+            size,
+            headers_remaining: HEADERS_MAX,
+            last_bytes: 0,
+            block: [0; BLOCK_BYTES],
+            block_range: 0..0,
+        }
     }
 
     /// Advances an end position and next offset over the batches that end within position `limit` and start below
-    /// offset `below`. Returns `None` on an invalid batch or after too many headers.
-    fn walk(
+    /// offset `upper_bound`. Returns `None` on an invalid batch or after too many headers.
+    fn advance(
         &mut self,
         mut end: u64,
         mut next_offset: i64,
         limit: u64,
-        below: i64,
+        upper_bound: i64,
     ) -> Result<Option<(u64, i64)>, StorageError> {
         while end < self.size {
             let Some(header) = self.header_at(end)? else { return Ok(None) };
             let next = end + header.size_bytes;
-            if next > limit || header.base_offset >= below {
+            if next > limit || header.base_offset >= upper_bound {
                 break;
             }
             (end, next_offset) = (next, header.last_offset + 1);
@@ -244,10 +254,10 @@ impl<'a> HeaderReader<'a> {
     /// exhausted.
     fn header_at(&mut self, position: u64) -> Result<Option<BatchLocation>, StorageError> {
         let end = position.saturating_add(HEADER_LEN as u64);
-        if end > self.size || self.left == 0 {
+        if end > self.size || self.headers_remaining == 0 {
             return Ok(None);
         }
-        self.left -= 1;
+        self.headers_remaining -= 1;
         if position < self.block_range.start || end > self.block_range.end {
             let is_far = self.last_bytes > BLOCK_BYTES as u64;
             let length = if is_far { HEADER_LEN as u64 } else { (self.size - position).min(BLOCK_BYTES as u64) };

@@ -40,11 +40,11 @@ pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
 
 /// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
-const RESERVE_MIN_BYTES: u64 = 64 * 1024;
-const RESERVE_MAX_BYTES: u64 = 4 << 20;
+const PREALLOCATE_MIN_BYTES: u64 = 64 * 1024;
+const PREALLOCATE_MAX_BYTES: u64 = 4 << 20;
 /// Preallocation makes small flushes cheap. It is skipped for flushes larger than this: it gains nothing there, and
 /// the writer would wait for the file system's free block lists behind all pending writes.
-const RESERVED_FLUSH_MAX_BYTES: u64 = 1 << 20;
+const PREALLOCATE_FLUSH_MAX_BYTES: u64 = 1 << 20;
 
 /// The writeback chunk size, which bounds how long other disk operations are delayed.
 const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
@@ -65,7 +65,7 @@ pub(crate) struct Segment {
     size: AtomicU64,
     /// The position of the last batch.
     last_position: AtomicU64,
-    reserved: AtomicU64,
+    preallocated_bytes: AtomicU64,
     /// The size at the last flush. `last_flush_bytes` is how much that flush covered.
     flushed_size: AtomicU64,
     last_flush_bytes: AtomicU64,
@@ -133,7 +133,7 @@ impl Segment {
     /// have entries to write or the segment is sealed, because creating a file costs more than writing a record.
     pub(crate) fn create(disk: &dyn Disk, dir: &Path, base_offset: i64, now_ms: i64) -> Result<Segment, StorageError> {
         let segment = Segment::new(dir, base_offset, 0, now_ms);
-        segment.create_data(disk)?;
+        segment.create_data_file(disk)?;
         for path in segment.index_files() {
             remove_file(disk, &path)?;
         }
@@ -156,12 +156,12 @@ impl Segment {
             indexes.time.set_path(with_suffix(indexes.time.path(), suffix));
             indexes.aborted.set_path(with_suffix(indexes.aborted.path(), suffix));
         }
-        segment.create_data(disk)?;
+        segment.create_data_file(disk)?;
         segment.reset_indexes(disk)?;
         Ok(segment)
     }
 
-    fn create_data(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+    fn create_data_file(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = disk.open(&self.path, true).map_err(StorageError::io("create", &self.path))?;
         // A failed attempt may have left data. Nothing beyond the log end was ever published, so it can be discarded.
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
@@ -183,7 +183,7 @@ impl Segment {
             path: path(".log"),
             size: AtomicU64::new(size),
             last_position: AtomicU64::new(NO_BATCH),
-            reserved: AtomicU64::new(size),
+            preallocated_bytes: AtomicU64::new(size),
             flushed_size: AtomicU64::new(size),
             last_flush_bytes: AtomicU64::new(0),
             max_timestamp: AtomicI64::new(-1),
@@ -287,7 +287,7 @@ impl Segment {
 
     /// Whether `offset` fits into an index entry as an offset relative to the base offset.
     pub(crate) fn can_hold(&self, offset: i64) -> bool {
-        offset.checked_sub(self.base_offset).is_some_and(|relative| i32::try_from(relative).is_ok())
+        offset.checked_sub(self.base_offset).is_some_and(|relative_offset| i32::try_from(relative_offset).is_ok())
     }
 
     /// Returns the data file, opening it if necessary.
@@ -342,7 +342,7 @@ impl Segment {
             // Writing a shorter batch over a torn batch would leave the torn batch's tail in the file.
             self.truncate_file_at(&*file, position)?;
         }
-        self.reserve(&*file, position + bytes.len() as u64, preallocate_bytes)?;
+        self.preallocate(&*file, position + bytes.len() as u64, preallocate_bytes)?;
         if let Err(error) = file.write_at(bytes, position) {
             self.torn.store(true, Ordering::Release);
             // If this fails too, the next append retries it, and recovery truncates whatever remains.
@@ -357,7 +357,7 @@ impl Segment {
 
     fn truncate_file_at(&self, file: &dyn DiskFile, position: u64) -> Result<(), StorageError> {
         file.truncate(position).map_err(StorageError::io("truncate", &self.path))?;
-        self.reserved.store(position, Ordering::Release);
+        self.preallocated_bytes.store(position, Ordering::Release);
         self.torn.store(false, Ordering::Release);
         Ok(())
     }
@@ -374,9 +374,9 @@ impl Segment {
         }
         let indexes = &mut *lock(&self.indexes);
         if indexes.bytes_since_entry > interval_bytes {
-            let relative = self.relative(summary.last_offset);
-            indexes.offset.push(disk, offset_entry(relative, position as u32));
-            self.push_time(indexes, disk);
+            let relative_offset = self.relative_offset(summary.last_offset);
+            indexes.offset.push(disk, offset_entry(relative_offset, position as u32));
+            self.push_time_entry(indexes, disk);
             indexes.bytes_since_entry = 0;
         }
         indexes.bytes_since_entry += summary.size as u64;
@@ -407,30 +407,37 @@ impl Segment {
 
     /// Adds an entry only if the maximum timestamp has grown, so the time index is monotonic regardless of record
     /// timestamps.
-    fn push_time(&self, indexes: &mut Indexes, disk: &dyn Disk) {
+    fn push_time_entry(&self, indexes: &mut Indexes, disk: &dyn Disk) {
         let timestamp = self.max_timestamp();
         let last = indexes.time.last().map(parse_time_entry);
         if timestamp < 0 || last.is_some_and(|(last, _)| timestamp <= last) {
             return;
         }
-        let relative = self.relative(self.offset_of_max_timestamp.load(Ordering::Acquire));
-        indexes.time.push(disk, time_entry(timestamp, relative));
+        let relative_offset = self.relative_offset(self.offset_of_max_timestamp.load(Ordering::Acquire));
+        indexes.time.push(disk, time_entry(timestamp, relative_offset));
     }
 
-    fn relative(&self, offset: i64) -> u32 {
+    fn relative_offset(&self, offset: i64) -> u32 {
         u32::try_from(offset - self.base_offset).expect("a segment is rolled before an offset overflows")
     }
 
-    fn reserve(&self, file: &dyn DiskFile, needed: u64, preallocate_bytes: Option<u64>) -> Result<(), StorageError> {
-        let reserved = self.reserved.load(Ordering::Acquire);
-        if needed <= reserved || preallocate_bytes.is_none() && self.flush_bytes() > RESERVED_FLUSH_MAX_BYTES {
+    fn preallocate(
+        &self,
+        file: &dyn DiskFile,
+        needed: u64,
+        preallocate_bytes: Option<u64>,
+    ) -> Result<(), StorageError> {
+        let preallocated_bytes = self.preallocated_bytes.load(Ordering::Acquire);
+        if needed <= preallocated_bytes
+            || preallocate_bytes.is_none() && self.estimated_flush_bytes() > PREALLOCATE_FLUSH_MAX_BYTES
+        {
             return Ok(());
         }
-        let step = (needed / 4).clamp(RESERVE_MIN_BYTES, RESERVE_MAX_BYTES);
+        let step = (needed / 4).clamp(PREALLOCATE_MIN_BYTES, PREALLOCATE_MAX_BYTES);
         let target = preallocate_bytes.unwrap_or(0).max(needed + step);
-        let from = reserved.max(self.size());
+        let from = preallocated_bytes.max(self.size());
         match file.reserve(from, target - from) {
-            Ok(()) => self.reserved.store(target, Ordering::Release),
+            Ok(()) => self.preallocated_bytes.store(target, Ordering::Release),
             // The batch itself may still fit.
             Err(error) if error.kind() == std::io::ErrorKind::StorageFull => {}
             Err(error) => return Err(StorageError::io("reserve room in", &self.path)(error)),
@@ -439,7 +446,7 @@ impl Segment {
     }
 
     /// Estimates the size of the next flush: the unflushed bytes, or the size of the last flush if that is larger.
-    fn flush_bytes(&self) -> u64 {
+    fn estimated_flush_bytes(&self) -> u64 {
         let unflushed = self.size().saturating_sub(self.flushed_size.load(Ordering::Relaxed));
         unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
     }
@@ -470,13 +477,13 @@ impl Segment {
     pub(crate) fn seal(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         {
             let indexes = &mut *lock(&self.indexes);
-            self.push_time(indexes, disk);
+            self.push_time_entry(indexes, disk);
             indexes.offset.write_and_sync(disk)?;
             indexes.time.write_and_sync(disk)?;
             indexes.aborted.write_and_sync(disk)?;
         }
         let size = self.size();
-        if self.reserved.load(Ordering::Acquire) > size || self.torn.load(Ordering::Acquire) {
+        if self.preallocated_bytes.load(Ordering::Acquire) > size || self.torn.load(Ordering::Acquire) {
             self.truncate_file_at(&*self.file(disk)?, size)?;
         }
         Ok(())
@@ -499,8 +506,9 @@ impl Segment {
 
     /// Returns a position at or before the batch that contains `offset`, assuming that the index is correct.
     pub(crate) fn position_before(&self, disk: &dyn Disk, offset: i64) -> Result<u64, StorageError> {
-        let Ok(relative) = u32::try_from(offset - self.base_offset) else { return Ok(0) };
-        let entry = lock(&self.indexes).offset.last_where(disk, |entry| parse_offset_entry(entry).0 <= relative)?;
+        let Ok(relative_offset) = u32::try_from(offset - self.base_offset) else { return Ok(0) };
+        let entry =
+            lock(&self.indexes).offset.last_where(disk, |entry| parse_offset_entry(entry).0 <= relative_offset)?;
         let position = entry.map_or(0, |entry| u64::from(parse_offset_entry(&entry).1));
         Ok(if position < self.size() { position } else { 0 })
     }

@@ -68,30 +68,30 @@ impl Segment {
                 return Err(damaged("the index does not point to the start of a batch".to_owned()));
             }
             let at_end = start + window.len() as u64 == size;
-            match select(&window, request) {
-                Selection::Range(range) => {
+            match select_batches(&window, request) {
+                BatchSelection::Range(range) => {
                     if is_mapped {
                         self.record_mapped(start + range.end as u64);
                     }
                     return Ok((start + range.start as u64, window.slice(range)));
                 }
-                Selection::Beyond { skipped } if start + skipped as u64 == size => break,
-                Selection::Beyond { .. } | Selection::Partial { .. } if at_end => {
+                BatchSelection::BeyondWindow { skipped } if start + skipped as u64 == size => break,
+                BatchSelection::BeyondWindow { .. } | BatchSelection::Partial { .. } if at_end => {
                     return Err(damaged("the last batch is incomplete".to_owned()));
                 }
-                Selection::Beyond { skipped: 0 } => {
+                BatchSelection::BeyondWindow { skipped: 0 } => {
                     needed = window.len() * 2;
                     length = length.max(needed as u64);
                 }
-                Selection::Beyond { skipped } => {
+                BatchSelection::BeyondWindow { skipped } => {
                     start += skipped as u64;
                     (length, needed) = (default_length, 0);
                 }
-                Selection::Partial { skipped, needed: batch_bytes } => {
+                BatchSelection::Partial { skipped, needed: batch_bytes } => {
                     start += skipped as u64;
                     (length, needed) = (batch_bytes as u64, batch_bytes);
                 }
-                Selection::Damaged(reason) => return Err(damaged(reason)),
+                BatchSelection::Damaged(reason) => return Err(damaged(reason)),
             }
         }
         Ok((size, Bytes::new()))
@@ -119,10 +119,10 @@ pub(crate) struct ReadParams {
     pub(crate) at_least_one: bool,
 }
 
-enum Selection {
+enum BatchSelection {
     Range(std::ops::Range<usize>),
     /// The requested batch is beyond the window. `skipped` bytes of earlier batches were passed.
-    Beyond {
+    BeyondWindow {
         skipped: usize,
     },
     /// The first requested batch is larger than the window.
@@ -133,7 +133,7 @@ enum Selection {
     Damaged(String),
 }
 
-fn select(window: &[u8], request: ReadParams) -> Selection {
+fn select_batches(window: &[u8], request: ReadParams) -> BatchSelection {
     let (mut start, mut end) = (0, 0);
     let mut found = false;
     for batch in batches(window) {
@@ -142,12 +142,12 @@ fn select(window: &[u8], request: ReadParams) -> Selection {
             Err(_) if found => break,
             Err(BatchError::Truncated { needed }) => {
                 return if request.at_least_one && window.len() - start > protocol::records::HEADER_LEN {
-                    Selection::Partial { skipped: start, needed }
+                    BatchSelection::Partial { skipped: start, needed }
                 } else {
-                    Selection::Beyond { skipped: start }
+                    BatchSelection::BeyondWindow { skipped: start }
                 };
             }
-            Err(error) => return Selection::Damaged(error.to_string()),
+            Err(error) => return BatchSelection::Damaged(error.to_string()),
         };
         if !found && batch.last_offset() < request.offset {
             start += batch.size_bytes();
@@ -156,10 +156,10 @@ fn select(window: &[u8], request: ReadParams) -> Selection {
         }
         let fits = end - start + batch.size_bytes() <= request.max_bytes || (!found && request.at_least_one);
         if !fits || batch.base_offset() >= request.upper_bound {
-            return Selection::Range(start..end);
+            return BatchSelection::Range(start..end);
         }
         found = true;
         end += batch.size_bytes();
     }
-    if found { Selection::Range(start..end) } else { Selection::Beyond { skipped: start } }
+    if found { BatchSelection::Range(start..end) } else { BatchSelection::BeyondWindow { skipped: start } }
 }

@@ -125,7 +125,7 @@ impl Segment {
         (indexes.offset, indexes.time, indexes.aborted) = (offset, time, aborted);
         indexes.bytes_since_entry = point.bytes_since_entry;
         self.size.store(point.position, Ordering::Release);
-        self.reserved.store(point.position, Ordering::Release);
+        self.preallocated_bytes.store(point.position, Ordering::Release);
         self.last_position.store(point.last_position, Ordering::Release);
         self.max_timestamp.store(point.max_timestamp, Ordering::Release);
         self.offset_of_max_timestamp.store(point.offset_of_max_timestamp, Ordering::Release);

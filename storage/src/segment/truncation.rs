@@ -92,7 +92,7 @@ impl Segment {
         }
     }
 
-    /// Extends `plan` with the batches from `kept.position` on that end before `offset`.
+    /// Extends `plan` with the batches from `plan.position` on that end before `offset`.
     fn extend_plan(
         &self,
         disk: &dyn Disk,

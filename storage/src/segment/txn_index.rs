@@ -29,7 +29,7 @@ pub(crate) struct AbortedTxn {
 }
 
 impl AbortedTxn {
-    fn entry(&self) -> [u8; TXN_ENTRY_BYTES] {
+    fn encode(&self) -> [u8; TXN_ENTRY_BYTES] {
         let mut entry = [0; TXN_ENTRY_BYTES];
         let fields = [self.producer_id, self.first_offset, self.last_offset, self.last_stable_offset];
         entry[..2].copy_from_slice(&VERSION);
@@ -93,14 +93,14 @@ impl TxnIndex {
             return Ok(Some(TxnIndex::create(path)));
         }
         let Some(file) = IndexFile::open(disk, path)? else { return Ok(None) };
-        let mut before = offsets.start - 1;
+        let mut previous_offset = offsets.start - 1;
         let found = file.for_each_from(
             disk,
             |_| false,
             |entry| {
-                let is_next = is_plausible(entry) && (before + 1..offsets.end).contains(&last_offset(entry));
-                before = last_offset(entry);
-                if is_next { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                let is_valid = is_plausible(entry) && (previous_offset + 1..offsets.end).contains(&last_offset(entry));
+                previous_offset = last_offset(entry);
+                if is_valid { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             },
         )?;
         Ok(found.is_continue().then_some(TxnIndex { file, is_name_durable: true }))
@@ -127,7 +127,7 @@ impl TxnIndex {
 
     /// Appends a transaction. Its marker must come after all indexed markers.
     pub(crate) fn push(&mut self, disk: &dyn Disk, txn: &AbortedTxn) {
-        self.file.push(disk, txn.entry());
+        self.file.push(disk, txn.encode());
     }
 
     /// Calls `visit`, in marker order, with the transactions whose markers are at or after `offset`, until `visit`
@@ -283,7 +283,7 @@ mod tests {
 
     #[test]
     fn entry_layout_matches_kafka() {
-        let entry = AbortedTxn { producer_id: 1, first_offset: 2, last_offset: 3, last_stable_offset: 4 }.entry();
+        let entry = AbortedTxn { producer_id: 1, first_offset: 2, last_offset: 3, last_stable_offset: 4 }.encode();
         let mut expected = vec![0; 2];
         (1..5i64).for_each(|field| expected.extend_from_slice(&field.to_be_bytes()));
         assert_eq!(entry[..], expected);

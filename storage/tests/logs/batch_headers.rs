@@ -3,13 +3,13 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use protocol::records::{Batch, BatchBuilder, Codec, TimestampType, batches, compress, patch, walk_records};
 use storage::{AppendError, LogConfig, PartitionLog};
-use test_support::log_fixture::{FaultyDisk, append, config, open_one, read_all, tempdir};
+use test_support::log_fixture::{FaultyDisk, append, config, open_first_partition, read_all, tempdir};
 
 const HEADER_LEN: usize = 61;
 
-fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
+fn with_log(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     test(&log);
 }
 
@@ -23,11 +23,11 @@ fn assert_rejected(log: &PartitionLog, batch: Bytes) -> AppendError {
 
 /// Encodes a record of at most 64 bytes with arbitrary offset and timestamp deltas.
 fn record(offset_delta: i8, timestamp_delta: i8, value: &[u8]) -> Vec<u8> {
-    let number = |number: i8| (number << 1 ^ number >> 7) as u8;
-    let mut record = vec![0, 0, number(timestamp_delta), number(offset_delta), number(-1), number(value.len() as i8)];
+    let zigzag = |zigzag: i8| (zigzag << 1 ^ zigzag >> 7) as u8;
+    let mut record = vec![0, 0, zigzag(timestamp_delta), zigzag(offset_delta), zigzag(-1), zigzag(value.len() as i8)];
     record.extend_from_slice(value);
     record.push(0);
-    record[0] = number(record.len() as i8 - 1);
+    record[0] = zigzag(record.len() as i8 - 1);
     record
 }
 
@@ -77,7 +77,7 @@ fn three_records() -> Vec<Vec<u8>> {
 fn wrong_max_timestamp_is_corrected() {
     for codec in Codec::ALL {
         for claimed in [-1, 0, 500, 501, 9_999] {
-            log_with(config(), |log| {
+            with_log(config(), |log| {
                 let mut patched = BytesMut::from(&compressed(codec, 3, &three_records())[..]);
                 patch::set_create_time(&mut patched, claimed);
                 append(log, patched.freeze()).unwrap();
@@ -101,13 +101,13 @@ fn log_append_time_set_by_a_producer_is_ignored_or_rejected() {
         let mut patched = BytesMut::from(&compressed(codec, 3, &three_records())[..]);
         patch::set_log_append_time(&mut patched, 700);
         let patched = patched.freeze();
-        log_with(config(), |log| {
+        with_log(config(), |log| {
             append(log, patched.clone()).unwrap();
             let bytes = read_all(log, 0);
             let stored = Batch::parse(&bytes).unwrap();
             assert_eq!((stored.max_timestamp(), stored.timestamp_type()), (501, TimestampType::CreateTime));
         });
-        log_with(LogConfig { timestamp_type: TimestampType::LogAppendTime, ..config() }, |log| {
+        with_log(LogConfig { timestamp_type: TimestampType::LogAppendTime, ..config() }, |log| {
             let rejected = assert_rejected(log, patched);
             assert!(matches!(rejected, AppendError::InvalidTimestamp { records, .. } if records.len() == 3));
         });
@@ -118,14 +118,16 @@ fn log_append_time_set_by_a_producer_is_ignored_or_rejected() {
 fn offsets_are_consecutive_regardless_of_record_offset_deltas() {
     for codec in Codec::ALL {
         for deltas in [[0, 0, 0], [0, 2, 1], [0, 5, 60], [-1, 0, 1], [1, 2, 3], [-60, -60, -60]] {
-            for topic in [None, Some((Codec::None, None)), Some((Codec::Lz4, None)), Some((Codec::Zstd, Some(22)))] {
-                log_with(LogConfig { compression: topic, ..config() }, |log| {
+            for topic_compression in
+                [None, Some((Codec::None, None)), Some((Codec::Lz4, None)), Some((Codec::Zstd, Some(22)))]
+            {
+                with_log(LogConfig { compression: topic_compression, ..config() }, |log| {
                     let [a, b, c] = deltas;
                     let records = [record(a, 0, b"a"), record(b, 9, b"b"), record(c, 0, b"c")];
                     append(log, compressed(codec, 3, &records)).unwrap();
                     append(log, compressed(codec, 3, &records)).unwrap();
                     let expected: Vec<_> = (0..6).map(|offset| (offset, vec![b"abc"[offset as usize % 3]])).collect();
-                    assert_eq!(stored(log), expected, "{codec:?} {deltas:?} {topic:?}");
+                    assert_eq!(stored(log), expected, "{codec:?} {deltas:?} {topic_compression:?}");
                     assert_eq!(log.offset_for_timestamp(509).unwrap(), Some((1, 509)));
                 });
             }
@@ -135,7 +137,7 @@ fn offsets_are_consecutive_regardless_of_record_offset_deltas() {
 
 #[test]
 fn wrong_record_count_or_malformed_records_are_rejected() {
-    log_with(config(), |log| {
+    with_log(config(), |log| {
         let invalid = |batch| assert!(matches!(assert_rejected(log, batch), AppendError::InvalidRecord { .. }));
         for codec in Codec::ALL {
             let records = three_records();
@@ -170,7 +172,7 @@ fn wrong_record_count_or_malformed_records_are_rejected() {
 fn timestamp_limits_are_checked_per_record() {
     let limited = LogConfig { timestamp_before_max_ms: Some(520), timestamp_after_max_ms: Some(0), ..config() };
     for codec in Codec::ALL {
-        log_with(limited.clone(), |log| {
+        with_log(limited.clone(), |log| {
             // The current time is 1,000, and the first record's timestamp is 500.
             let records = [record(0, 0, b"a"), record(1, -21, b"b"), record(2, -20, b"c"), record(3, -22, b"d")];
             let AppendError::InvalidTimestamp { records, .. } = assert_rejected(log, compressed(codec, 4, &records))
@@ -189,15 +191,18 @@ fn recompressed_batch_must_not_exceed_max_message_bytes() {
         builder.append(500, None, Some(&vec![0; 5_000_000]), &[]);
         builder.build().freeze()
     };
-    for topic in [Codec::None, Codec::Snappy, Codec::Lz4] {
-        log_with(LogConfig { compression: Some((topic, None)), max_message_bytes: 10_000, ..config() }, |log| {
-            assert!(
-                matches!(assert_rejected(log, zeros.clone()), AppendError::RecompressedTooLarge { limit: 10_000 }),
-                "{topic:?}"
-            );
-        });
+    for topic_compression in [Codec::None, Codec::Snappy, Codec::Lz4] {
+        with_log(
+            LogConfig { compression: Some((topic_compression, None)), max_message_bytes: 10_000, ..config() },
+            |log| {
+                assert!(
+                    matches!(assert_rejected(log, zeros.clone()), AppendError::RecompressedTooLarge { limit: 10_000 }),
+                    "{topic_compression:?}"
+                );
+            },
+        );
     }
-    log_with(LogConfig { max_message_bytes: 10_000, ..config() }, |log| {
+    with_log(LogConfig { max_message_bytes: 10_000, ..config() }, |log| {
         append(log, zeros.clone()).unwrap();
     });
 }
@@ -214,7 +219,7 @@ fn batch_over_the_uncompressed_size_limit_is_rejected() {
         let mebibyte = compress(codec, Some(1), &vec![0; 1 << 20]);
         (0..VALUE_MIB).for_each(|_| stream.extend_from_slice(&mebibyte));
         stream.extend(compress(codec, None, &[0]));
-        log_with(config(), |log| {
+        with_log(config(), |log| {
             assert!(matches!(assert_rejected(log, batch(codec, 1, &stream)), AppendError::UncompressedTooLarge { .. }));
         });
     }
@@ -259,7 +264,7 @@ fn uncommon_compression_framings_are_rewritten() {
     old[6] = 0x1a;
     forms.push((Codec::Lz4, old));
     for (codec, body) in forms {
-        log_with(config(), |log| {
+        with_log(config(), |log| {
             append(log, batch(codec, 3, &body)).unwrap();
             let values: Vec<_> = stored(log).into_iter().map(|(_, value)| value).collect();
             assert_eq!(values, [b"a", b"b", b"c"], "{codec:?} {body:02x?}");

@@ -16,8 +16,10 @@ use simdisk::{SimDisk, run_seeds};
 use storage::{
     AppendOrigin, CompactionBacklog, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler,
 };
-use test_support::compaction_model::{Model, NoLimit, chunks, read};
-use test_support::log_fixture::{Fault, FaultyDisk, Operation, files, open_one, partition, tempdir, topic_id};
+use test_support::compaction_model::{CompactionModel, NoThrottle, chunks, read};
+use test_support::log_fixture::{
+    Fault, FaultyDisk, Operation, files, open_first_partition, partition, tempdir, topic_id,
+};
 use test_support::seeds::env_number;
 
 const SEEDS: u64 = 60;
@@ -46,7 +48,7 @@ struct Scenario {
     disk: FaultyDisk,
     config: LogConfig,
     open: Option<(LogDir, PartitionLog)>,
-    model: Model,
+    model: CompactionModel,
     producers: Producers,
     keys: u32,
     map_bytes: usize,
@@ -87,7 +89,7 @@ impl Scenario {
             disk,
             config,
             open: None,
-            model: Model::default(),
+            model: CompactionModel::default(),
             producers: Producers::new(),
             now_ms: 1_000_000,
         }
@@ -102,12 +104,12 @@ impl Scenario {
                 75..87 => self.compact(),
                 87..90 => self.toggle_compaction(),
                 90..92 => self.delete_records(),
-                92..96 => self.stop(),
+                92..96 => self.restart_cleanly(),
                 _ => self.crash(),
             }
         }
         self.compact();
-        self.stop();
+        self.restart_cleanly();
     }
 
     fn log(&self) -> &PartitionLog {
@@ -145,17 +147,17 @@ impl Scenario {
         let before = log.cleaned_offset();
         let held = chunks(log);
         let copy: Vec<Vec<u8>> = held.iter().map(|chunk| chunk.to_vec()).collect();
-        let done = log.compact(self.now_ms, self.map_bytes, &NoLimit).unwrap();
-        if let Some(done) = done {
-            assert!(done.end_offset > before && done.end_offset == log.cleaned_offset());
+        let stats = log.compact(self.now_ms, self.map_bytes, &NoThrottle).unwrap();
+        if let Some(stats) = stats {
+            assert!(stats.end_offset > before && stats.end_offset == log.cleaned_offset());
             // Setting a delete horizon can make a batch slightly larger.
-            assert!(done.after_bytes <= done.before_bytes / 10 * 11 + 200);
-            self.model.may_compact(done.end_offset, self.now_ms, RETENTION_MS);
-            self.model.end = done.end_offset;
+            assert!(stats.after_bytes <= stats.before_bytes / 10 * 11 + 200);
+            self.model.record_pass_start(stats.end_offset, self.now_ms, RETENTION_MS);
+            self.model.compacted_end = stats.end_offset;
         }
         self.model.check(log, true);
         assert!(held.iter().zip(&copy).all(|(held, copy)| held == copy), "data held by readers changed");
-        if done.is_some() {
+        if stats.is_some() {
             let on_disk: u64 =
                 files(self.path.path(), ".log").iter().map(|file| fs::metadata(file).unwrap().len()).sum();
             assert_eq!(log.size_bytes(), on_disk);
@@ -174,7 +176,7 @@ impl Scenario {
         self.model.check(self.log(), true);
     }
 
-    fn stop(&mut self) {
+    fn restart_cleanly(&mut self) {
         let (dir, log) = self.open.take().unwrap();
         log.close().unwrap();
         dir.close_clean(std::iter::once(&log)).unwrap();
@@ -221,12 +223,12 @@ fn keys(log: &PartitionLog) -> Vec<String> {
 #[test]
 fn tombstone_is_kept_for_delete_retention_ms_after_the_first_pass() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
     put(&log, "a", Some("1"), 0);
     put(&log, "a", None, 0);
     let pass = |now_ms| {
         roll(&log, now_ms);
-        log.compact(now_ms, MAP_BYTES, &NoLimit).unwrap().unwrap();
+        log.compact(now_ms, MAP_BYTES, &NoThrottle).unwrap().unwrap();
         let bytes = chunks(&log).concat();
         let horizon = batches(&bytes).next().and_then(|batch| batch.unwrap().delete_horizon_ms());
         (read(&log).contains_key(&1), horizon)
@@ -241,15 +243,15 @@ fn tombstone_is_kept_for_delete_retention_ms_after_the_first_pass() {
 fn the_active_segment_and_young_records_are_not_compacted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let lagging = LogConfig { segment_bytes: 1 << 20, min_compaction_lag_ms: 500, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), lagging);
+    let (_dir, log) = open_first_partition(&disk, path.path(), lagging);
     put(&log, "a", Some("1"), 1_000);
     put(&log, "a", Some("2"), 1_000);
     assert_eq!(log.compaction_backlog(9_000), None, "there is only the active segment");
     roll(&log, 1_000);
     assert_eq!(log.compaction_backlog(1_499), None, "the newest record is 499 ms old");
-    assert_eq!(log.compact(1_499, MAP_BYTES, &NoLimit).unwrap(), None);
+    assert_eq!(log.compact(1_499, MAP_BYTES, &NoThrottle).unwrap(), None);
     assert_eq!(log.compaction_backlog(1_500), Some(CompactionBacklog { dirty_ppm: 1_000_000 }));
-    assert_eq!(log.compact(1_500, MAP_BYTES, &NoLimit).unwrap().unwrap().end_offset, 2);
+    assert_eq!(log.compact(1_500, MAP_BYTES, &NoThrottle).unwrap().unwrap().end_offset, 2);
     assert_eq!(keys(&log), ["a", "roll"]);
     assert_eq!(log.compaction_backlog(9_000), None);
 }
@@ -258,10 +260,10 @@ fn the_active_segment_and_young_records_are_not_compacted() {
 fn compaction_is_due_by_dirty_ratio_or_max_compaction_lag() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let half = LogConfig { segment_bytes: 1 << 20, min_cleanable_dirty_ppm: 500_000, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), half.clone());
+    let (_dir, log) = open_first_partition(&disk, path.path(), half.clone());
     (0..20).for_each(|key| put(&log, &format!("key {key}"), Some("1"), 0));
     roll(&log, 0);
-    log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(0, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     put(&log, "key 0", Some("2"), 100);
     roll(&log, 100);
     assert_eq!(log.compaction_backlog(1_000_000), None, "the dirty ratio 1/20 is below 0.5");
@@ -276,10 +278,10 @@ fn compaction_is_due_by_dirty_ratio_or_max_compaction_lag() {
 fn compact_and_delete_policy_also_applies_retention() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let both = LogConfig { delete: true, retention_ms: Some(1_000), segment_bytes: 1 << 20, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), both);
+    let (_dir, log) = open_first_partition(&disk, path.path(), both);
     put(&log, "old", Some("1"), 0);
     roll(&log, 5_000);
-    log.compact(5_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(5_000, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     assert_eq!(keys(&log), ["old", "roll"]);
     assert_eq!(log.apply_retention(5_500).unwrap(), 1);
     assert_eq!((log.log_start_offset(), keys(&log)), (1, vec!["roll".to_owned()]));
@@ -289,10 +291,10 @@ fn compact_and_delete_policy_also_applies_retention() {
 fn cleaner_offset_is_checkpointed_and_removed_with_the_topic() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 1 << 20, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), config.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
     put(&log, "a", Some("1"), 0);
     roll(&log, 0);
-    log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(0, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     let file = path.path().join("cleaner-offset-checkpoint");
     let expected = format!("0\n2\norders 0 1\n__checksum -1 {}\n", crc32c::crc32c(b"orders 0 1"));
     assert_eq!(fs::read_to_string(&file).unwrap(), expected);
@@ -300,7 +302,7 @@ fn cleaner_offset_is_checkpointed_and_removed_with_the_topic() {
     let log = dir.open_log(&partition(0), topic_id(1), config.clone()).unwrap();
     assert_eq!((log.cleaned_offset(), log.compaction_backlog(0)), (1, None));
     dir.delete_log(&log).unwrap();
-    assert_eq!(log.compact(0, MAP_BYTES, &NoLimit).unwrap(), None);
+    assert_eq!(log.compact(0, MAP_BYTES, &NoThrottle).unwrap(), None);
 
     let log = dir.open_log(&partition(0), topic_id(2), config.clone()).unwrap();
     assert_eq!(log.cleaned_offset(), 0);
@@ -334,12 +336,12 @@ impl Throttler for StopAfter {
 #[test]
 fn cancelled_pass_leaves_a_valid_log_and_no_temporary_files() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
-    let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    let (mut model, mut rng) = (CompactionModel::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
-    for spent in 1..200 {
-        if log.compact(0, MAP_BYTES, &StopAfter(Cell::new(spent))).unwrap().is_some() {
-            assert!(spent > 60);
+    for throttle_calls in 1..200 {
+        if log.compact(0, MAP_BYTES, &StopAfter(Cell::new(throttle_calls))).unwrap().is_some() {
+            assert!(throttle_calls > 60);
             return;
         }
         model.check(&log, false);
@@ -351,38 +353,38 @@ fn cancelled_pass_leaves_a_valid_log_and_no_temporary_files() {
 #[test]
 fn original_error_is_returned_when_cleanup_also_fails() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
-    let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    let (mut model, mut rng) = (CompactionModel::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
     let fault = |operation, suffix, error| Fault { operation, suffix, after: 0, times: u64::MAX, error };
-    disk.fail(fault(Operation::Rename, ".index.cleaned", ErrorKind::StorageFull));
-    disk.fail(fault(Operation::Remove, ".index.cleaned", ErrorKind::PermissionDenied));
-    match log.compact(0, MAP_BYTES, &NoLimit) {
+    disk.inject(fault(Operation::Rename, ".index.cleaned", ErrorKind::StorageFull));
+    disk.inject(fault(Operation::Remove, ".index.cleaned", ErrorKind::PermissionDenied));
+    match log.compact(0, MAP_BYTES, &NoThrottle) {
         Err(StorageError::Io { source, .. }) => assert_eq!(source.kind(), ErrorKind::StorageFull),
         other => panic!("{other:?}"),
     }
     model.check(&log, false);
     // Files that could not be removed do not block the next pass.
-    disk.heal();
-    assert!(log.compact(0, MAP_BYTES, &NoLimit).unwrap().is_some());
+    disk.clear_faults();
+    assert!(log.compact(0, MAP_BYTES, &NoThrottle).unwrap().is_some());
 }
 
 #[test]
 fn corruption_aborts_a_pass_and_changes_nothing() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
-    let (mut model, mut rng) = (Model::default(), Rng::with_seed(1));
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    let (mut model, mut rng) = (CompactionModel::default(), Rng::with_seed(1));
     (0..60).for_each(|_| model.append(&mut rng, &log, 5, (-1, 0, 0), 1_000));
     let first = &files(path.path(), ".log")[1];
     let intact = fs::read(first).unwrap();
     let mut damaged = intact.clone();
     *damaged.last_mut().unwrap() ^= 1;
     fs::write(first, damaged).unwrap();
-    let result = log.compact(0, MAP_BYTES, &NoLimit);
+    let result = log.compact(0, MAP_BYTES, &NoThrottle);
     assert!(matches!(result, Err(StorageError::Corrupt { .. })), "{result:?}");
     fs::write(first, intact).unwrap();
     model.check(&log, true);
-    assert!(log.compact(0, MAP_BYTES, &NoLimit).unwrap().is_some());
+    assert!(log.compact(0, MAP_BYTES, &NoThrottle).unwrap().is_some());
 }
 
 fn open_on_sim_disk(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageError> {
@@ -406,7 +408,7 @@ fn compaction_survives_power_loss_at_every_operation() {
 
 /// Returns whether both passes finished before the power failed.
 fn crash(seed: u64, operations: u64) -> bool {
-    let (disk, mut rng, mut model) = (SimDisk::default(), Rng::with_seed(seed), Model::default());
+    let (disk, mut rng, mut model) = (SimDisk::default(), Rng::with_seed(seed), CompactionModel::default());
     let (dir, log) = open_on_sim_disk(&disk).unwrap();
     // With few keys almost nothing survives. With many, enough survives that segments are merged.
     let keys = [6, 40][(seed % 2) as usize];
@@ -415,33 +417,33 @@ fn crash(seed: u64, operations: u64) -> bool {
         (0..25).for_each(|_| model.append(&mut rng, &log, keys, (-1, 0, 0), now_ms));
         log.flush().unwrap();
         dir.checkpoint(std::iter::once(&log)).unwrap();
-        model.may_compact(i64::MAX, now_ms, RETENTION_MS);
+        model.record_pass_start(i64::MAX, now_ms, RETENTION_MS);
         if pass == 1 || operations.is_multiple_of(2) {
             // In every other run, the first pass fails.
-            disk.fail_after(operations / 2);
+            disk.fail_power_after(operations / 2);
         }
-        done = log.compact(now_ms, MAP_BYTES, &NoLimit).is_ok();
+        done = log.compact(now_ms, MAP_BYTES, &NoThrottle).is_ok();
         if !done {
             break;
         }
-        disk.fail_after(u64::MAX);
+        disk.fail_power_after(u64::MAX);
     }
     drop((dir, log));
     let mut crash_rng = Rng::with_seed(seed * 1_000_003 + operations);
     disk.restart(&mut crash_rng);
-    for again in [crash_rng.u64(..12), crash_rng.u64(..30)] {
-        disk.fail_after(again);
+    for operations_before_failure in [crash_rng.u64(..12), crash_rng.u64(..30)] {
+        disk.fail_power_after(operations_before_failure);
         let _ = open_on_sim_disk(&disk);
         disk.restart(&mut crash_rng);
     }
     let (dir, log) = open_on_sim_disk(&disk).unwrap_or_else(|error| panic!("failed to open the log: {error}"));
     assert_eq!(log.flushed_offset(), log.log_end_offset());
-    check_files(&disk);
+    assert_no_overlapping_segments(&disk);
     model.check(&log, false);
-    model.may_compact(i64::MAX, 9_000, RETENTION_MS);
+    model.record_pass_start(i64::MAX, 9_000, RETENTION_MS);
     put(&log, "key 0", Some("x"), 9_000);
     let all = read(&log);
-    log.compact(9_000, MAP_BYTES, &NoLimit).unwrap();
+    log.compact(9_000, MAP_BYTES, &NoThrottle).unwrap();
     let after = read(&log);
     assert!(after.iter().all(|(offset, record)| all.get(offset) == Some(record)));
     for (name, _) in disk.list(Path::new("/data/orders-0")).unwrap() {
@@ -458,7 +460,7 @@ fn reads_continue_while_segments_are_replaced() {
     let dir = LogDir::open(Arc::new(disk), path.path(), limits).unwrap();
     let log = dir.open_log(&partition(0), topic_id(1), LogConfig { segment_bytes: 1_000, ..config() }).unwrap();
     let done = std::sync::atomic::AtomicBool::new(false);
-    let (mut rng, mut model) = (Rng::with_seed(3), Model::default());
+    let (mut rng, mut model) = (Rng::with_seed(3), CompactionModel::default());
     (0..50).for_each(|_| model.append(&mut rng, &log, 20, (-1, 0, 0), 1_000));
     std::thread::scope(|scope| {
         for seed in 0..2 {
@@ -479,14 +481,14 @@ fn reads_continue_while_segments_are_replaced() {
         }
         for _ in 0..150 {
             (0..8).for_each(|_| model.append(&mut rng, &log, 20, (-1, 0, 0), 1_000));
-            log.compact(1_000, MAP_BYTES, &NoLimit).unwrap();
+            log.compact(1_000, MAP_BYTES, &NoThrottle).unwrap();
         }
         done.store(true, std::sync::atomic::Ordering::Release);
     });
 }
 
 /// Asserts that no segment overlaps the next.
-fn check_files(disk: &SimDisk) {
+fn assert_no_overlapping_segments(disk: &SimDisk) {
     let dir = Path::new("/data/orders-0");
     let mut end = 0;
     for (name, _) in disk.list(dir).unwrap().iter().filter(|(name, _)| name.ends_with(".log")) {
@@ -501,7 +503,7 @@ fn check_files(disk: &SimDisk) {
 #[test]
 fn compacted_batch_keeps_its_header_fields() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
     for codec in Codec::ALL {
         let mut builder = BatchBuilder::new(0).codec(codec, None).producer(7, 3, log.log_end_offset() as i32);
         (0..4).for_each(|i| builder.append(500 + i, Some(&[i as u8]), Some(&[codec.id(); 50]), &[]));
@@ -509,7 +511,7 @@ fn compacted_batch_keeps_its_header_fields() {
         log.append_as_leader(builder.build().freeze(), 4, AppendOrigin::Client, 0).unwrap();
     }
     roll(&log, 0);
-    log.compact(0, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(0, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     let bytes = chunks(&log).concat();
     let shrunk: Vec<_> = batches(&bytes).map(Result::unwrap).take(Codec::ALL.len() - 1).collect();
     for (i, batch) in shrunk.iter().enumerate() {

@@ -15,7 +15,7 @@ use test_support::log_fixture::{
 const BATCHES: usize = 4_000;
 
 /// Reads at random offsets and returns the number of batches seen.
-fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
+fn read_until_done(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
     let mut rng = Rng::with_seed(seed);
     let mut seen = 0;
     loop {
@@ -60,7 +60,7 @@ fn readers_see_whole_batches_during_appends_flushes_and_retention() {
     thread::scope(|scope| {
         for seed in 0..2 {
             let (log, done, seen) = (&log, &done, &seen);
-            scope.spawn(move || seen.fetch_add(read_until(log, seed, done), Ordering::Relaxed));
+            scope.spawn(move || seen.fetch_add(read_until_done(log, seed, done), Ordering::Relaxed));
         }
         scope.spawn(|| {
             let mut is_last = false;

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use protocol::records::batches;
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
+    FaultyDisk, append, config, files, open_dir, open_first_partition, partition, plain_batch, read_all, tempdir,
+    topic_id,
 };
 
 const END: i64 = 40;
@@ -17,8 +18,8 @@ fn small_segments() -> LogConfig {
 }
 
 /// Writes several segments in two leader epochs, stops cleanly, and returns the log's bytes.
-fn filled(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
-    let (dir, log) = open_one(disk, path, small_segments());
+fn populate_log(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
+    let (dir, log) = open_first_partition(disk, path, small_segments());
     for i in 0..END / 2 {
         let epoch = if i < 10 { 1 } else { 4 };
         log.append_as_leader(plain_batch(2, 5_000 + i, &[b'v'; 200]), epoch, AppendOrigin::Client, 1_000).unwrap();
@@ -26,11 +27,11 @@ fn filled(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
     log.advance_log_start_offset(2, 1_000).unwrap();
     log.set_high_watermark(30);
     let bytes = read_all(&log, 2);
-    stop(dir, log);
+    shut_down_cleanly(dir, log);
     bytes
 }
 
-fn stop(dir: LogDir, log: PartitionLog) {
+fn shut_down_cleanly(dir: LogDir, log: PartitionLog) {
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
@@ -40,7 +41,7 @@ fn open(dir: &LogDir) -> Result<PartitionLog, StorageError> {
     dir.open_log(&partition(0), topic_id(1), small_segments())
 }
 
-fn flip(path: &Path, position: usize, bit: u8) {
+fn flip_bit(path: &Path, position: usize, bit: u8) {
     let mut bytes = fs::read(path).unwrap();
     bytes[position] ^= 1 << bit;
     fs::write(path, bytes).unwrap();
@@ -58,7 +59,7 @@ fn first_batch_bytes(segment: &Path) -> u64 {
 fn any_removed_or_truncated_segment_is_detected_without_checkpoints() {
     for (index, is_removed) in (0..5).flat_map(|index| [(index, true), (index, false)]) {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        filled(&disk, path.path());
+        populate_log(&disk, path.path());
         fs::remove_file(path.path().join("recovery-point-offset-checkpoint")).unwrap();
         let segments = files(path.path(), ".log");
         assert_eq!(segments.len(), 5);
@@ -83,7 +84,7 @@ fn any_removed_or_truncated_segment_is_detected_without_checkpoints() {
 #[test]
 fn removed_directory_is_reported_missing_until_its_loss_is_accepted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(3, 0, b"flushed, and killed before any checkpoint")).unwrap();
     log.flush().unwrap();
     log.check_files().unwrap();
@@ -106,17 +107,17 @@ fn removed_directory_is_reported_missing_until_its_loss_is_accepted() {
 #[test]
 fn deleted_log_is_not_reported_missing() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    populate_log(&disk, path.path());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     dir.delete_log(&log).unwrap();
     drop((dir, log));
     assert!(open_dir(&disk, path.path()).missing_partitions(&BTreeSet::new()).is_empty());
 }
 
 #[test]
-fn an_accepted_loss_reuses_no_offset() {
+fn offsets_are_not_reused_after_accepted_data_loss() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     fs::remove_dir_all(path.path().join("orders-0")).unwrap();
     let dir = open_dir(&disk, path.path());
     fs::write(dir.accept_loss_file(&partition(0)), "").unwrap();
@@ -140,13 +141,13 @@ fn damage_to_any_auxiliary_file_loses_no_record() {
     let mut random = fastrand::Rng::with_seed(31);
     for round in 0..300 {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let expected = filled(&disk, path.path());
+        let expected = populate_log(&disk, path.path());
         let all = auxiliary_files(path.path());
         let file = &all[round % all.len()];
         match (round / all.len(), fs::metadata(file).unwrap().len()) {
             (0, _) | (_, 0) => fs::remove_file(file).unwrap(),
             (1 | 2, length) => truncate(file, random.u64(..length)),
-            (_, length) => flip(file, random.usize(..length as usize), random.u8(..8)),
+            (_, length) => flip_bit(file, random.usize(..length as usize), random.u8(..8)),
         }
         let context = format!("round {round}, {}", file.display());
         let dir = open_dir(&disk, path.path());
@@ -165,7 +166,7 @@ fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
     // The positions of the base offset's and the leader epoch's lowest bytes in a batch.
     for (batch, field) in [(0, 7), (3, 7), (7, 7), (0, 15), (3, 15), (7, 15)] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
+        let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
         for _ in 0..8 {
             append(&log, plain_batch(2, 0, b"v")).unwrap();
         }
@@ -173,29 +174,29 @@ fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
         assert_eq!(log.first_implausible_offset(5).unwrap(), None);
         drop((dir, log));
         let segment = files(path.path(), ".log").remove(0);
-        flip(&segment, batch * first_batch_bytes(&segment) as usize + field, 6);
-        let (_dir, log) = open_one(&disk, path.path(), config());
+        flip_bit(&segment, batch * first_batch_bytes(&segment) as usize + field, 6);
+        let (_dir, log) = open_first_partition(&disk, path.path(), config());
         assert_eq!(log.first_implausible_offset(5).unwrap(), Some(2 * batch as i64), "batch {batch}, byte {field}");
     }
 }
 
 #[test]
-fn a_damaged_copy_provides_the_batches_around_its_damage() {
+fn intact_batches_are_salvaged_from_a_damaged_copy() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     let first = files(path.path(), ".log").remove(0);
     let intact = fs::read(&first).unwrap();
     let batch_bytes = first_batch_bytes(&first) as usize;
     // The length of the second batch.
-    flip(&first, batch_bytes + 10, 3);
+    flip_bit(&first, batch_bytes + 10, 3);
     let dir = open_dir(&disk, path.path());
     dir.set_aside_damaged(&partition(0)).unwrap().unwrap();
     let log = open(&dir).unwrap();
-    let follow = |bytes: &[u8]| log.append_as_follower(bytes.to_vec().into(), 4, 0).unwrap();
+    let append_as_follower = |bytes: &[u8]| log.append_as_follower(bytes.to_vec().into(), 4, 0).unwrap();
     assert_eq!(log.salvage_next_batches().unwrap(), intact[..batch_bytes]);
-    follow(&intact[..batch_bytes]);
+    append_as_follower(&intact[..batch_bytes]);
     assert!(log.salvage_next_batches().unwrap().is_empty(), "the next batch is the damaged one");
-    follow(&intact[batch_bytes..2 * batch_bytes]);
+    append_as_follower(&intact[batch_bytes..2 * batch_bytes]);
     assert_eq!(log.salvage_next_batches().unwrap(), intact[2 * batch_bytes..]);
     assert_eq!(fs::read(log.copy_tail(2).unwrap()).unwrap(), intact[batch_bytes..2 * batch_bytes]);
 }

@@ -5,8 +5,8 @@ use std::io::ErrorKind;
 use protocol::records::batches;
 use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, files};
 use test_support::log_fixture::{
-    Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_one, partition, plain_batch,
-    read_all, tempdir, topic_id,
+    Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_first_partition, partition,
+    plain_batch, read_all, tempdir, topic_id,
 };
 
 const OPERATIONS: [Operation; 9] = [
@@ -25,7 +25,7 @@ fn small_segments() -> LogConfig {
     LogConfig { segment_bytes: 700, index_interval_bytes: 0, ..config() }
 }
 
-fn once(operation: Operation, suffix: &'static str, error: ErrorKind) -> Fault {
+fn one_time_fault(operation: Operation, suffix: &'static str, error: ErrorKind) -> Fault {
     Fault { operation, suffix, after: 0, times: 1, error }
 }
 
@@ -45,8 +45,8 @@ fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
 /// each acknowledged record exactly once, in order.
 fn run_with_fault(fault: Fault) -> u64 {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), small_segments());
-    disk.fail(fault);
+    let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
+    disk.inject(fault);
     let (mut acknowledged, mut rejected) = (Vec::new(), 0);
     for i in 0..14u8 {
         let value = vec![i; 100 + usize::from(i)];
@@ -63,13 +63,13 @@ fn run_with_fault(fault: Fault) -> u64 {
     let flushed = log.flush();
     assert!(flushed.is_err() || flushed.unwrap() == log.log_end_offset());
     let failures = disk.failures();
-    disk.heal();
+    disk.clear_faults();
     // Every rejected append must have a cause, and unreported failures must be harmless.
     assert!(rejected == 0 || failures > 0, "{fault:?}");
     assert!(values(&log) == acknowledged, "{fault:?}");
     drop((dir, log));
 
-    let (_dir, log) = open_one(&disk, path.path(), small_segments());
+    let (_dir, log) = open_first_partition(&disk, path.path(), small_segments());
     assert!(values(&log) == acknowledged, "after a restart: {fault:?}");
     assert_eq!(append(&log, plain_batch(1, 0, b"next")).unwrap().base_offset, acknowledged.len() as i64);
     failures
@@ -91,15 +91,15 @@ fn no_single_disk_error_loses_an_acknowledged_record() {
 }
 
 #[test]
-fn a_failed_fsync_stops_the_log() {
+fn failed_fsync_takes_the_log_offline() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 0, b"durable")).unwrap();
     assert_eq!(log.flush().unwrap(), 1);
     append(&log, plain_batch(1, 0, b"who knows")).unwrap();
-    disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
+    disk.inject(one_time_fault(Operation::Sync, ".log", ErrorKind::Other));
     assert!(matches!(log.flush(), Err(StorageError::Io { operation: "flush", .. })));
-    disk.heal();
+    disk.clear_faults();
 
     // The kernel would report success now, although it has dropped the bytes.
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
@@ -115,13 +115,13 @@ fn a_failed_fsync_stops_the_log() {
 }
 
 #[test]
-fn failed_fsync_during_a_roll_stops_the_log() {
+fn failed_fsync_during_a_roll_takes_the_log_offline() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), small_segments());
+    let (_dir, log) = open_first_partition(&disk, path.path(), small_segments());
     append(&log, plain_batch(1, 0, &[1; 400])).unwrap();
-    disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
+    disk.inject(one_time_fault(Operation::Sync, ".log", ErrorKind::Other));
     append(&log, plain_batch(1, 0, &[2; 400])).unwrap_err();
-    disk.heal();
+    disk.clear_faults();
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (1, 0));
 }
@@ -146,7 +146,7 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
         append(&logs[0], plain_batch(1, 0, b"durable")).unwrap();
         logs[0].flush().unwrap();
         assert!(dir.state().offline().is_none());
-        disk.fail(once(operation, suffix, ErrorKind::Other));
+        disk.inject(one_time_fault(operation, suffix, ErrorKind::Other));
         for i in 0..3 {
             let _ = append(&logs[1], plain_batch(1, i, &[1; 400]));
         }
@@ -154,7 +154,7 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
         let reason =
             dir.state().offline().unwrap_or_else(|| panic!("{operation:?} {suffix} left the directory online"));
         assert!(reason.path.to_string_lossy().ends_with(suffix), "{reason:?}");
-        disk.heal();
+        disk.clear_faults();
 
         let syncs = disk.syncs();
         for log in &logs {
@@ -178,9 +178,9 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
 #[test]
 fn failure_to_open_a_directory_for_fsync_keeps_the_log_online() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
-    let missing = Fault { times: 2, ..once(Operation::SyncDir, "orders-0", ErrorKind::NotFound) };
-    disk.fail(missing);
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
+    let missing = Fault { times: 2, ..one_time_fault(Operation::SyncDir, "orders-0", ErrorKind::NotFound) };
+    disk.inject(missing);
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     for _ in 0..missing.times {
         log.flush().unwrap_err();
@@ -198,15 +198,15 @@ fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
     let dir = path.path().join("mount/data");
     files::create_dir(&disk, &dir).unwrap();
     for error in [ErrorKind::Other, ErrorKind::StorageFull] {
-        disk.fail(once(Operation::SyncDir, "mount", error));
+        disk.inject(one_time_fault(Operation::SyncDir, "mount", error));
         assert_eq!(files::create_dir(&disk, &dir).unwrap_err().kind(), error);
         files::create_dir(&disk, &dir).unwrap();
     }
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     for (index, error) in [InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported].into_iter().enumerate() {
-        disk.fail(once(Operation::SyncDir, "mount", error));
+        disk.inject(one_time_fault(Operation::SyncDir, "mount", error));
         files::create_dir(&disk, &dir).unwrap();
-        disk.fail(once(Operation::SyncDir, "data", error));
+        disk.inject(one_time_fault(Operation::SyncDir, "data", error));
         let new = dir.join(index.to_string());
         assert_eq!(files::create_dir(&disk, &new).unwrap_err().kind(), error, "the directory entry is not durable");
     }
@@ -216,11 +216,11 @@ fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
 fn short_write_is_truncated() {
     for truncate_fails in [false, true] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let (dir, log) = open_one(&disk, path.path(), config());
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
         append(&log, plain_batch(1, 0, b"before")).unwrap();
-        disk.fail(once(Operation::ShortWrite, ".log", ErrorKind::StorageFull));
+        disk.inject(one_time_fault(Operation::ShortWrite, ".log", ErrorKind::StorageFull));
         if truncate_fails {
-            disk.fail(once(Operation::Truncate, ".log", ErrorKind::Other));
+            disk.inject(one_time_fault(Operation::Truncate, ".log", ErrorKind::Other));
         }
         let rejected = append(&log, plain_batch(1, 0, &[7; 500]));
         assert!(matches!(rejected, Err(AppendError::Storage(StorageError::Io { .. }))), "{rejected:?}");
@@ -231,7 +231,7 @@ fn short_write_is_truncated() {
         assert_eq!(file.metadata().unwrap().len(), log.size_bytes(), "the torn write was not truncated");
         let seen = values(&log);
         drop((dir, log));
-        let (_dir, log) = open_one(&disk, path.path(), config());
+        let (_dir, log) = open_first_partition(&disk, path.path(), config());
         assert_eq!(values(&log), seen);
         assert_eq!(seen.last().unwrap(), b"after");
     }
@@ -240,9 +240,9 @@ fn short_write_is_truncated() {
 #[test]
 fn retry_after_a_failed_write_is_not_a_duplicate() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, idempotent_batch(1, 0, 0, 2)).unwrap();
-    disk.fail(once(Operation::Write, ".log", ErrorKind::StorageFull));
+    disk.inject(one_time_fault(Operation::Write, ".log", ErrorKind::StorageFull));
     append(&log, idempotent_batch(1, 0, 2, 2)).unwrap_err();
     let retried = append(&log, idempotent_batch(1, 0, 2, 2)).unwrap();
     assert_eq!((retried.base_offset, retried.duplicate), (2, false));
@@ -252,9 +252,9 @@ fn retry_after_a_failed_write_is_not_a_duplicate() {
 fn index_write_failure_does_not_fail_appends_or_lookups() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { index_interval_bytes: 0, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), config.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
     append(&log, plain_batch(1, 0, b"v")).unwrap();
-    disk.fail(Fault {
+    disk.inject(Fault {
         operation: Operation::Write,
         suffix: "index",
         after: 0,
@@ -268,36 +268,36 @@ fn index_write_failure_does_not_fail_appends_or_lookups() {
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
     // Only a clean shutdown, which relies on the index, reports the failure.
     log.close().unwrap_err();
-    disk.heal();
+    disk.clear_faults();
     drop((dir, log));
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
 }
 
 #[test]
 fn an_epoch_that_could_not_be_written_is_written_later() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     log.flush().unwrap();
     log.append_as_leader(plain_batch(1, 0, b"w"), 3, storage::AppendOrigin::Client, 0).unwrap();
-    disk.fail(once(Operation::Rename, "leader-epoch-checkpoint.tmp", ErrorKind::StorageFull));
+    disk.inject(one_time_fault(Operation::Rename, "leader-epoch-checkpoint.tmp", ErrorKind::StorageFull));
     log.flush().unwrap_err();
     assert_eq!(log.flushed_offset(), 1);
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((log.epoch_for_offset(0), log.epoch_for_offset(1)), (Some(0), Some(3)));
 }
 
 #[test]
 fn recovered_data_is_flushed_before_the_log_opens() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     drop((dir, log));
-    disk.fail(once(Operation::Sync, ".log", ErrorKind::Other));
+    disk.inject(one_time_fault(Operation::Sync, ".log", ErrorKind::Other));
     let opened = open_dir(&disk, path.path()).open_log(&partition(0), topic_id(1), config());
     assert!(matches!(opened, Err(StorageError::Io { operation: "flush", .. })), "{opened:?}");
 }
@@ -305,11 +305,11 @@ fn recovered_data_is_flushed_before_the_log_opens() {
 #[test]
 fn reads_return_io_errors() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     drop((dir, log));
-    let (_dir, log) = open_one(&disk, path.path(), config());
-    disk.fail(once(Operation::Open, ".log", ErrorKind::Other));
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    disk.inject(one_time_fault(Operation::Open, ".log", ErrorKind::Other));
     let read = log.read(0, 100, i64::MAX, true);
     assert!(matches!(read, Err(ReadError::Storage(StorageError::Io { .. }))), "{read:?}");
     assert!(!log.read(0, 100, i64::MAX, true).unwrap().records.is_empty());
@@ -320,16 +320,16 @@ fn partly_failed_deletion_leaves_a_valid_log() {
     for operation in [Operation::Rename, Operation::SyncDir, Operation::Sync, Operation::Open] {
         for after in 0..12 {
             let (disk, path) = (FaultyDisk::default(), tempdir());
-            let (dir, log) = open_one(&disk, path.path(), small_segments());
+            let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
             for i in 0..9u8 {
                 append(&log, plain_batch(1, 0, &[i; 250])).unwrap();
             }
-            disk.fail(Fault { operation, suffix: "", after, times: 1, error: ErrorKind::Other });
+            disk.inject(Fault { operation, suffix: "", after, times: 1, error: ErrorKind::Other });
             let _ = log.advance_log_start_offset(5, 0);
-            disk.heal();
+            disk.clear_faults();
             let expected = read_all(&log, 5);
             drop((dir, log));
-            let (_dir, log) = open_one(&disk, path.path(), small_segments());
+            let (_dir, log) = open_first_partition(&disk, path.path(), small_segments());
             assert!(log.log_start_offset() <= 5 && log.log_end_offset() == 9);
             assert!(read_all(&log, 5) == expected);
         }

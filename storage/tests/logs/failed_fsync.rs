@@ -24,7 +24,7 @@ fn write(dir: &LogDir, log: &PartitionLog, rng: &mut Rng) -> bool {
 }
 
 #[test]
-fn records_recovered_after_a_failed_fsync_survive_a_power_cut() {
+fn records_recovered_after_a_failed_fsync_survive_power_loss() {
     run_seeds("failed fsync", 300, 300, |seed| {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let (dir, log) = open(&disk);

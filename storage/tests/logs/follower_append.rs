@@ -12,7 +12,7 @@ use storage::{
     AppendError, AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, TransactionCheck,
     TxnMarker, VerificationRequest,
 };
-use test_support::compaction_model::NoLimit;
+use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{append, config, partition, plain_batch, read_all, topic_id};
 
 use crate::txn_model::ExpectedProducer;
@@ -34,7 +34,7 @@ fn marker(producer_id: i64, committed: bool) -> TxnMarker {
 }
 
 /// Builds a random batch with recurring keys, optionally idempotent or transactional.
-fn keyed(rng: &mut Rng, producer: Option<(i64, i32)>, is_transactional: bool, now_ms: i64) -> Bytes {
+fn random_keyed_batch(rng: &mut Rng, producer: Option<(i64, i32)>, is_transactional: bool, now_ms: i64) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     if let Some((id, sequence)) = producer {
         builder = builder.producer(id, 0, sequence);
@@ -61,16 +61,21 @@ fn run_leader(log: &PartitionLog, rng: &mut Rng) -> i32 {
                 epoch += rng.i32(1..4);
                 log.become_leader(epoch).unwrap();
             }
-            1 => drop(log.compact(now_ms, 1 << 20, &NoLimit).unwrap()),
+            1 => drop(log.compact(now_ms, 1 << 20, &NoThrottle).unwrap()),
             2 | 3 => drop(log.append_marker(marker(id as i64, rng.bool()), epoch, now_ms).unwrap()),
             // Two of the producers are transactional.
             4..10 => {
-                let batch = keyed(rng, Some((id as i64, sequences[id])), id < 2, now_ms);
+                let batch = random_keyed_batch(rng, Some((id as i64, sequences[id])), id < 2, now_ms);
                 let count = batches(&batch).next().unwrap().unwrap().record_count();
                 log.append(batch, epoch, AppendOrigin::Client, TransactionCheck::Off, now_ms).unwrap();
                 sequences[id] += count;
             }
-            _ => drop(log.append_as_leader(keyed(rng, None, false, now_ms), epoch, AppendOrigin::Client, now_ms)),
+            _ => drop(log.append_as_leader(
+                random_keyed_batch(rng, None, false, now_ms),
+                epoch,
+                AppendOrigin::Client,
+                now_ms,
+            )),
         }
     }
     epoch
@@ -90,7 +95,7 @@ fn catch_up(follower: &PartitionLog, leader: &PartitionLog, epoch: i32, rng: &mu
     }
 }
 
-fn compare(follower: &PartitionLog, leader: &PartitionLog, epoch_max: i32) {
+fn assert_same_state(follower: &PartitionLog, leader: &PartitionLog, max_epoch: i32) {
     assert!(read_all(follower, 0) == read_all(leader, 0));
     let producers = |log: &PartitionLog| -> Vec<(i64, ExpectedProducer)> {
         log.producers().iter().map(|state| (state.producer_id, ExpectedProducer::from_state(state))).collect()
@@ -104,7 +109,7 @@ fn compare(follower: &PartitionLog, leader: &PartitionLog, epoch_max: i32) {
         let found = |log: &PartitionLog| log.offset_for_timestamp(NOW_MS + offset / 4).unwrap();
         assert_eq!(found(follower), found(leader), "{offset}");
     }
-    for epoch in 0..=epoch_max {
+    for epoch in 0..=max_epoch {
         let epoch_end = |log: &PartitionLog| log.end_offset_for_epoch(epoch);
         assert_eq!(epoch_end(follower), epoch_end(leader), "epoch {epoch}");
     }
@@ -127,7 +132,9 @@ fn follower_has_the_same_bytes_and_derived_state_as_the_leader() {
         let (_leader_dir, leader) = open(&SimDisk::default(), &config, 0);
         let epoch = run_leader(&leader, &mut rng);
         // Append in the last epoch, because followers never learn of an epoch without records.
-        leader.append_as_leader(keyed(&mut rng, None, false, NOW_MS), epoch, AppendOrigin::Client, NOW_MS).unwrap();
+        leader
+            .append_as_leader(random_keyed_batch(&mut rng, None, false, NOW_MS), epoch, AppendOrigin::Client, NOW_MS)
+            .unwrap();
         let (disk, cache_bytes) = (SimDisk::default(), [0, 1_000, 1 << 20][rng.usize(..3)]);
         let (dir, follower) = open(&disk, &config, cache_bytes);
         follower.become_follower();
@@ -135,7 +142,7 @@ fn follower_has_the_same_bytes_and_derived_state_as_the_leader() {
         assert_eq!(follower.last_epoch(), epoch);
         let is_uncompacted = !compact;
         if is_uncompacted {
-            compare(&follower, &leader, epoch);
+            assert_same_state(&follower, &leader, epoch);
         } else {
             // Only the leader has state for producers whose records were compacted away.
             assert!(read_all(&follower, 0) == read_all(&leader, 0));
@@ -150,7 +157,7 @@ fn follower_has_the_same_bytes_and_derived_state_as_the_leader() {
         let (_dir, follower) = open(&disk, &config, cache_bytes);
         assert!(read_all(&follower, 0) == read_all(&leader, 0));
         if is_uncompacted {
-            compare(&follower, &leader, epoch);
+            assert_same_state(&follower, &leader, epoch);
         }
     }
 }
@@ -173,7 +180,7 @@ fn corrupt_batch_is_never_appended() {
         let (dir, log) = open(&disk, &config(), 0);
         let index = rng.usize(..sent.len());
         let mut damaged = sent.clone();
-        // Spare the offset and the epoch around the length field, because no checksum covers them.
+        // Do not corrupt the offset and the epoch around the length field, because no checksum covers them.
         let at = if rng.u32(..4) == 0 { rng.usize(8..12) } else { rng.usize(16..sent[index].len()) };
         damaged[index][at] ^= rng.u8(1..);
         let whole = sent[..index].concat();
@@ -198,13 +205,14 @@ fn corrupt_batch_is_never_appended() {
 fn batches_with_later_epochs_or_overlapping_offsets_are_not_appended() {
     let (_dir, log) = open(&SimDisk::default(), &config(), 0);
     let sent = leader_batches(&[1, 1, 2, 2, 3]);
-    let follow = |batches: &[Vec<u8>], epoch_max| log.append_as_follower(batches.concat().into(), epoch_max, NOW_MS);
-    assert_eq!(follow(&sent, 1).unwrap().log_end_offset, 2);
-    assert_eq!(follow(&sent[2..], 1).unwrap().bytes, 0);
-    assert!(matches!(follow(&sent[1..], 2), Err(AppendError::Corrupt(_))), "offset 1 already exists");
+    let append_as_follower =
+        |batches: &[Vec<u8>], max_epoch| log.append_as_follower(batches.concat().into(), max_epoch, NOW_MS);
+    assert_eq!(append_as_follower(&sent, 1).unwrap().log_end_offset, 2);
+    assert_eq!(append_as_follower(&sent[2..], 1).unwrap().bytes, 0);
+    assert!(matches!(append_as_follower(&sent[1..], 2), Err(AppendError::Corrupt(_))), "offset 1 already exists");
     // A gap is allowed, because compaction may have removed the batches in it.
-    assert_eq!(follow(&sent[3..], 2).unwrap().log_end_offset, 4);
-    assert_eq!(follow(&[], 2).unwrap().log_end_offset, 4);
+    assert_eq!(append_as_follower(&sent[3..], 2).unwrap().log_end_offset, 4);
+    assert_eq!(append_as_follower(&[], 2).unwrap().log_end_offset, 4);
     assert!(read_all(&log, 0) == [&sent[..2], &sent[3..4]].concat().concat());
 }
 
@@ -278,7 +286,7 @@ fn records_above_the_high_watermark_are_neither_deleted_nor_compacted() {
         append(&log, one_record(&[value])).unwrap();
     }
     log.set_high_watermark(3);
-    log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
+    log.compact(NOW_MS, 1 << 20, &NoThrottle).unwrap();
     let found = read_all(&log, 0);
     let offsets: Vec<i64> = batches(&found).map(|batch| batch.unwrap().base_offset()).collect();
     assert_eq!(offsets, [2, 3, 4, 5], "the record that supersedes 2 may be truncated");

@@ -34,11 +34,11 @@ struct Scenario {
     /// The batches of the log's history, as they were appended.
     history: Vec<Vec<u8>>,
     /// The log's start offset when `history` is empty.
-    origin: i64,
+    empty_start_offset: i64,
     /// The log is known to be durable up to this offset.
     durable_offset: i64,
     /// The highest requested log start offset.
-    deleted: i64,
+    deleted_up_to: i64,
     /// The offset of a reset that the power failure may have interrupted.
     pending_reset: Option<i64>,
     epoch: i32,
@@ -60,9 +60,9 @@ impl Scenario {
             config,
             value_bytes,
             history: Vec::new(),
-            origin: 0,
+            empty_start_offset: 0,
             durable_offset: 0,
-            deleted: 0,
+            deleted_up_to: 0,
             pending_reset: None,
             epoch: 0,
             now_ms: 1_000,
@@ -72,13 +72,13 @@ impl Scenario {
     /// Returns the number of crash states checked.
     fn run(mut self) -> u64 {
         for _ in 0..FAILURES {
-            self.disk.fail_after(self.rng.u64(..400));
+            self.disk.fail_power_after(self.rng.u64(..400));
             // Any error here is caused by the simulated power failure.
             let _ = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
-                self.disk.fail_after(self.rng.u64(..20));
+                self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
             }
@@ -100,7 +100,7 @@ impl Scenario {
     }
 
     fn end(&self) -> i64 {
-        self.history.last().map_or(self.origin, |bytes| Batch::parse(bytes).unwrap().next_offset())
+        self.history.last().map_or(self.empty_start_offset, |bytes| Batch::parse(bytes).unwrap().next_offset())
     }
 
     fn run_process(&mut self) -> Result<(), Box<dyn Error>> {
@@ -115,7 +115,7 @@ impl Scenario {
                 18 if self.rng.bool() => self.reset(&log)?,
                 19 if self.rng.bool() => {
                     let offset = self.rng.i64(log.log_start_offset()..=log.log_end_offset());
-                    self.deleted = self.deleted.max(offset);
+                    self.deleted_up_to = self.deleted_up_to.max(offset);
                     log.advance_log_start_offset(offset, self.now_ms)?;
                 }
                 20 => {
@@ -144,8 +144,8 @@ impl Scenario {
 
     /// Deleted records that reappear after a power failure may have lost their epochs.
     fn check_last_epoch(&self, log: &PartitionLog) {
-        let base = self.history.last().map_or(self.deleted, |bytes| Batch::parse(bytes).unwrap().base_offset());
-        if base >= self.deleted {
+        let base = self.history.last().map_or(self.deleted_up_to, |bytes| Batch::parse(bytes).unwrap().base_offset());
+        if base >= self.deleted_up_to {
             assert_eq!(log.last_epoch(), self.last_epoch(log.log_start_offset()));
         }
     }
@@ -200,7 +200,7 @@ impl Scenario {
         let kept = self.history.iter().take_while(is_kept).count();
         let kept_end = match kept.checked_sub(1) {
             Some(last) => Batch::parse(&self.history[last]).unwrap().next_offset(),
-            None => self.origin,
+            None => self.empty_start_offset,
         };
         self.durable_offset = self.durable_offset.min(kept_end);
         if kept_end < start {
@@ -213,7 +213,7 @@ impl Scenario {
         self.history.truncate(kept);
         if kept_end < start {
             self.history.clear();
-            (self.origin, self.pending_reset) = (start, None);
+            (self.empty_start_offset, self.pending_reset) = (start, None);
         }
         self.durable_offset = self.end();
         Ok(())
@@ -225,8 +225,8 @@ impl Scenario {
         (self.pending_reset, self.durable_offset) = (Some(offset), 0);
         log.reset_to(offset)?;
         self.history.clear();
-        (self.origin, self.durable_offset, self.pending_reset) = (offset, offset, None);
-        self.deleted = self.deleted.max(offset);
+        (self.empty_start_offset, self.durable_offset, self.pending_reset) = (offset, offset, None);
+        self.deleted_up_to = self.deleted_up_to.max(offset);
         Ok(())
     }
 
@@ -237,11 +237,11 @@ impl Scenario {
         assert!(end >= self.durable_offset, "{} was durable, but the log ends at {end}", self.durable_offset);
         let pending_reset = self.pending_reset.take();
         assert!(
-            start <= self.deleted.max(pending_reset.unwrap_or(0)),
+            start <= self.deleted_up_to.max(pending_reset.unwrap_or(0)),
             "the log starts at {start}, deleted up to {}",
-            self.deleted
+            self.deleted_up_to
         );
-        self.deleted = self.deleted.max(start);
+        self.deleted_up_to = self.deleted_up_to.max(start);
         self.history.retain(|bytes| Batch::parse(bytes).unwrap().next_offset() <= end);
         let expected: Vec<u8> = self
             .history
@@ -256,16 +256,16 @@ impl Scenario {
             // Either no batch survived, or the log is empty after a gap.
             assert!(found.is_empty(), "the log ends at {end}, but its last batch at {}", self.end());
             self.history.clear();
-            self.origin = end;
+            self.empty_start_offset = end;
         }
-        for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted) {
+        for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted_up_to) {
             assert_eq!(log.epoch_for_offset(batch.last_offset()), Some(batch.partition_leader_epoch()));
         }
         self.check_last_epoch(&log);
         assert_eq!(log.flushed_offset(), end);
         assert!(log.cleaned_offset() <= end && log.checkpointed_high_watermark() <= end);
         self.durable_offset = end;
-        if self.deleted == 0 {
+        if self.deleted_up_to == 0 {
             self.compare_with_a_new_log(&log, found);
         }
         drop((dir, log));

@@ -12,11 +12,11 @@ use std::process::Command;
 
 use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker};
-use test_support::compaction_model::NoLimit;
-use test_support::log_fixture::{FaultyDisk, config, files, idempotent_batch, open_one, read_all, tempdir};
+use test_support::compaction_model::NoThrottle;
+use test_support::log_fixture::{FaultyDisk, config, files, idempotent_batch, open_first_partition, read_all, tempdir};
 
 /// The last release before the dump tool changed its package, and the newest release.
-const DUMPS: [(&str, &str); 2] =
+const DUMP_TOOLS: [(&str, &str); 2] =
     [("3.9.1", "kafka.tools.DumpLogSegments"), ("4.3.1", "org.apache.kafka.tools.DumpLogSegments")];
 
 fn target_dir() -> PathBuf {
@@ -50,7 +50,7 @@ fn java(jars: &Path, class: &str, arguments: &[&str]) -> String {
 }
 
 fn dump(jars: &Path, files: &[PathBuf], options: &[&str]) -> String {
-    let (_, class) = DUMPS.iter().find(|(release, _)| jars.ends_with(release)).unwrap();
+    let (_, class) = DUMP_TOOLS.iter().find(|(release, _)| jars.ends_with(release)).unwrap();
     let names: Vec<&str> = files.iter().map(|file| file.to_str().unwrap()).collect();
     let joined = names.join(",");
     let arguments = [&["--files", joined.as_str()], options].concat();
@@ -126,9 +126,9 @@ fn write_mixed_batches(log: &PartitionLog) {
 fn kafka_reads_our_files() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 4_000, index_interval_bytes: 200, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), config);
+    let (dir, log) = open_first_partition(&disk, path.path(), config);
     write_mixed_batches(&log);
-    let (ours, producers) = (read_all(&log, 0), log.producer_count());
+    let (expected, producers) = (read_all(&log, 0), log.producer_count());
     let (_, second_epoch) = log.end_offset_for_epoch(2).unwrap();
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
@@ -138,18 +138,18 @@ fn kafka_reads_our_files() {
     assert_eq!(epochs, format!("0\n2\n2 0\n5 {second_epoch}\n"));
     let points = fs::read_to_string(path.path().join("recovery-point-offset-checkpoint")).unwrap();
     assert_eq!(points, format!("0\n2\norders 0 220\n__checksum -1 {}\n", crc32c::crc32c(b"orders 0 220")));
-    for (release, _) in DUMPS {
+    for (release, _) in DUMP_TOOLS {
         if let Some(jars) = jars("kafka_reads_our_files", release) {
-            kafka_reads(&jars, path.path(), &ours, producers);
+            assert_kafka_reads(&jars, path.path(), &expected, producers);
         }
     }
 }
 
-fn kafka_reads(jars: &Path, path: &Path, ours: &[u8], producers: usize) {
+fn assert_kafka_reads(jars: &Path, path: &Path, expected: &[u8], producers: usize) {
     let logs = files(path, ".log");
     assert!(logs.len() > 3);
     let text = dump(jars, &logs, &["--deep-iteration", "--print-data-log"]);
-    assert_eq!(dumped_batches(&text), expected_batches(ours));
+    assert_eq!(dumped_batches(&text), expected_batches(expected));
     assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
     assert_eq!(text.lines().filter(|line| line.contains("payload: ")).count(), 40 * 5 + 10 * 2);
 
@@ -199,24 +199,24 @@ fn kafka_reads_what_we_compacted() {
         index_interval_bytes: 200,
         ..config()
     };
-    let (dir, log) = open_one(&disk, path.path(), config);
+    let (dir, log) = open_first_partition(&disk, path.path(), config);
     let (mut before, mut after) = (0, 0);
     for round in 0..3 {
         write_keys(&log, round);
         // The first two passes mark tombstones, and the third drops those that the first marked.
-        let done = log.compact(1_700_000_000_000 + round * 4_000, 1 << 20, &NoLimit).unwrap().unwrap();
+        let done = log.compact(1_700_000_000_000 + round * 4_000, 1 << 20, &NoThrottle).unwrap().unwrap();
         (before, after) = (before + done.before_bytes, after + done.after_bytes);
     }
     assert!(after * 3 < before * 2);
-    let ours = test_support::compaction_model::chunks(&log).concat();
-    assert!(batches(&ours).any(|batch| batch.unwrap().has_delete_horizon()));
-    assert!(batches(&ours).any(|batch| batch.unwrap().record_count() == 0), "a producer's last batch is empty");
+    let expected = test_support::compaction_model::chunks(&log).concat();
+    assert!(batches(&expected).any(|batch| batch.unwrap().has_delete_horizon()));
+    assert!(batches(&expected).any(|batch| batch.unwrap().record_count() == 0), "a producer's last batch is empty");
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
-    for (release, _) in DUMPS {
+    for (release, _) in DUMP_TOOLS {
         let Some(jars) = jars("kafka_reads_what_we_compacted", release) else { continue };
         let text = dump(&jars, &files(path.path(), ".log"), &["--deep-iteration", "--print-data-log"]);
-        assert_eq!(dumped_batches(&text), expected_batches(&ours));
+        assert_eq!(dumped_batches(&text), expected_batches(&expected));
         assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
         let mut indexes = [files(path.path(), ".index"), files(path.path(), ".timeindex")].concat();
         // An almost empty segment has an empty index.
@@ -256,20 +256,20 @@ fn write_transactions(log: &PartitionLog) {
 #[test]
 fn kafka_reads_our_transactions() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1_000, ..config() });
+    let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1_000, ..config() });
     write_transactions(&log);
-    let mut ours: Vec<(i64, i64)> = log
+    let mut expected: Vec<(i64, i64)> = log
         .aborted_transactions(0, log.log_end_offset())
         .unwrap()
         .iter()
         .map(|txn| (txn.producer_id, txn.first_offset))
         .collect();
     let producers = log.producers();
-    assert!(ours.len() > 8 && producers.iter().any(|producer| producer.current_txn_start_offset.is_some()));
-    ours.sort_unstable();
+    assert!(expected.len() > 8 && producers.iter().any(|producer| producer.current_txn_start_offset.is_some()));
+    expected.sort_unstable();
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
-    for (release, _) in DUMPS {
+    for (release, _) in DUMP_TOOLS {
         let Some(jars) = jars("kafka_reads_our_transactions", release) else { continue };
         let text = dump(&jars, &files(path.path(), ".txnindex"), &[]);
         let number = |line: &str, name| field(line, name).trim_end_matches(',').parse::<i64>().unwrap();
@@ -277,7 +277,7 @@ fn kafka_reads_our_transactions() {
         let mut dumped: Vec<(i64, i64)> =
             lines.map(|line| (number(line, "producerId"), number(line, "firstOffset"))).collect();
         dumped.sort_unstable();
-        assert_eq!(dumped, ours, "{text}");
+        assert_eq!(dumped, expected, "{text}");
 
         let text = dump(&jars, &files(path.path(), ".snapshot").split_off(1), &[]);
         for producer in &producers {
@@ -296,7 +296,7 @@ fn kafka_reads_our_transactions() {
 
 #[test]
 fn kafka_reads_what_power_failures_left() {
-    let (release, _) = DUMPS[1];
+    let (release, _) = DUMP_TOOLS[1];
     let Some(jars) = jars("kafka_reads_what_power_failures_left", release) else { return };
     let path = tempdir();
     let states: Vec<crate::crash_states::CapturedState> =

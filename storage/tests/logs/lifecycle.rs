@@ -11,9 +11,10 @@ use protocol::records::{BatchBuilder, batches, patch};
 use storage::{
     AppendError, AppendOrigin, ClosedSegment, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, Throttler,
 };
-use test_support::compaction_model::{NoLimit, chunks, read};
+use test_support::compaction_model::{NoThrottle, chunks, read};
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, tempdir, topic_id,
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_first_partition, partition, plain_batch,
+    tempdir, topic_id,
 };
 
 const MAP_BYTES: usize = 1 << 20;
@@ -31,11 +32,11 @@ fn bases(log: &PartitionLog) -> Vec<i64> {
 fn roll(log: &PartitionLog) {
     let config = log.config();
     log.set_config(LogConfig { segment_bytes: 100, ..(*config).clone() });
-    append(log, keyed("roll", "x")).unwrap();
+    append(log, keyed_batch("roll", "x")).unwrap();
     log.set_config((*config).clone());
 }
 
-fn keyed(key: &str, value: &str) -> Bytes {
+fn keyed_batch(key: &str, value: &str) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     builder.append(1_000, Some(key.as_bytes()), Some(value.as_bytes()), &[]);
     builder.build().freeze()
@@ -76,26 +77,27 @@ fn jitter_above_segment_ms_does_not_roll_on_every_append() {
 #[test]
 fn max_compaction_lag_rolls_segments_of_compacted_logs_only() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { max_compaction_lag_ms: Some(500), ..config() });
-    let at = |timestamp| {
+    let (_dir, log) =
+        open_first_partition(&disk, path.path(), LogConfig { max_compaction_lag_ms: Some(500), ..config() });
+    let append_with_timestamp = |timestamp| {
         let mut builder = BatchBuilder::new(0);
         builder.append(timestamp, Some(b"k"), Some(b"v"), &[]);
         append(&log, builder.build().freeze()).unwrap();
     };
-    at(0);
-    at(501);
+    append_with_timestamp(0);
+    append_with_timestamp(501);
     assert_eq!(bases(&log), [0]);
     log.set_config(LogConfig { compact: true, ..(*log.config()).clone() });
-    at(500);
+    append_with_timestamp(500);
     assert_eq!(bases(&log), [0]);
-    at(501);
+    append_with_timestamp(501);
     assert_eq!(bases(&log), [0, 3]);
 }
 
 #[test]
 fn batch_beyond_the_max_relative_offset_rolls_the_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 1, b"v")).unwrap();
     log.close().unwrap();
     drop((dir, log));
@@ -105,7 +107,7 @@ fn batch_beyond_the_max_relative_offset_rolls_the_segment() {
     patch::set_base_offset(&mut batch, far);
     let file = &files(path.path(), ".log")[0];
     fs::write(file, [fs::read(file).unwrap(), batch.to_vec()].concat()).unwrap();
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(2, 3, b"both")).unwrap();
     assert_eq!(bases(&log), [0, far + 1]);
 }
@@ -116,7 +118,7 @@ fn full_offset_or_time_index_rolls_the_segment() {
     let indexed = LogConfig { index_interval_bytes: 0, segment_index_bytes: 48, ..config() };
     let segments = |timestamp: fn(i64) -> i64| {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let (_dir, log) = open_one(&disk, path.path(), indexed.clone());
+        let (_dir, log) = open_first_partition(&disk, path.path(), indexed.clone());
         (0..20).for_each(|i| append_at(&log, plain_batch(1, timestamp(i), b"v"), 0));
         for suffix in [".index", ".timeindex"] {
             for file in files(path.path(), suffix).iter().rev().skip(1) {
@@ -133,14 +135,14 @@ fn full_offset_or_time_index_rolls_the_segment() {
 #[test]
 fn preallocated_space_is_released_when_the_segment_rolls() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let whole = LogConfig { preallocate: true, segment_bytes: 3 << 20, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), whole.clone());
+    let preallocating = LogConfig { preallocate: true, segment_bytes: 3 << 20, ..config() };
+    let (_dir, log) = open_first_partition(&disk, path.path(), preallocating.clone());
     let occupied = |file: &Path| fs::metadata(file).unwrap().blocks() * 512;
     append(&log, plain_batch(1, 0, b"v")).unwrap();
     let first = files(path.path(), ".log").remove(0);
     assert!(occupied(&first) >= 3 << 20, "{} bytes", occupied(&first));
     assert_eq!(fs::metadata(&first).unwrap().len(), log.size_bytes(), "readers of the file see batches only");
-    log.set_config(LogConfig { preallocate: false, ..whole });
+    log.set_config(LogConfig { preallocate: false, ..preallocating });
     roll(&log);
     assert!(occupied(&first) < 64 << 10, "{} bytes", occupied(&first));
     let second = files(path.path(), ".log").remove(1);
@@ -150,7 +152,7 @@ fn preallocated_space_is_released_when_the_segment_rolls() {
 #[test]
 fn space_is_preallocated_for_small_flushes_only() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     let flush_after = |batches: usize| {
         for _ in 0..batches {
             append(&log, plain_batch(1, 0, &[7; 100_000])).unwrap();
@@ -195,7 +197,7 @@ fn producers_expire_and_are_evicted_over_the_limit() {
 fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), compacted.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), compacted.clone());
     let producer_batch = |sequence| {
         let mut builder = BatchBuilder::new(0).producer(7, 2, sequence);
         builder.append(1_000, Some(b"k"), Some(b"v"), &[]);
@@ -203,9 +205,9 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     };
     append(&log, producer_batch(0)).unwrap();
     append(&log, producer_batch(1)).unwrap();
-    append(&log, keyed("k", "of nobody")).unwrap();
+    append(&log, keyed_batch("k", "of nobody")).unwrap();
     roll(&log);
-    log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(1_000, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     let bytes = chunks(&log).concat();
     let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.record_count())).collect();
     assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch keeps the producer's sequence");
@@ -214,15 +216,15 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     dir.checkpoint(std::iter::once(&log)).unwrap();
     drop((dir, log));
     files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
-    let (_dir, log) = open_one(&disk, path.path(), compacted);
-    let again = append(&log, producer_batch(1)).unwrap();
-    assert_eq!((again.duplicate, again.base_offset), (true, 1));
+    let (_dir, log) = open_first_partition(&disk, path.path(), compacted);
+    let retried = append(&log, producer_batch(1)).unwrap();
+    assert_eq!((retried.duplicate, retried.base_offset), (true, 1));
     let gap = append(&log, producer_batch(3));
     assert!(matches!(gap, Err(AppendError::OutOfOrderSequence { expected: 2, .. })), "{gap:?}");
     assert_eq!(append(&log, producer_batch(2)).unwrap().base_offset, 4);
     // The producer has a later batch now, so the empty batch can be dropped.
     roll(&log);
-    log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
+    log.compact(1_000, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     assert_eq!(read(&log).keys().copied().collect::<Vec<_>>(), [3, 4, 5]);
     assert_eq!(batches(&chunks(&log).concat()).next().unwrap().unwrap().base_offset(), 3);
 }
@@ -231,21 +233,21 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
 fn control_batches_are_not_compacted_by_key() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), compacted);
+    let (_dir, log) = open_first_partition(&disk, path.path(), compacted);
     // All markers have the same key, which must not be treated as a record key.
     let marker = || {
         let mut builder = BatchBuilder::new(0).producer(7, 0, -1).transactional().control();
         builder.append(1_000, Some(&[0, 0, 0, 1]), Some(&[0, 0, 0, 0, 0, 0]), &[]);
         builder.build().freeze()
     };
-    append(&log, keyed("a", "1")).unwrap();
+    append(&log, keyed_batch("a", "1")).unwrap();
     let appended = log.append_as_leader(marker(), 0, AppendOrigin::Coordinator, 1_000).unwrap();
-    append(&log, keyed("a", "2")).unwrap();
+    append(&log, keyed_batch("a", "2")).unwrap();
     log.append_as_leader(marker(), 0, AppendOrigin::Coordinator, 1_000).unwrap();
     assert_eq!(appended.base_offset, 1);
     roll(&log);
-    let done = log.compact(1_000, MAP_BYTES, &NoLimit).unwrap().unwrap();
-    assert_eq!((done.end_offset, done.keys), (4, 1));
+    let stats = log.compact(1_000, MAP_BYTES, &NoThrottle).unwrap().unwrap();
+    assert_eq!((stats.end_offset, stats.keys), (4, 1));
     let bytes = chunks(&log).concat();
     let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.is_control())).collect();
     assert_eq!(left, [(1, true), (2, false), (3, true), (4, false)]);
@@ -256,7 +258,7 @@ fn deleting_closed_segments_moves_the_log_start_durably() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     // One batch per segment.
     let small = LogConfig { segment_bytes: 100, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), small.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), small.clone());
     assert_eq!(log.deletable_segments(), []);
     for timestamp in [500, -1, 300] {
         append_at(&log, plain_batch(2, timestamp, b"v"), 700);
@@ -273,7 +275,7 @@ fn deleting_closed_segments_moves_the_log_start_durably() {
     assert_eq!(log.delete_segments_below(3).unwrap(), size_bytes);
     assert_eq!((log.log_start_offset(), log.deletable_segments()), (2, vec![second]));
     drop((dir, log));
-    let (dir, log) = open_one(&disk, path.path(), small);
+    let (dir, log) = open_first_partition(&disk, path.path(), small);
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (2, 6), "after a crash without a checkpoint");
     assert_eq!(log.delete_segments_below(i64::MAX).unwrap(), size_bytes);
     assert_eq!((log.log_start_offset(), read(&log).len()), (4, 2), "the active segment is kept");
@@ -286,13 +288,13 @@ fn deleting_closed_segments_moves_the_log_start_durably() {
 /// Deletes the segments below an offset once a pass has read a given number of batches.
 struct DeleteAfter<'a> {
     log: &'a PartitionLog,
-    left: Cell<usize>,
+    batches_remaining: Cell<usize>,
     end_offset: i64,
 }
 
 impl Throttler for DeleteAfter<'_> {
     fn throttle(&self, _bytes: u64, _is_cancelled: &dyn Fn() -> bool) -> bool {
-        if self.left.replace(self.left.get().wrapping_sub(1)) == 0 {
+        if self.batches_remaining.replace(self.batches_remaining.get().wrapping_sub(1)) == 0 {
             self.log.delete_segments_below(self.end_offset).unwrap();
         }
         true
@@ -302,41 +304,50 @@ impl Throttler for DeleteAfter<'_> {
 #[test]
 fn segments_may_be_deleted_while_they_are_compacted() {
     let both = LogConfig { compact: true, min_cleanable_dirty_ppm: 0, segment_bytes: 300, ..config() };
-    let mut deleted = BTreeSet::new();
-    for read_before in 0..60 {
+    let mut start_offsets = BTreeSet::new();
+    for batches_before_delete in 0..60 {
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let (dir, log) = open_one(&disk, path.path(), both.clone());
+        let (dir, log) = open_first_partition(&disk, path.path(), both.clone());
         for i in 0..20 {
-            append(&log, keyed(&format!("key {}", i % 7), &i.to_string())).unwrap();
+            append(&log, keyed_batch(&format!("key {}", i % 7), &i.to_string())).unwrap();
         }
         let (bases, end) = (bases(&log), log.log_end_offset());
         let middle = bases[bases.len() / 2];
-        let throttler = DeleteAfter { log: &log, left: Cell::new(read_before), end_offset: middle };
-        let done = log.compact(1_000, MAP_BYTES, &throttler).unwrap();
-        assert_eq!(done.expect("the rest is compacted").end_offset, *bases.last().unwrap(), "{read_before}");
+        let throttler =
+            DeleteAfter { log: &log, batches_remaining: Cell::new(batches_before_delete), end_offset: middle };
+        let stats = log.compact(1_000, MAP_BYTES, &throttler).unwrap();
+        assert_eq!(stats.expect("the rest is compacted").end_offset, *bases.last().unwrap(), "{batches_before_delete}");
         let found = read(&log);
         let start = log.log_start_offset();
-        assert!(found.keys().all(|offset| *offset >= start), "{read_before}");
+        assert!(found.keys().all(|offset| *offset >= start), "{batches_before_delete}");
         let closed = found.range(..bases.last().unwrap()).filter_map(|(_, record)| record.key.clone());
         let closed: Vec<_> = closed.collect();
-        assert_eq!(closed.len(), closed.iter().collect::<BTreeSet<_>>().len(), "{read_before}: duplicate key");
-        assert!((end - 7..end).all(|offset| found.contains_key(&offset)), "{read_before}: {:?}", found.keys());
-        deleted.insert(start);
+        assert_eq!(
+            closed.len(),
+            closed.iter().collect::<BTreeSet<_>>().len(),
+            "{batches_before_delete}: duplicate key"
+        );
+        assert!(
+            (end - 7..end).all(|offset| found.contains_key(&offset)),
+            "{batches_before_delete}: {:?}",
+            found.keys()
+        );
+        start_offsets.insert(start);
         drop((dir, log));
-        let (_dir, log) = open_one(&disk, path.path(), both.clone());
-        assert_eq!(read(&log), found, "{read_before}: after a crash");
+        let (_dir, log) = open_first_partition(&disk, path.path(), both.clone());
+        assert_eq!(read(&log), found, "{batches_before_delete}: after a crash");
         for suffix in [".cleaned", ".swap", ".deleted"] {
             assert!(files(path.path(), suffix).is_empty(), "{suffix}");
         }
     }
-    assert!(deleted.len() > 1, "expected different deletion outcomes: {deleted:?}");
+    assert!(start_offsets.len() > 1, "expected different deletion outcomes: {start_offsets:?}");
 }
 
 #[test]
 fn deleted_files_stay_for_file_delete_delay_ms() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let delayed = LogConfig { segment_bytes: 200, file_delete_delay_ms: 3_600_000, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), delayed.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), delayed.clone());
     for _ in 0..3 {
         append(&log, plain_batch(1, 0, &[b'v'; 100])).unwrap();
     }

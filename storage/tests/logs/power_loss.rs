@@ -63,7 +63,9 @@ fn written_checkpoint_survives_power_loss() {
 /// power. The segment's name may have existed only in the page cache.
 #[test]
 fn segment_recovered_after_a_kill_survives_power_loss() {
-    for (kill, seed) in (0..20).flat_map(|kill| (0..CRASHES).map(move |seed| (kill, seed))) {
+    for (changes_before_kill, seed) in
+        (0..20).flat_map(|changes_before_kill| (0..CRASHES).map(move |seed| (changes_before_kill, seed)))
+    {
         let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
         let open = || {
             let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), SharedLimits::default()).unwrap();
@@ -83,7 +85,7 @@ fn segment_recovered_after_a_kill_survives_power_loss() {
         log.flush().unwrap();
         // Checkpoint, so that recovery need not read anything before the new segment.
         dir.checkpoint(std::iter::once(&log)).unwrap();
-        disk.fail_after(kill);
+        disk.fail_power_after(changes_before_kill);
         let _ = append(&log);
         drop((dir, log));
         disk.end_process();
@@ -94,7 +96,10 @@ fn segment_recovered_after_a_kill_survives_power_loss() {
         drop((dir, log));
         disk.restart(&mut rng);
         let end = open().1.log_end_offset();
-        assert!(end >= flushed, "killed after {kill} changes, seed {seed}: {flushed} flushed, but {end} recovered");
+        assert!(
+            end >= flushed,
+            "killed after {changes_before_kill} changes, seed {seed}: {flushed} flushed, but {end} recovered"
+        );
     }
 }
 
@@ -115,7 +120,7 @@ fn first_flush_makes_the_directory_files_and_epochs_durable() {
         };
         let append = |log: &PartitionLog| log.append_as_leader(plain_batch(1, 7, b"v"), EPOCH, AppendOrigin::Client, 7);
         let (dir, logs) = open();
-        disk.fail_after(changes);
+        disk.fail_power_after(changes);
         let is_one_by_one = rng.bool();
         let mut durable = [0, 0];
         let _ = logs.iter().zip(&mut durable).try_for_each(|(log, durable)| {
@@ -157,7 +162,7 @@ struct Scenario {
     /// All offsets below this one were flushed.
     flushed: i64,
     /// The highest requested log start offset.
-    deleted: i64,
+    deleted_up_to: i64,
     sequence: i32,
     epoch: i32,
     /// Distinguishes successive topics with the same name.
@@ -174,19 +179,19 @@ impl Scenario {
             ..test_support::log_fixture::config()
         };
         let (disk, written) = (SimDisk::default(), Vec::new());
-        Scenario { rng, disk, config, written, flushed: 0, deleted: 0, sequence: 0, epoch: 0, topic: 1 }
+        Scenario { rng, disk, config, written, flushed: 0, deleted_up_to: 0, sequence: 0, epoch: 0, topic: 1 }
     }
 
     /// Returns the number of crash states checked.
     fn run(mut self) -> u64 {
         for _ in 0..PROCESS_RUNS {
-            self.disk.fail_after(self.rng.u64(..200));
+            self.disk.fail_power_after(self.rng.u64(..200));
             // Any error here is caused by the simulated power failure.
             let _ = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
-                self.disk.fail_after(self.rng.u64(..20));
+                self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
             }
@@ -217,7 +222,7 @@ impl Scenario {
                 0 if self.rng.u32(..8) == 0 => {
                     // The topic is deleted and then recreated.
                     (self.topic, self.epoch, self.sequence) = (self.topic + 1, 0, 0);
-                    (self.flushed, self.deleted) = (0, 0);
+                    (self.flushed, self.deleted_up_to) = (0, 0);
                     self.written.clear();
                     dir.delete_log(&log)?;
                     log = dir.open_log(&partition(0), topic_id(self.topic), self.config.clone())?;
@@ -234,11 +239,11 @@ impl Scenario {
                 }
                 17 if self.rng.bool() => {
                     let offset = self.rng.i64(log.log_start_offset()..=log.log_end_offset());
-                    self.deleted = self.deleted.max(offset);
+                    self.deleted_up_to = self.deleted_up_to.max(offset);
                     log.advance_log_start_offset(offset, 0)?;
                 }
                 17 => {
-                    self.deleted = self.deleted.max(log.log_end_offset());
+                    self.deleted_up_to = self.deleted_up_to.max(log.log_end_offset());
                     log.apply_retention(0)?;
                 }
                 18 => self.epoch += 1,
@@ -277,7 +282,7 @@ impl Scenario {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert!(end >= self.flushed, "{} was flushed, but the log ends at {end}", self.flushed);
-        assert!(start <= self.deleted, "the log starts at {start}, deleted up to {}", self.deleted);
+        assert!(start <= self.deleted_up_to, "the log starts at {start}, deleted up to {}", self.deleted_up_to);
         self.written.retain(|bytes| Batch::parse(bytes).unwrap().next_offset() <= end);
         let expected: Vec<u8> =
             self.batches().filter(|batch| batch.next_offset() > start).fold(Vec::new(), |mut all, b| {
@@ -286,7 +291,7 @@ impl Scenario {
             });
         let found = test_support::log_fixture::read_all(&log, start);
         assert!(found == expected, "from {start} to {end} the log differs from the written records");
-        for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted) {
+        for batch in batches(&found).map(Result::unwrap).filter(|batch| batch.base_offset() >= self.deleted_up_to) {
             assert_eq!(log.epoch_for_offset(batch.base_offset()), Some(batch.partition_leader_epoch()));
         }
         let newest = batches(&found).map(|batch| batch.unwrap().max_timestamp()).max();
@@ -310,10 +315,10 @@ impl Scenario {
         let producer_batches: Vec<Batch<'_>> = self.batches().filter(|batch| batch.producer_id() == PRODUCER).collect();
         for batch in producer_batches.iter().rev().take(5).rev().filter(|batch| batch.base_offset() >= start) {
             let count = batch.record_count() as usize;
-            let again = idempotent_batch(PRODUCER, 0, batch.base_sequence(), count);
-            let again = log.append_as_leader(again, self.epoch, AppendOrigin::Client, 7).unwrap();
-            assert!(again.duplicate, "sequence {} was not detected as a duplicate", batch.base_sequence());
-            assert_eq!(again.base_offset, batch.base_offset());
+            let retry = idempotent_batch(PRODUCER, 0, batch.base_sequence(), count);
+            let retry = log.append_as_leader(retry, self.epoch, AppendOrigin::Client, 7).unwrap();
+            assert!(retry.duplicate, "sequence {} was not detected as a duplicate", batch.base_sequence());
+            assert_eq!(retry.base_offset, batch.base_offset());
         }
         self.sequence = producer_batches.last().map_or(0, |batch| batch.last_sequence() + 1);
     }

@@ -66,7 +66,7 @@ impl Scenario {
                 0..48 => self.append(),
                 48..51 => self.append_invalid(),
                 51..72 => self.read(),
-                72..79 => self.look_up(),
+                72..79 => self.look_up_timestamp(),
                 79..82 => self.delete_records(),
                 82..84 => self.apply_retention(),
                 84..87 => assert_eq!(self.log().flush().unwrap(), self.model.end()),
@@ -76,7 +76,7 @@ impl Scenario {
                 94..97 => self.stop_cleanly(),
                 _ => self.crash(),
             }
-            self.check_ends();
+            self.check_start_and_end_offsets();
         }
         self.read_everything();
         self.stop_cleanly();
@@ -92,7 +92,7 @@ impl Scenario {
         self.open = Some((dir, log));
     }
 
-    fn check_ends(&self) {
+    fn check_start_and_end_offsets(&self) {
         let log = self.log();
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (self.model.start, self.model.end()));
         assert!(log.flushed_offset() <= log.log_end_offset());
@@ -112,8 +112,8 @@ impl Scenario {
                 let base = self.model.end();
                 assert!(!appended.duplicate);
                 assert_eq!((appended.base_offset, appended.last_offset), (base, base + count as i64 - 1));
-                let stored = self.stored(&sent, &timestamps, base);
-                self.model.append(stored, producer);
+                let expected_stored_batch = self.expected_stored_batch(&sent, &timestamps, base);
+                self.model.append(expected_stored_batch, producer);
             }
             ExpectedAppend::Duplicate(base, last) => {
                 let appended = result.unwrap();
@@ -135,11 +135,11 @@ impl Scenario {
         if let Some((id, epoch, sequence)) = producer {
             builder = builder.producer(id, epoch, sequence);
         }
-        let no_time = rng.u32(..8) == 0;
+        let has_no_timestamps = rng.u32(..8) == 0;
         let mut timestamps = Vec::new();
         for _ in 0..count {
             let timestamp = match rng.u32(..10) {
-                _ if no_time => -1,
+                _ if has_no_timestamps => -1,
                 0 => self.now_ms + rng.i64(0..500_000),
                 1 => self.now_ms - rng.i64(0..500_000),
                 _ => self.now_ms + rng.i64(-50..50),
@@ -153,7 +153,7 @@ impl Scenario {
     }
 
     /// Returns the batch that the log must store when `sent` is appended.
-    fn stored(&self, sent: &Bytes, timestamps: &[i64], base: i64) -> StoredBatch {
+    fn expected_stored_batch(&self, sent: &Bytes, timestamps: &[i64], base: i64) -> StoredBatch {
         let mut bytes = bytes::BytesMut::from(&sent[..]);
         let mut timestamps = timestamps.to_vec();
         if self.config.timestamp_type == TimestampType::LogAppendTime {
@@ -211,7 +211,7 @@ impl Scenario {
         }
     }
 
-    fn look_up(&mut self) {
+    fn look_up_timestamp(&mut self) {
         let records: Vec<(i64, i64)> = self.model.records().collect();
         let wanted = match self.rng.u32(..4) {
             0 => self.now_ms + self.rng.i64(-500_000..500_000),
@@ -228,7 +228,7 @@ impl Scenario {
     fn delete_records(&mut self) {
         let offset = self.rng.i64(self.model.start - 1..self.model.end() + 2);
         let start = self.log().advance_log_start_offset(offset, self.now_ms).unwrap();
-        self.model.advance(offset);
+        self.model.advance_start(offset);
         assert_eq!(start, self.model.start);
     }
 
@@ -236,7 +236,7 @@ impl Scenario {
         let bases: Vec<i64> = self.log().segment_base_offsets().iter().rev().map(|(base, _)| *base).collect();
         let expected = self.model.retained_start(&bases, &self.config, self.now_ms);
         self.log().apply_retention(self.now_ms).unwrap();
-        self.model.advance(expected);
+        self.model.advance_start(expected);
     }
 
     fn checkpoint(&mut self) {
@@ -258,17 +258,17 @@ impl Scenario {
         assert!(matches!(log.read(self.model.start, 1, i64::MAX, true), Err(ReadError::Closed)));
         dir.close_clean(std::iter::once(&log)).unwrap();
         drop((dir, log));
-        self.model.restarted();
+        self.model.on_restart();
         self.reopen();
         assert!(self.open.as_ref().unwrap().0.was_clean());
         self.read_everything();
     }
 
-    /// Simulates a crash that leaves arbitrary debris after the last batch.
+    /// Simulates a crash that leaves arbitrary garbage after the last batch.
     fn crash(&mut self) {
         let first = self.log().segment_base_offsets().last().map(|(base, _)| *base);
         drop(self.open.take());
-        self.model.crashed(first);
+        self.model.on_crash(first);
         let dir = self.path.path().join(format!("{TOPIC}-0"));
         if dir.exists() && !test_support::log_fixture::files(self.path.path(), ".log").is_empty() {
             self.damage(&dir);
@@ -276,7 +276,7 @@ impl Scenario {
         self.reopen();
         assert!(!self.open.as_ref().unwrap().0.was_clean());
         assert_eq!(self.log().flushed_offset(), self.model.end(), "recovered records are durable");
-        self.check_ends();
+        self.check_start_and_end_offsets();
         self.read_everything();
         if dir.exists() {
             for leftover in [".deleted", ".tmp", ".cleaned"] {
@@ -291,7 +291,7 @@ impl Scenario {
             0 => Vec::new(),
             1 => vec![0; self.rng.usize(1..9_000)],
             2 => (0..self.rng.usize(1..300)).map(|_| self.rng.u8(..)).collect(),
-            _ => self.half_a_batch(),
+            _ => self.torn_batch(),
         };
         let mut content = fs::read(&active).unwrap();
         content.append(&mut tail);
@@ -310,9 +310,9 @@ impl Scenario {
     }
 
     /// Returns a truncated prefix of a valid next batch.
-    fn half_a_batch(&mut self) -> Vec<u8> {
+    fn torn_batch(&mut self) -> Vec<u8> {
         let (sent, timestamps) = self.batch(3, None);
-        let mut bytes = self.stored(&sent, &timestamps, self.model.end()).bytes;
+        let mut bytes = self.expected_stored_batch(&sent, &timestamps, self.model.end()).bytes;
         bytes.truncate(self.rng.usize(1..bytes.len()));
         bytes
     }

@@ -12,8 +12,8 @@ use storage::{
     TopicPartition,
 };
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
-    topic_id,
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_first_partition, partition, plain_batch,
+    read_all, tempdir, topic_id,
 };
 
 fn small_segments() -> LogConfig {
@@ -21,8 +21,8 @@ fn small_segments() -> LogConfig {
 }
 
 /// Writes a log with several segments and returns its bytes.
-fn filled(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
-    let (dir, log) = open_one(disk, path, small_segments());
+fn populate_log(disk: &FaultyDisk, path: &Path) -> Vec<u8> {
+    let (dir, log) = open_first_partition(disk, path, small_segments());
     for i in 0..20 {
         append(&log, plain_batch(2, i, &[b'v'; 200])).unwrap();
     }
@@ -44,14 +44,14 @@ fn flip_bit(path: &Path, position: u64) {
     file.write_all_at(&[byte[0] ^ 4], position).unwrap();
 }
 
-fn open_result(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageError> {
+fn try_open_log(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageError> {
     open_dir(disk, path).open_log(&partition(0), topic_id(1), small_segments())
 }
 
 #[test]
 fn corruption_in_a_closed_segment_is_reported_and_never_truncated() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     // Without a recovery point every segment is checked.
     fs::remove_file(path.path().join("recovery-point-offset-checkpoint")).unwrap();
     let logs = files(path.path(), ".log");
@@ -59,7 +59,7 @@ fn corruption_in_a_closed_segment_is_reported_and_never_truncated() {
     flip_bit(&logs[1], 300);
     let before: Vec<Vec<u8>> = logs.iter().map(|path| fs::read(path).unwrap()).collect();
     for _ in 0..2 {
-        let opened = open_result(&disk, path.path());
+        let opened = try_open_log(&disk, path.path());
         assert!(matches!(&opened, Err(StorageError::Corrupt { path, .. }) if *path == logs[1]), "{opened:?}");
         let after: Vec<Vec<u8>> = logs.iter().map(|path| fs::read(path).unwrap()).collect();
         assert!(before == after, "a damaged log was changed");
@@ -69,24 +69,24 @@ fn corruption_in_a_closed_segment_is_reported_and_never_truncated() {
 #[test]
 fn flushed_records_of_the_active_segment_are_never_truncated() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     let last = files(path.path(), ".log").pop().unwrap();
     let before = fs::read(&last).unwrap();
     flip_bit(&last, before.len() as u64 - 20);
-    assert!(matches!(open_result(&disk, path.path()), Err(StorageError::Corrupt { .. })));
+    assert!(matches!(try_open_log(&disk, path.path()), Err(StorageError::Corrupt { .. })));
     flip_bit(&last, before.len() as u64 - 20);
     assert_eq!(fs::read(&last).unwrap(), before);
 
     // The same applies when the file system lost the flushed records entirely.
     let file = OpenOptions::new().write(true).open(&last).unwrap();
     file.set_len(0).unwrap();
-    assert!(matches!(open_result(&disk, path.path()), Err(StorageError::Corrupt { .. })));
+    assert!(matches!(try_open_log(&disk, path.path()), Err(StorageError::Corrupt { .. })));
 }
 
 #[test]
 fn corrupt_log_fails_to_open_until_it_is_repaired() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let expected = filled(&disk, path.path());
+    let expected = populate_log(&disk, path.path());
     let last = files(path.path(), ".log").pop().unwrap();
     let length = fs::metadata(&last).unwrap().len();
     flip_bit(&last, length - 20);
@@ -102,15 +102,15 @@ fn corrupt_log_fails_to_open_until_it_is_repaired() {
         dir.close_clean(std::iter::once(&other)).unwrap();
     }
     flip_bit(&last, length - 20);
-    let log = open_result(&disk, path.path()).unwrap();
+    let log = try_open_log(&disk, path.path()).unwrap();
     assert!(read_all(&log, 0) == expected);
 }
 
 #[test]
 fn only_data_after_the_recovery_point_is_truncated() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let mut expected = filled(&disk, path.path());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
+    let mut expected = populate_log(&disk, path.path());
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 1 << 20, ..config() });
     append(&log, plain_batch(1, 0, b"kept")).unwrap();
     expected.extend(read_all(&log, 40));
     append(&log, plain_batch(1, 0, b"torn")).unwrap();
@@ -118,7 +118,7 @@ fn only_data_after_the_recovery_point_is_truncated() {
     let last = files(path.path(), ".log").pop().unwrap();
     let file = OpenOptions::new().write(true).open(&last).unwrap();
     file.set_len(file.metadata().unwrap().len() - 3).unwrap();
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (41, 41));
     assert!(read_all(&log, 0) == expected);
     append(&log, plain_batch(1, 0, b"again")).unwrap();
@@ -128,22 +128,22 @@ fn only_data_after_the_recovery_point_is_truncated() {
 #[test]
 fn impossible_base_offset_is_truncated_without_a_panic() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(1, 0, b"first")).unwrap();
     let size = log.size_bytes();
     append(&log, plain_batch(1, 0, b"second")).unwrap();
     drop((dir, log));
     // The checksum does not cover the offset.
     flip_bit(&files(path.path(), ".log")[0], size);
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!(log.log_end_offset(), 1);
 }
 
 #[test]
-fn the_cache_and_the_files_give_the_same_bytes() {
+fn tail_cache_and_segment_reads_return_the_same_bytes() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let without_cache = SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() };
-    let (dir, log) = open_one(&disk, path.path(), small_segments());
+    let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
     for i in 0..30 {
         append(&log, plain_batch(3, i * 7, &vec![b'x'; 50 * i as usize % 400])).unwrap();
         assert!(log.is_in_memory(0));
@@ -189,7 +189,7 @@ fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
     for (clean, segment_bytes) in [(true, 300), (false, 300), (true, 1 << 20), (false, 1 << 20)] {
         let config = LogConfig { segment_bytes, ..config() };
         let (disk, path) = (FaultyDisk::default(), tempdir());
-        let (mut dir, mut log) = open_one(&disk, path.path(), config.clone());
+        let (mut dir, mut log) = open_first_partition(&disk, path.path(), config.clone());
         for i in 0..8 {
             append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
         }
@@ -199,12 +199,12 @@ fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
             } else {
                 drop((dir, log))
             }
-            (dir, log) = open_one(&disk, path.path(), config.clone());
+            (dir, log) = open_first_partition(&disk, path.path(), config.clone());
             assert!(segment_bytes > 300 || log.segment_base_offsets().len() > 2);
             for i in 3..8 {
-                let again = append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
-                assert!(again.duplicate, "batch {i} was not deduplicated; clean: {clean}");
-                assert_eq!(again.base_offset, i64::from(i) * 2);
+                let retry = append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
+                assert!(retry.duplicate, "batch {i} was not deduplicated; clean: {clean}");
+                assert_eq!(retry.base_offset, i64::from(i) * 2);
             }
             let too_old = append(&log, idempotent_batch(7, 0, 4, 2));
             assert!(matches!(too_old, Err(AppendError::OutOfOrderSequence { .. })));
@@ -215,7 +215,7 @@ fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
 #[test]
 fn producer_state_is_rebuilt_from_the_log_when_snapshots_are_corrupt() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 300, ..config() });
+    let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 300, ..config() });
     // This producer writes only the very first batch.
     append(&log, idempotent_batch(9, 0, 0, 1)).unwrap();
     for i in 0..8 {
@@ -226,7 +226,7 @@ fn producer_state_is_rebuilt_from_the_log_when_snapshots_are_corrupt() {
     assert_eq!(snapshots.len(), 2);
     for (damaged, snapshot) in snapshots.iter().rev().enumerate() {
         flip_bit(snapshot, 20);
-        let (dir, log) = open_one(&disk, path.path(), config());
+        let (dir, log) = open_first_partition(&disk, path.path(), config());
         assert!(append(&log, idempotent_batch(7, 0, 6, 2)).unwrap().duplicate, "with {damaged} more damaged");
         assert!(append(&log, idempotent_batch(9, 0, 0, 1)).unwrap().duplicate, "with {damaged} more damaged");
         drop((dir, log));
@@ -236,25 +236,25 @@ fn producer_state_is_rebuilt_from_the_log_when_snapshots_are_corrupt() {
 #[test]
 fn producer_snapshot_beyond_the_log_end_is_removed() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, idempotent_batch(7, 0, 0, 2)).unwrap();
     stop_cleanly(dir, log);
     let snapshot = files(path.path(), ".snapshot").pop().unwrap();
     let beyond = snapshot.with_file_name("00000000000000000009.snapshot");
     fs::copy(&snapshot, &beyond).unwrap();
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     assert!(!beyond.exists());
     append(&log, idempotent_batch(7, 0, 2, 2)).unwrap();
     drop((dir, log));
     fs::copy(&snapshot, &beyond).unwrap();
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert!(append(&log, idempotent_batch(7, 0, 2, 2)).unwrap().duplicate);
 }
 
 #[test]
 fn recreated_topic_inherits_no_state() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     for _ in 0..20 {
         append(&log, plain_batch(5, 0, b"old")).unwrap();
     }
@@ -280,14 +280,14 @@ fn recreated_topic_inherits_no_state() {
     assert_eq!((found.len(), found[0].topic_id), (1, Some(topic_id(2))));
     let log = dir.open_log(&partition(0), topic_id(2), config()).unwrap();
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, 3));
-    let text = read_all(&log, 0);
-    assert_eq!(batches(&text).count(), 1);
+    let bytes = read_all(&log, 0);
+    assert_eq!(batches(&bytes).count(), 1);
 }
 
 #[test]
 fn directory_with_another_topic_id_is_moved_aside() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     let dir = open_dir(&disk, path.path());
     let log = dir.open_log(&partition(0), topic_id(9), config()).unwrap();
     assert_eq!(log.log_end_offset(), 0);
@@ -298,7 +298,7 @@ fn directory_with_another_topic_id_is_moved_aside() {
 #[test]
 fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     fs::write(path.path().join("orders-0/partition.metadata"), b"").unwrap();
     fs::remove_file(path.path().join("ottla-partition-inventory")).unwrap();
     let dir = open_dir(&disk, path.path());
@@ -317,7 +317,7 @@ fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
 #[test]
 fn a_directory_without_records_is_not_kept() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let empty = |name: &str| {
+    let create_empty_dir = |name: &str| {
         let dir = path.path().join(name);
         fs::create_dir_all(&dir).unwrap();
         fs::write(dir.join("partition.metadata"), b"").unwrap();
@@ -329,20 +329,20 @@ fn a_directory_without_records_is_not_kept() {
         dirs.map(|dir| dir.file_name().into_string().unwrap()).collect()
     };
     // A live directory, a stray directory from an earlier release, and a directory that does not belong to the broker.
-    empty("orders-0");
-    empty("orders-1.0123456789abcdef0123456789abcdef-stray");
-    empty("holiday.photos-stray");
+    create_empty_dir("orders-0");
+    create_empty_dir("orders-1.0123456789abcdef0123456789abcdef-stray");
+    create_empty_dir("holiday.photos-stray");
     let dir = open_dir(&disk, path.path());
     assert_eq!(dir.set_aside(&partition(0)).unwrap(), None);
     dir.remove_deleted().unwrap();
     assert_eq!(names(), ["holiday.photos-stray"]);
 
     // A `.swap` file holds the records of the segments that it was about to replace.
-    empty("orders-0");
+    create_empty_dir("orders-0");
     fs::write(path.path().join("orders-0/00000000000000000000.log.swap"), b"records").unwrap();
     assert!(dir.set_aside(&partition(0)).unwrap().is_some());
 
-    filled(&disk, &path.path().join("other"));
+    populate_log(&disk, &path.path().join("other"));
     fs::rename(path.path().join("other/orders-0"), path.path().join("orders-0")).unwrap();
     let kept = dir.set_aside(&partition(0)).unwrap().expect("the directory has records");
     dir.remove_deleted().unwrap();
@@ -354,7 +354,7 @@ fn wrong_index_entry_hides_no_records() {
     for variant in [8, 12] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let config = LogConfig { index_interval_bytes: 0, segment_bytes: 10_000, ..config() };
-        let (dir, log) = open_one(&disk, path.path(), config.clone());
+        let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
         for i in 0..60 {
             append(&log, idempotent_batch(1, 0, i * 2, 2)).unwrap();
         }
@@ -370,7 +370,7 @@ fn wrong_index_entry_hides_no_records() {
             content[15] ^= 3
         }
         fs::write(index, content).unwrap();
-        let (_dir, log) = open_one(&disk, path.path(), config);
+        let (_dir, log) = open_first_partition(&disk, path.path(), config);
         for offset in 0..120 {
             let read = log.read(offset, 1, i64::MAX, true).unwrap().records.chunks().concat();
             assert_eq!(Batch::parse(&read).unwrap().base_offset(), offset / 2 * 2);
@@ -382,10 +382,10 @@ fn wrong_index_entry_hides_no_records() {
 #[test]
 fn corrupt_swap_file_replaces_no_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     let swap = path.path().join("orders-0/00000000000000000000.log.swap");
     fs::write(&swap, b"compacted").unwrap();
-    assert!(matches!(open_result(&disk, path.path()), Err(StorageError::Corrupt { .. })));
+    assert!(matches!(try_open_log(&disk, path.path()), Err(StorageError::Corrupt { .. })));
     assert!(swap.exists());
 }
 
@@ -412,7 +412,7 @@ fn log_directory_is_locked_by_one_process() {
 #[test]
 fn deleted_records_stay_deleted_when_the_tail_is_lost() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(3, 0, b"a")).unwrap();
     let size = log.size_bytes();
     append(&log, plain_batch(5, 0, b"b")).unwrap();
@@ -421,7 +421,7 @@ fn deleted_records_stay_deleted_when_the_tail_is_lost() {
     drop((dir, log));
     let file = OpenOptions::new().write(true).open(&files(path.path(), ".log")[0]).unwrap();
     file.set_len(size).unwrap();
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (6, 6));
     assert_eq!(append(&log, plain_batch(1, 0, b"c")).unwrap().base_offset, 6);
 }
@@ -429,15 +429,15 @@ fn deleted_records_stay_deleted_when_the_tail_is_lost() {
 #[test]
 fn deleting_all_records_keeps_the_empty_active_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    filled(&disk, path.path());
+    populate_log(&disk, path.path());
     // Simulate a crash between a roll and the new segment's first batch.
     fs::write(path.path().join("orders-0/00000000000000000040.log"), b"").unwrap();
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!(log.advance_log_start_offset(40, 0).unwrap(), 40);
     assert_eq!(files(path.path(), ".log").len(), 1);
     append(&log, plain_batch(1, 0, b"kept")).unwrap();
     drop((dir, log));
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (40, 41));
 }
 
@@ -445,7 +445,7 @@ fn deleting_all_records_keeps_the_empty_active_segment() {
 fn segment_age_uses_record_timestamps() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let week = 7 * 24 * 3_600_000;
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     let now_ms = 1_700_000_000_000;
     let append_at = |timestamp| {
         log.append_as_leader(plain_batch(1, timestamp, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
@@ -464,7 +464,7 @@ fn segment_age_uses_record_timestamps() {
 fn segments_without_timestamps_age_by_the_clock() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_ms: 1_000, retention_ms: Some(5_000), ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     let append_at = |now_ms| log.append_as_leader(plain_batch(1, -1, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
     append_at(10_000);
     append_at(10_900);
@@ -482,11 +482,11 @@ fn segments_without_timestamps_age_by_the_clock() {
 fn log_append_time_is_set_by_the_broker_and_survives_a_restart() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { timestamp_type: TimestampType::LogAppendTime, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), config.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
     let appended = append(&log, plain_batch(3, 77, b"v")).unwrap();
     assert_eq!(appended.log_append_time_ms, Some(1_000));
     stop_cleanly(dir, log);
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     assert_eq!(log.offset_for_timestamp(1_000).unwrap(), Some((0, 1_000)));
     assert_eq!(log.offset_for_timestamp(1_001).unwrap(), None);
 }
@@ -505,38 +505,40 @@ fn the_longest_topic_name_can_be_deleted() {
 }
 
 #[test]
-fn an_offset_too_far_from_the_base_opens_a_new_segment() {
+fn relative_offset_overflow_rolls_the_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
+    let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
     // Relative offsets in an index have 31 bits, and a single batch may span that whole range.
-    let reach = i64::from(i32::MAX);
-    let far = || {
-        let mut builder = BatchBuilder::new(0).last_offset(reach);
+    let max_relative_offset = i64::from(i32::MAX);
+    let append_max_span_batch = || {
+        let mut builder = BatchBuilder::new(0).last_offset(max_relative_offset);
         builder.append(5, Some(b"key"), Some(b"value"), &[]);
         log.append_as_leader(builder.build().freeze(), 0, AppendOrigin::Coordinator, 5).unwrap().last_offset
     };
-    assert_eq!(far(), reach);
-    assert_eq!(far(), 2 * reach + 1);
+    assert_eq!(append_max_span_batch(), max_relative_offset);
+    assert_eq!(append_max_span_batch(), 2 * max_relative_offset + 1);
     append(&log, plain_batch(1, 6, b"near")).unwrap();
-    let bases = [(2 * reach + 2, 1_000), (reach + 1, 5), (0, 5)];
+    let bases = [(2 * max_relative_offset + 2, 1_000), (max_relative_offset + 1, 5), (0, 5)];
     assert_eq!(log.segment_base_offsets(), bases);
     log.flush().unwrap();
     drop((dir, log));
-    let (_dir, log) = open_one(&disk, path.path(), config());
-    assert_eq!(log.log_end_offset(), 2 * reach + 3);
-    for offset in [0, reach, reach + 1, 2 * reach + 1, 2 * reach + 2] {
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
+    assert_eq!(log.log_end_offset(), 2 * max_relative_offset + 3);
+    for offset in
+        [0, max_relative_offset, max_relative_offset + 1, 2 * max_relative_offset + 1, 2 * max_relative_offset + 2]
+    {
         let read = log.read(offset, 1, i64::MAX, true).unwrap().records.chunks().concat();
         let batch = Batch::parse(&read).unwrap();
         assert!((batch.base_offset()..=batch.last_offset()).contains(&offset), "{offset}");
     }
-    assert_eq!(log.offset_for_timestamp(6).unwrap(), Some((2 * reach + 2, 6)));
+    assert_eq!(log.offset_for_timestamp(6).unwrap(), Some((2 * max_relative_offset + 2, 6)));
 }
 
 #[test]
-fn a_clock_that_goes_back_deletes_nothing() {
+fn retention_deletes_nothing_when_the_clock_goes_back() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_ms: 1_000_000, retention_ms: Some(1_000_000), segment_bytes: 300, ..config() };
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     let hour = 3_600_000;
     let append_at =
         |now_ms| log.append_as_leader(plain_batch(1, now_ms, &[0; 150]), 0, AppendOrigin::Client, now_ms).unwrap();

@@ -7,8 +7,8 @@ use std::path::Path;
 use protocol::records::BatchBuilder;
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, StorageError};
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_one, partition, plain_batch, read_all, tempdir,
-    topic_id,
+    FaultyDisk, append, config, files, idempotent_batch, open_dir, open_first_partition, partition, plain_batch,
+    read_all, tempdir, topic_id,
 };
 
 const KIB: usize = 1 << 10;
@@ -54,23 +54,23 @@ fn query_results(log: &PartitionLog) -> impl PartialEq + std::fmt::Debug + use<>
     (log.log_end_offset(), log.producer_count(), by_time, by_offset, newest)
 }
 
-fn crashed() -> (FaultyDisk, tempfile::TempDir) {
+fn crashed_log_dir() -> (FaultyDisk, tempfile::TempDir) {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     fill(&dir, &log);
     drop((dir, log));
     disk.take_read_bytes();
     (disk, path)
 }
 
-fn open_result(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageError> {
+fn try_open_log(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageError> {
     open_dir(disk, path).open_log(&partition(0), topic_id(1), config())
 }
 
 /// Recovers the log normally and then from the data alone, and asserts that the results are equal.
 fn assert_same_as_full_scan(disk: &FaultyDisk, path: &Path) -> u64 {
     disk.take_read_bytes();
-    let log = open_result(disk, path).unwrap();
+    let log = try_open_log(disk, path).unwrap();
     let (read_bytes, largest_bytes) = disk.take_read_bytes();
     assert!(largest_bytes <= BLOCK_BYTES, "{largest_bytes} bytes were read at a time");
     let (found, content) = (query_results(&log), read_all(&log, 0));
@@ -80,20 +80,20 @@ fn assert_same_as_full_scan(disk: &FaultyDisk, path: &Path) -> u64 {
     }
     fs::remove_file(path.join("recovery-point-offset-checkpoint")).unwrap();
     fs::remove_file(path.join("orders-0/leader-epoch-checkpoint")).unwrap();
-    let log = open_result(disk, path).unwrap();
+    let log = try_open_log(disk, path).unwrap();
     assert!(disk.take_read_bytes().0 > BATCHES as u64 * BATCH_BYTES as u64);
     assert_eq!(found, query_results(&log));
     assert!(content == read_all(&log, 0));
     for sequence in 3..8 {
-        let again = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
-        assert!(again.duplicate, "sequence {sequence} was not deduplicated");
+        let retry = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
+        assert!(retry.duplicate, "sequence {sequence} was not deduplicated");
     }
     read_bytes
 }
 
 #[test]
 fn recovery_reads_only_data_after_the_restart_point() {
-    let (disk, path) = crashed();
+    let (disk, path) = crashed_log_dir();
     let read_bytes = assert_same_as_full_scan(&disk, path.path());
     // Recovery reads the batch before the restart point to verify it, and the batch after it.
     assert!(read_bytes < 2 * BATCH_BYTES as u64, "{read_bytes} bytes were read");
@@ -101,11 +101,11 @@ fn recovery_reads_only_data_after_the_restart_point() {
 
 #[test]
 fn producer_state_is_restored_from_a_restart_point() {
-    let (disk, path) = crashed();
-    let log = open_result(&disk, path.path()).unwrap();
+    let (disk, path) = crashed_log_dir();
+    let log = try_open_log(&disk, path.path()).unwrap();
     for sequence in 3..8 {
-        let again = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
-        assert!(again.duplicate, "sequence {sequence} was not deduplicated");
+        let retry = log.append_as_leader(idempotent_batch(7, 0, sequence, 1), 3, AppendOrigin::Client, 1_000).unwrap();
+        assert!(retry.duplicate, "sequence {sequence} was not deduplicated");
     }
     assert!(!log.append_as_leader(idempotent_batch(7, 0, 8, 1), 3, AppendOrigin::Client, 1_000).unwrap().duplicate);
 }
@@ -117,8 +117,8 @@ fn indexes_damaged_by_a_crash_are_rebuilt() {
         |path, _| fs::remove_file(path).unwrap(),
         |path, length| OpenOptions::new().write(true).open(path).unwrap().set_len(length / 2).unwrap(),
         // A lost page in the middle, and at the end.
-        |path, length| zero(path, length / 3),
-        |path, length| zero(path, length - 40),
+        |path, length| overwrite_with_zeros(path, length / 3),
+        |path, length| overwrite_with_zeros(path, length - 40),
         // Trailing entries for batches that no longer exist.
         |path, _| {
             let mut content = fs::read(path).unwrap();
@@ -128,7 +128,7 @@ fn indexes_damaged_by_a_crash_are_rebuilt() {
     ];
     for suffix in [".index", ".timeindex"] {
         for damage in damages {
-            let (disk, path) = crashed();
+            let (disk, path) = crashed_log_dir();
             let index = files(path.path(), suffix).remove(0);
             damage(&index, fs::metadata(&index).unwrap().len());
             assert_same_as_full_scan(&disk, path.path());
@@ -136,16 +136,16 @@ fn indexes_damaged_by_a_crash_are_rebuilt() {
     }
 }
 
-fn zero(path: &Path, position: u64) {
+fn overwrite_with_zeros(path: &Path, position: u64) {
     OpenOptions::new().write(true).open(path).unwrap().write_all_at(&[0; 40], position).unwrap();
 }
 
 #[test]
 fn corrupt_restart_point_falls_back_to_an_older_one() {
-    let (disk, path) = crashed();
+    let (disk, path) = crashed_log_dir();
     let newest = files(path.path(), ".snapshot").pop().unwrap();
     let length = fs::metadata(&newest).unwrap().len();
-    zero(&newest, length - 40);
+    overwrite_with_zeros(&newest, length - 40);
     let read_bytes = assert_same_as_full_scan(&disk, path.path());
     assert!(read_bytes > BATCH_BYTES as u64 && read_bytes < BATCHES as u64 * BATCH_BYTES as u64 / 4, "{read_bytes}");
 }
@@ -153,7 +153,7 @@ fn corrupt_restart_point_falls_back_to_an_older_one() {
 #[test]
 fn data_before_a_restart_point_is_never_truncated() {
     for is_truncated in [false, true] {
-        let (disk, path) = crashed();
+        let (disk, path) = crashed_log_dir();
         fs::remove_file(path.path().join("recovery-point-offset-checkpoint")).unwrap();
         let data = files(path.path(), ".log").remove(0);
         let length = fs::metadata(&data).unwrap().len();
@@ -162,11 +162,11 @@ fn data_before_a_restart_point_is_never_truncated() {
             OpenOptions::new().write(true).open(&data).unwrap().set_len(length - BATCH_BYTES as u64).unwrap();
         } else {
             // Corrupt the batch before the restart point, which recovery reads to verify the point.
-            zero(&data, length - 8 * KIB as u64);
+            overwrite_with_zeros(&data, length - 8 * KIB as u64);
         }
         let before = fs::read(&data).unwrap();
         for _ in 0..2 {
-            let opened = open_result(&disk, path.path());
+            let opened = try_open_log(&disk, path.path());
             assert!(matches!(opened, Err(StorageError::Corrupt { .. })), "{opened:?}");
         }
         assert!(fs::read(&data).unwrap() == before, "a damaged log was changed");
@@ -175,11 +175,11 @@ fn data_before_a_restart_point_is_never_truncated() {
 
 #[test]
 fn torn_tail_after_a_restart_point_is_truncated() {
-    let (disk, path) = crashed();
+    let (disk, path) = crashed_log_dir();
     let data = files(path.path(), ".log").remove(0);
     let file = OpenOptions::new().write(true).open(&data).unwrap();
     file.set_len(file.metadata().unwrap().len() - 3).unwrap();
-    let log = open_result(&disk, path.path()).unwrap();
+    let log = try_open_log(&disk, path.path()).unwrap();
     let end = BATCHES * 2 + 8;
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (end, end));
     assert_eq!(append(&log, plain_batch(1, 0, b"again")).unwrap().base_offset, end);
@@ -189,7 +189,7 @@ fn torn_tail_after_a_restart_point_is_truncated() {
 /// Repeated crashes, as for a broker that is killed right after each start.
 #[test]
 fn repeated_crashes_do_not_increase_recovery_reads() {
-    let (disk, path) = crashed();
+    let (disk, path) = crashed_log_dir();
     for _ in 0..5 {
         let dir = open_dir(&disk, path.path());
         let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
@@ -204,7 +204,7 @@ fn repeated_crashes_do_not_increase_recovery_reads() {
 #[test]
 fn a_clean_start_reads_no_data() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 4 << 20, ..config() });
+    let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 4 << 20, ..config() });
     fill(&dir, &log);
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
@@ -225,10 +225,10 @@ fn a_clean_start_reads_no_data() {
 #[test]
 fn large_batches_are_not_held_in_memory() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), LogConfig { max_message_bytes: 8 << 20, ..config() });
+    let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { max_message_bytes: 8 << 20, ..config() });
     let mut builder = BatchBuilder::new(0);
     builder.append(1, None, Some(&vec![b'x'; 5 << 20]), &[]);
     append(&log, builder.build().freeze()).unwrap();
     drop((dir, log));
-    assert_eq!(open_result(&disk, path.path()).unwrap().log_end_offset(), 1);
+    assert_eq!(try_open_log(&disk, path.path()).unwrap().log_end_offset(), 1);
 }

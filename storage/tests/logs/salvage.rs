@@ -9,9 +9,10 @@ use protocol::records::{BatchBuilder, batches};
 use simdisk::run_seeds;
 use storage::salvage::{self, PartitionPlan};
 use storage::{LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
-use test_support::compaction_model::NoLimit;
+use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, open_dir, open_one, partition, plain_batch, read_all, tempdir, topic_id,
+    FaultyDisk, append, config, files, open_dir, open_first_partition, partition, plain_batch, read_all, tempdir,
+    topic_id,
 };
 
 fn small_segments(compact: bool) -> LogConfig {
@@ -31,7 +32,7 @@ impl LiveDir {
             let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
             match self.rng.u8(..12) {
                 0 => drop(self.log.advance_log_start_offset((start + self.rng.i64(0..9)).min(end), 1_000).unwrap()),
-                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &NoLimit).unwrap()),
+                1 if self.log.config().compact => drop(self.log.compact(1_000, 1 << 16, &NoThrottle).unwrap()),
                 1..4 => {
                     self.log.flush().unwrap();
                     self.log.set_high_watermark(end);
@@ -121,10 +122,10 @@ fn copy_of_a_live_directory_opens_after_salvage() {
         let applied = salvage::apply(&disk, copy.path()).unwrap().remove(0);
         assert_eq!(PartitionPlan { set_aside_dir: None, ..applied }, planned);
         assert_eq!(record_bytes(copy.path()), bytes_before);
-        let again = salvage::plan(&disk, copy.path()).unwrap().remove(0);
-        assert!(again.claimed_offset <= again.end_offset && again.set_aside.is_empty(), "{again:?}");
+        let replanned = salvage::plan(&disk, copy.path()).unwrap().remove(0);
+        assert!(replanned.claimed_offset <= replanned.end_offset && replanned.set_aside.is_empty(), "{replanned:?}");
 
-        let (_dir, log) = open_one(&disk, copy.path(), config.clone());
+        let (_dir, log) = open_first_partition(&disk, copy.path(), config.clone());
         assert_eq!((log.log_start_offset(), log.log_end_offset()), (planned.first_offset, planned.end_offset));
         assert!(log.checkpointed_high_watermark() <= planned.end_offset);
         let found = offsets(&log);
@@ -139,7 +140,7 @@ fn copy_of_a_live_directory_opens_after_salvage() {
 
 /// Ten segments of one batch each, all checkpointed.
 fn ten_segments(disk: &FaultyDisk, path: &Path) -> Vec<PathBuf> {
-    let (dir, log) = open_one(disk, path, small_segments(false));
+    let (dir, log) = open_first_partition(disk, path, small_segments(false));
     for _ in 0..10 {
         append(&log, plain_batch(1, 0, &[1; 400])).unwrap();
     }
@@ -149,7 +150,7 @@ fn ten_segments(disk: &FaultyDisk, path: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_longest_run_is_kept_and_the_rest_is_moved_aside() {
+fn salvage_keeps_the_longest_contiguous_segments_and_sets_the_rest_aside() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let segments = ten_segments(&disk, path.path());
     fs::remove_file(&segments[2]).unwrap();
@@ -163,7 +164,7 @@ fn the_longest_run_is_kept_and_the_rest_is_moved_aside() {
     let aside = contents(&plan.set_aside_dir.unwrap());
     let names = [0, 1, 9].map(|index| Path::new(segments[index].file_name().unwrap()));
     assert!(aside.keys().eq(names) && aside[names[2]] == last[..100]);
-    let (_dir, log) = open_one(&disk, path.path(), small_segments(false));
+    let (_dir, log) = open_first_partition(&disk, path.path(), small_segments(false));
     assert_eq!((log.log_start_offset(), log.log_end_offset()), (3, 9));
 }
 

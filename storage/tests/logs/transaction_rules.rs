@@ -8,9 +8,9 @@ use storage::{
     AppendError, AppendOrigin, LogAppendInfo, LogConfig, PartitionLog, TransactionCheck, TxnMarker, Verification,
     VerificationRequest,
 };
-use test_support::compaction_model::NoLimit;
+use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{
-    FaultyDisk, append, config, files, open_one, partition, plain_batch, tempdir, topic_id,
+    FaultyDisk, append, config, files, open_first_partition, partition, plain_batch, tempdir, topic_id,
 };
 
 const NOW_MS: i64 = 1_000;
@@ -65,7 +65,7 @@ fn batch_summaries(log: &PartitionLog) -> Vec<(i64, bool, Option<i64>)> {
 #[test]
 fn last_stable_offset_waits_for_open_transactions_and_the_high_watermark() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     append(&log, plain_batch(2, NOW_MS, b"v")).unwrap();
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     append_transactional(&log, 2, 0, 0, "b").unwrap();
@@ -83,9 +83,9 @@ fn last_stable_offset_waits_for_open_transactions_and_the_high_watermark() {
 }
 
 #[test]
-fn records_may_be_deleted_from_under_an_open_transaction() {
+fn records_of_an_open_transaction_can_be_deleted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     append_transactional(&log, 1, 0, 1, "b").unwrap();
     log.advance_log_start_offset(1, NOW_MS).unwrap();
@@ -102,7 +102,7 @@ fn records_may_be_deleted_from_under_an_open_transaction() {
 #[test]
 fn transaction_starts_only_with_a_valid_verification_guard() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     let sent = || batch((1, 0), 0, true, &[pair("a")], NOW_MS);
     let request = VerificationRequest { producer_id: 1, epoch: 0, sequence: 0, supports_epoch_bump: false };
     let verify = |log: &PartitionLog| match log.begin_verification(request, NOW_MS).unwrap() {
@@ -134,7 +134,7 @@ fn transaction_starts_only_with_a_valid_verification_guard() {
 #[test]
 fn later_batch_cannot_overtake_one_awaiting_verification() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     let verify = |id, sequence, supports_epoch_bump| {
         let request = VerificationRequest { producer_id: id, epoch: 0, sequence, supports_epoch_bump };
         match log.begin_verification(request, NOW_MS).unwrap() {
@@ -160,7 +160,7 @@ fn later_batch_cannot_overtake_one_awaiting_verification() {
 #[test]
 fn coordinator_batches_join_a_transaction_without_sequences() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     let request = VerificationRequest { producer_id: 9, epoch: 3, sequence: -1, supports_epoch_bump: true };
     let Verification::Needed(guard) = log.begin_verification(request, NOW_MS).unwrap() else {
         panic!("a transaction is open")
@@ -178,7 +178,7 @@ fn coordinator_batches_join_a_transaction_without_sequences() {
 #[test]
 fn marker_from_a_fenced_coordinator_is_rejected() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, mut log) = open_one(&disk, path.path(), config());
+    let (dir, mut log) = open_first_partition(&disk, path.path(), config());
     let marker = |coordinator_epoch, producer_epoch, transaction_version| TxnMarker {
         producer_id: 1,
         producer_epoch,
@@ -187,12 +187,15 @@ fn marker_from_a_fenced_coordinator_is_rejected() {
         transaction_version,
     };
     append_transactional(&log, 1, 5, 0, "a").unwrap();
-    let late = log.append_marker(marker(4, 5, 2), 0, NOW_MS);
-    assert!(matches!(late, Err(AppendError::InvalidProducerEpoch { epoch: 5, current: 5, .. })), "{late:?}");
+    let stale_epoch = log.append_marker(marker(4, 5, 2), 0, NOW_MS);
+    assert!(
+        matches!(stale_epoch, Err(AppendError::InvalidProducerEpoch { epoch: 5, current: 5, .. })),
+        "{stale_epoch:?}"
+    );
     log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
     for _ in 0..2 {
-        let again = log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
-        assert!(!again.duplicate, "the marker is appended but ends nothing");
+        let repeated = log.append_marker(marker(4, 6, 2), 0, NOW_MS).unwrap();
+        assert!(!repeated.duplicate, "the marker is appended but ends nothing");
         let zombie = log.append_marker(marker(3, 6, 2), 0, NOW_MS);
         let fenced =
             matches!(zombie, Err(AppendError::TransactionCoordinatorFenced { coordinator_epoch: 3, current: 4, .. }));
@@ -203,14 +206,14 @@ fn marker_from_a_fenced_coordinator_is_rejected() {
     assert_eq!((log.first_open_txn_offset(), log.log_end_offset()), (None, 4));
 }
 
-fn compacting() -> LogConfig {
+fn compacted_config() -> LogConfig {
     LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, delete_retention_ms: 1_000, ..config() }
 }
 
 #[test]
 fn marker_is_removed_after_its_records_and_its_delete_horizon() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), compacting());
+    let (_dir, log) = open_first_partition(&disk, path.path(), compacted_config());
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     end_txn(&log, 1, 0, false);
     append_transactional(&log, 2, 0, 0, "a").unwrap();
@@ -220,7 +223,7 @@ fn marker_is_removed_after_its_records_and_its_delete_horizon() {
     append(&log, batch((2, 0), 1, false, &[pair("y")], NOW_MS)).unwrap();
     let pass = |now_ms| {
         roll(&log);
-        log.compact(now_ms, 1 << 20, &NoLimit).unwrap().unwrap();
+        log.compact(now_ms, 1 << 20, &NoThrottle).unwrap().unwrap();
         let mut batch_summaries = batch_summaries(&log);
         batch_summaries.retain(|(base, ..)| *base < 4);
         (batch_summaries, aborted_txns(&log, 0, log.log_end_offset()))
@@ -241,14 +244,14 @@ fn marker_is_removed_after_its_records_and_its_delete_horizon() {
 #[test]
 fn compaction_keeps_the_batches_that_hold_producer_state() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), compacting());
+    let (dir, log) = open_first_partition(&disk, path.path(), compacted_config());
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     end_txn(&log, 1, 0, false);
     append_transactional(&log, 2, 0, 0, "b").unwrap();
     end_txn(&log, 2, 1, false);
     for pass in 1..5 {
         roll(&log);
-        log.compact(pass * 10_000, 1 << 20, &NoLimit).unwrap().unwrap();
+        log.compact(pass * 10_000, 1 << 20, &NoThrottle).unwrap().unwrap();
     }
     // The first producer keeps the batch with its last sequence, and therefore its marker. The second keeps the marker
     // with its epoch.
@@ -258,14 +261,14 @@ fn compaction_keeps_the_batches_that_hold_producer_state() {
     let producers = log.producers();
     drop((dir, log));
     files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
-    let (_dir, log) = open_one(&disk, path.path(), compacting());
+    let (_dir, log) = open_first_partition(&disk, path.path(), compacted_config());
     assert_eq!(log.producers(), producers);
 }
 
 #[test]
 fn nothing_is_compacted_from_the_first_open_transaction_on() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), compacting());
+    let (_dir, log) = open_first_partition(&disk, path.path(), compacted_config());
     for _ in 0..2 {
         append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
     }
@@ -274,15 +277,15 @@ fn nothing_is_compacted_from_the_first_open_transaction_on() {
     end_txn(&log, 2, 0, false);
     append(&log, batch((-1, -1), -1, false, &[pair("a")], NOW_MS)).unwrap();
     roll(&log);
-    let done = log.compact(10_000, 1 << 20, &NoLimit).unwrap().unwrap();
-    assert_eq!((done.end_offset, log.compaction_backlog(20_000)), (2, None));
+    let stats = log.compact(10_000, 1 << 20, &NoThrottle).unwrap().unwrap();
+    assert_eq!((stats.end_offset, log.compaction_backlog(20_000)), (2, None));
     let bases: Vec<i64> = batch_summaries(&log).iter().map(|(base, ..)| *base).collect();
     assert_eq!(bases, [1, 2, 3, 4, 5, 6]);
     assert_eq!(aborted_txns(&log, 0, 2), []);
     end_txn(&log, 1, 0, true);
     roll(&log);
     assert_eq!(aborted_txns(&log, 0, 9), [(2, 3)], "the aborted transaction survives compaction");
-    assert!(log.compact(10_000, 1 << 20, &NoLimit).unwrap().unwrap().end_offset > 6);
+    assert!(log.compact(10_000, 1 << 20, &NoThrottle).unwrap().unwrap().end_offset > 6);
     assert_eq!(read_committed(&log, 0).keys().copied().collect::<Vec<_>>(), [5, 6, 8]);
 }
 
@@ -308,7 +311,7 @@ fn write_aborted_transactions(log: &PartitionLog) {
 fn missing_or_invalid_txn_index_is_rebuilt_identically() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let config = LogConfig { segment_bytes: 500, ..config() };
-    let (dir, log) = open_one(&disk, path.path(), config.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
     write_aborted_transactions(&log);
     let (start, upper) = (log.log_start_offset(), log.log_end_offset());
     let (all, seen) = (aborted_txns(&log, start, upper), read_committed(&log, 0));
@@ -323,14 +326,14 @@ fn missing_or_invalid_txn_index_is_rebuilt_identically() {
     assert!(intact.len() > 3, "{intact:?}");
 
     // After a kill, recovery rereads everything that was not checkpointed.
-    drop(open_one(&disk, path.path(), config.clone()));
+    drop(open_first_partition(&disk, path.path(), config.clone()));
     for file in files(path.path(), "").iter().filter(|file| !file.to_string_lossy().ends_with(".log")) {
         if !file.ends_with("partition.metadata") {
             fs::remove_file(file).unwrap();
         }
     }
     let _ = fs::remove_file(path.path().join("recovery-point-offset-checkpoint"));
-    let (dir, log) = open_one(&disk, path.path(), config.clone());
+    let (dir, log) = open_first_partition(&disk, path.path(), config.clone());
     assert_eq!((aborted_txns(&log, start, upper), read_committed(&log, 0)), (all.clone(), seen.clone()));
     log.close().unwrap();
     dir.close_clean(std::iter::once(&log)).unwrap();
@@ -341,14 +344,14 @@ fn missing_or_invalid_txn_index_is_rebuilt_identically() {
     for (file, bytes) in &intact {
         fs::write(file, &bytes[..bytes.len() - 1]).unwrap();
     }
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     assert_eq!((aborted_txns(&log, start, upper), read_committed(&log, 0)), (all, seen));
 }
 
 #[test]
 fn txn_index_lost_after_a_clean_shutdown_is_rebuilt() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (dir, log) = open_one(&disk, path.path(), config());
+    let (dir, log) = open_first_partition(&disk, path.path(), config());
     for id in [1, 2] {
         roll(&log);
         append_transactional(&log, id, 0, 0, "a").unwrap();
@@ -359,14 +362,14 @@ fn txn_index_lost_after_a_clean_shutdown_is_rebuilt() {
     dir.close_clean(std::iter::once(&log)).unwrap();
     drop((dir, log));
     files(path.path(), ".txnindex").iter().for_each(|index| fs::remove_file(index).unwrap());
-    let (_dir, log) = open_one(&disk, path.path(), config());
+    let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!((aborted.len(), aborted_txns(&log, 0, log.log_end_offset())), (2, aborted));
 }
 
 #[test]
 fn txn_index_is_deleted_with_its_segment() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { segment_bytes: 500, ..config() });
+    let (_dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 500, ..config() });
     write_aborted_transactions(&log);
     let before = files(path.path(), ".txnindex").len();
     let middle = log.segment_base_offsets()[log.segment_count() / 2].0;
@@ -403,7 +406,8 @@ fn open_transactions_are_limited_by_producers_per_log() {
 #[test]
 fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..compacting() });
+    let (_dir, log) =
+        open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..compacted_config() });
     append(&log, batch((-1, -1), -1, false, &[pair("k")], NOW_MS)).unwrap();
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     end_txn(&log, 1, 0, false);
@@ -418,10 +422,10 @@ fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
     log.append(deletion(), 0, AppendOrigin::Client, TransactionCheck::Off, NOW_MS).unwrap();
     end_txn(&log, 1, 0, true);
     roll(&log);
-    log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
+    log.compact(NOW_MS, 1 << 20, &NoThrottle).unwrap();
     end_txn(&log, 2, 0, true);
     roll(&log);
-    log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
+    log.compact(NOW_MS, 1 << 20, &NoThrottle).unwrap();
     let has_first_record = batch_summaries(&log).iter().any(|(offset, ..)| *offset == 0);
     assert!(!has_first_record, "the deleted value is still present: {:?}", batch_summaries(&log));
 }

@@ -16,7 +16,7 @@ use storage::{
     AppendError, AppendOrigin, Disk, LogAppendInfo, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError,
     TransactionCheck, TxnMarker, Verification, VerificationRequest,
 };
-use test_support::compaction_model::NoLimit;
+use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{partition, topic_id};
 
 const SEEDS: u64 = 600;
@@ -42,9 +42,9 @@ struct Scenario {
     high_watermark: i64,
     flushed: i64,
     /// Whether this run deletes records. Otherwise it damages producer snapshots and indexes.
-    deletes: bool,
+    deletes_records: bool,
     now_ms: i64,
-    value: u64,
+    last_value: u64,
 }
 
 /// Returns the expected rejection. A storage error instead ends the run until the next restart.
@@ -74,7 +74,7 @@ impl Scenario {
             ..SharedLimits::default()
         };
         Scenario {
-            deletes: rng.u32(..3) == 0,
+            deletes_records: rng.u32(..3) == 0,
             rng,
             disk: SimDisk::default(),
             config,
@@ -84,26 +84,26 @@ impl Scenario {
             high_watermark: 0,
             flushed: 0,
             now_ms: 1_000_000,
-            value: 0,
+            last_value: 0,
         }
     }
 
     /// Returns the number of crash states checked.
     fn run(mut self) -> u64 {
         for _ in 0..PROCESS_RUNS {
-            self.disk.fail_after(self.rng.u64(..400));
+            self.disk.fail_power_after(self.rng.u64(..400));
             // Any error here is caused by the simulated power failure.
             let ended = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
                 // Fail again during recovery.
-                self.disk.fail_after(self.rng.u64(..20));
+                self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
             }
             // After a clean shutdown, a missing snapshot can mean that there were no producers, so damage nothing
             // then.
-            if !self.deletes && ended.is_err() {
+            if !self.deletes_records && ended.is_err() {
                 self.damage();
             }
             self.recover_and_check();
@@ -126,7 +126,7 @@ impl Scenario {
     }
 
     fn end(&self) -> i64 {
-        self.events.last().map_or(0, Event::next)
+        self.events.last().map_or(0, Event::next_offset)
     }
 
     fn run_process(&mut self) -> Outcome<()> {
@@ -145,8 +145,8 @@ impl Scenario {
                 21..24 => self.check_all(&log),
                 24 => self.flushed = log.flush()?,
                 25 => dir.checkpoint(std::iter::once(&log))?,
-                26 if self.deletes => self.delete_records(&log)?,
-                26..28 => drop(log.compact(self.now_ms, 1 << 20, &NoLimit)?),
+                26 if self.deletes_records => self.delete_records(&log)?,
+                26..28 => drop(log.compact(self.now_ms, 1 << 20, &NoThrottle)?),
                 _ if self.rng.bool() => {
                     log.close()?;
                     self.flushed = self.end();
@@ -162,8 +162,8 @@ impl Scenario {
     fn pairs(&mut self) -> Vec<Pair> {
         let count = self.rng.usize(1..4);
         let mut pair = || {
-            self.value += 1;
-            (format!("key {}", self.rng.u32(..6)), format!("value {}", self.value))
+            self.last_value += 1;
+            (format!("key {}", self.rng.u32(..6)), format!("value {}", self.last_value))
         };
         (0..count).map(|_| pair()).collect()
     }
@@ -171,7 +171,7 @@ impl Scenario {
     /// Returns a random producer and its expected state. Producers with odd IDs bump their epoch for each transaction.
     fn producer(&mut self) -> (i64, ExpectedProducer) {
         let id = self.rng.i64(1..5);
-        let unknown = ExpectedProducer { epoch: 0, next_sequence: 0, coordinator_epoch: -1, open: None };
+        let unknown = ExpectedProducer { epoch: 0, next_sequence: 0, coordinator_epoch: -1, txn_first_offset: None };
         (id, ReplayedState::from_events(&self.events).producers.get(&id).copied().unwrap_or(unknown))
     }
 
@@ -199,15 +199,15 @@ impl Scenario {
 
     fn append_in_transaction(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
-        let is_new_epoch = state.open.is_none() && self.rng.u32(..6) == 0;
+        let is_new_epoch = state.txn_first_offset.is_none() && self.rng.u32(..6) == 0;
         let (epoch, sequence) = if is_new_epoch { (state.epoch + 1, 0) } else { (state.epoch, state.next_sequence) };
         let check = match log.begin_verification(Scenario::verification_request(id, epoch, sequence), self.now_ms)? {
             Verification::Ongoing => {
-                assert!(state.open.is_some(), "{id} has no open transaction");
+                assert!(state.txn_first_offset.is_some(), "{id} has no open transaction");
                 TransactionCheck::Ongoing
             }
             Verification::Needed(guard) => {
-                assert!(state.open.is_none(), "{id} has an open transaction");
+                assert!(state.txn_first_offset.is_none(), "{id} has an open transaction");
                 TransactionCheck::Verified(guard)
             }
         };
@@ -216,7 +216,7 @@ impl Scenario {
 
     fn append_non_transactional(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
-        if state.open.is_none() && self.rng.bool() {
+        if state.txn_first_offset.is_none() && self.rng.bool() {
             return self.append(log, (id, state.epoch, state.next_sequence), None);
         }
         self.append(log, (-1, -1, -1), None)
@@ -225,12 +225,12 @@ impl Scenario {
     /// Appends a marker as the coordinator would, occasionally a repeated marker.
     fn end_transaction(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
-        let bumps = id % 2 == 1;
-        let is_retry = bumps && state.open.is_none() && self.rng.bool();
-        let producer_epoch = if bumps && !is_retry { state.epoch + 1 } else { state.epoch };
+        let bumps_epoch = id % 2 == 1;
+        let is_retry = bumps_epoch && state.txn_first_offset.is_none() && self.rng.bool();
+        let producer_epoch = if bumps_epoch && !is_retry { state.epoch + 1 } else { state.epoch };
         let coordinator_epoch = state.coordinator_epoch.max(0) + i32::from(self.rng.u32(..4) == 0);
         let committed = self.rng.bool();
-        let transaction_version = if bumps { 2 } else { self.rng.i8(0..2) };
+        let transaction_version = if bumps_epoch { 2 } else { self.rng.i8(0..2) };
         let marker = TxnMarker { producer_id: id, producer_epoch, coordinator_epoch, committed, transaction_version };
         let base = self.end();
         assert_eq!(log.append_marker(marker, 0, self.now_ms)?.base_offset, base);
@@ -241,15 +241,18 @@ impl Scenario {
 
     fn append_rejected_batches(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
-        let (pairs, is_open) = (self.pairs(), state.open.is_some());
+        let (pairs, is_open) = (self.pairs(), state.txn_first_offset.is_some());
         let sent = |epoch, sequence, transactional| batch((id, epoch), sequence, transactional, &pairs, self.now_ms);
         let append = |bytes| expect_rejection(log.append_as_leader(bytes, 0, AppendOrigin::Client, self.now_ms));
-        let wrong = append(sent(state.epoch, state.next_sequence, !is_open))?;
-        assert!(matches!(wrong, AppendError::InvalidTxnState { .. }), "open: {is_open}; {wrong}");
+        let txn_state_error = append(sent(state.epoch, state.next_sequence, !is_open))?;
+        assert!(matches!(txn_state_error, AppendError::InvalidTxnState { .. }), "open: {is_open}; {txn_state_error}");
         if state.epoch > 0 {
-            let late = append(sent(state.epoch - 1, state.next_sequence, is_open))?;
-            let expected = matches!(late, AppendError::InvalidProducerEpoch { .. });
-            assert!(expected || (is_open && matches!(late, AppendError::InvalidTxnState { .. })), "{late}");
+            let stale_error = append(sent(state.epoch - 1, state.next_sequence, is_open))?;
+            let expected = matches!(stale_error, AppendError::InvalidProducerEpoch { .. });
+            assert!(
+                expected || (is_open && matches!(stale_error, AppendError::InvalidTxnState { .. })),
+                "{stale_error}"
+            );
             let verification_result =
                 log.begin_verification(Scenario::verification_request(id, state.epoch - 1, 0), self.now_ms);
             match verification_result {
@@ -277,12 +280,12 @@ impl Scenario {
             committed: true,
             transaction_version: self.rng.i8(0..3),
         };
-        let late = expect_rejection(log.append_marker(marker, 0, self.now_ms))?;
-        assert!(matches!(late, AppendError::InvalidProducerEpoch { .. }), "{late}");
+        let stale_error = expect_rejection(log.append_marker(marker, 0, self.now_ms))?;
+        assert!(matches!(stale_error, AppendError::InvalidProducerEpoch { .. }), "{stale_error}");
         let same_epoch = TxnMarker { producer_epoch: state.epoch, transaction_version: 2, ..marker };
-        if state.open.is_some() {
-            let late = expect_rejection(log.append_marker(same_epoch, 0, self.now_ms))?;
-            assert!(matches!(late, AppendError::InvalidProducerEpoch { .. }), "{late}");
+        if state.txn_first_offset.is_some() {
+            let stale_error = expect_rejection(log.append_marker(same_epoch, 0, self.now_ms))?;
+            assert!(matches!(stale_error, AppendError::InvalidProducerEpoch { .. }), "{stale_error}");
         }
         // Compaction removes markers, and with them the coordinator epoch.
         let knows_coordinator =
@@ -313,14 +316,14 @@ impl Scenario {
         self.events.push(Event { base, producer: (id, state.epoch), content });
         let (pairs, check) = (self.pairs(), TransactionCheck::Verified(guard));
         let bytes = batch((id, state.epoch), state.next_sequence, true, &pairs, self.now_ms);
-        let late = expect_rejection(log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms))?;
-        assert!(matches!(late, AppendError::InvalidTxnState { .. }), "{late}");
+        let stale_error = expect_rejection(log.append(bytes, 0, AppendOrigin::Client, check, self.now_ms))?;
+        assert!(matches!(stale_error, AppendError::InvalidTxnState { .. }), "{stale_error}");
         Ok(())
     }
 
     /// Deletes only completed transactions, so that the start of an open transaction is always in the log.
     fn delete_records(&mut self, log: &PartitionLog) -> Outcome<()> {
-        let upper = ReplayedState::from_events(&self.events).first_open().unwrap_or(self.end());
+        let upper = ReplayedState::from_events(&self.events).first_open_txn_offset().unwrap_or(self.end());
         let start = log.log_start_offset();
         if start < upper {
             log.advance_log_start_offset(self.rng.i64(start..=upper), self.now_ms)?;
@@ -330,19 +333,19 @@ impl Scenario {
 
     fn check_all(&mut self, log: &PartitionLog) {
         let replayed = ReplayedState::from_events(&self.events);
-        self.check_stable(log, &replayed);
-        self.check_view(log, &replayed);
+        self.check_last_stable_offset(log, &replayed);
+        self.check_read_committed(log, &replayed);
         self.check_producers(log, &replayed, false);
     }
 
-    fn check_stable(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
-        assert_eq!(log.first_open_txn_offset(), replayed.first_open());
+    fn check_last_stable_offset(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
+        assert_eq!(log.first_open_txn_offset(), replayed.first_open_txn_offset());
         let (start, end) = (log.log_start_offset(), self.end());
         self.high_watermark = self.rng.i64(self.high_watermark..=end);
         for high_watermark in [self.high_watermark, end] {
             let recent = &replayed.completed[self.completed_before..];
             let waiting = recent.iter().filter(|txn| txn.2 >= high_watermark).map(|txn| txn.1);
-            let first = waiting.chain(replayed.first_open()).min();
+            let first = waiting.chain(replayed.first_open_txn_offset()).min();
             let expected = first.map_or(high_watermark, |first| first.max(start).min(high_watermark));
             assert_eq!(log.last_stable_offset(high_watermark), expected, "high watermark {high_watermark}");
         }
@@ -350,7 +353,7 @@ impl Scenario {
     }
 
     /// Checks the `read_committed` view and the reported aborted transactions.
-    fn check_view(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
+    fn check_read_committed(&mut self, log: &PartitionLog, replayed: &ReplayedState) {
         let (start, end) = (log.log_start_offset(), self.end());
         let stable = log.last_stable_offset(end);
         let from = self.rng.i64(start..=stable.max(start));
@@ -431,18 +434,19 @@ impl Scenario {
         let (dir, log) = self.open().unwrap_or_else(|error| panic!("failed to open the log: {error}"));
         let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert!(end >= self.flushed, "{} was flushed, but the log ends at {end}", self.flushed);
-        self.events.retain(|event| event.next() <= end);
+        self.events.retain(|event| event.next_offset() <= end);
         assert_eq!(self.end(), end);
         if !self.config.compact {
-            let expected: Vec<Event> = self.events.iter().filter(|event| event.next() > start).cloned().collect();
+            let expected: Vec<Event> =
+                self.events.iter().filter(|event| event.next_offset() > start).cloned().collect();
             assert_eq!(events(&log), expected);
         }
         self.flushed = end;
         let replayed = ReplayedState::from_events(&self.events);
         self.completed_before = replayed.completed.len();
         self.high_watermark = 0;
-        self.check_stable(&log, &replayed);
-        (0..3).for_each(|_| self.check_view(&log, &replayed));
+        self.check_last_stable_offset(&log, &replayed);
+        (0..3).for_each(|_| self.check_read_committed(&log, &replayed));
         self.check_producers(&log, &replayed, true);
         drop((dir, log));
     }

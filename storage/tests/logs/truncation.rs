@@ -10,7 +10,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use storage::{LogConfig, LogDir, OsDisk, PartitionLog, ReadBatches, ReadError, SharedLimits, file_location};
-use test_support::compaction_model::{NoLimit, chunks};
+use test_support::compaction_model::{NoThrottle, chunks};
 use test_support::log_fixture::{config, partition, tempdir, topic_id};
 use test_support::seeds::env_number;
 
@@ -27,11 +27,11 @@ fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, Par
 }
 
 /// Builds a single-record batch whose key has its predecessor's ID and its own, to detect reads that mix histories.
-fn linked_batch(offset: i64, before: u64, own: u64, bytes: usize) -> Vec<u8> {
+fn linked_batch(offset: i64, previous_id: u64, id: u64, bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(offset);
     builder.append(
         NOW_MS + offset,
-        Some(&[before.to_be_bytes(), own.to_be_bytes()].concat()),
+        Some(&[previous_id.to_be_bytes(), id.to_be_bytes()].concat()),
         Some(&vec![7; bytes]),
         &[],
     );
@@ -46,9 +46,9 @@ fn check_links(read: &[Bytes]) {
         assert!(batch.is_crc_valid());
         let records = batch.records(1 << 20).unwrap();
         let record = records.iter().next().unwrap().unwrap();
-        let (before, own) = record.key.unwrap().split_at(8);
-        assert!(last.as_deref().is_none_or(|last: &[u8]| last == before), "one read mixes two log histories");
-        last = Some(own.to_vec());
+        let (previous_id, id) = record.key.unwrap().split_at(8);
+        assert!(last.as_deref().is_none_or(|last: &[u8]| last == previous_id), "one read mixes two log histories");
+        last = Some(id.to_vec());
     }
 }
 
@@ -77,7 +77,7 @@ impl HeldRead {
     }
 }
 
-fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
+fn read_until_done(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
     let (mut rng, mut held, mut seen) = (Rng::with_seed(seed), Vec::new(), 0);
     while !done.load(Ordering::Relaxed) {
         let offset = rng.i64(log.log_start_offset()..=log.log_end_offset().max(log.log_start_offset()));
@@ -111,7 +111,7 @@ fn read_until(log: &PartitionLog, seed: u64, done: &AtomicBool) -> usize {
 }
 
 #[test]
-fn readers_see_one_history_or_an_error() {
+fn reads_during_truncation_never_mix_old_and_new_batches() {
     let seed = env_number("SEED").unwrap_or_else(|| fastrand::u64(..));
     eprintln!("SEED={seed}");
     let mut rng = Rng::with_seed(seed);
@@ -123,15 +123,15 @@ fn readers_see_one_history_or_an_error() {
         thread::scope(|scope| {
             let readers = [1, 2].map(|reader| {
                 let (log, done) = (&log, &done);
-                scope.spawn(move || read_until(log, seed ^ reader, done))
+                scope.spawn(move || read_until_done(log, seed ^ reader, done))
             });
             // The ID of the batch at each offset.
             let (mut batch_ids, mut next) = (Vec::new(), 1);
             for _ in 0..ROUNDS {
                 let mut sent = Vec::new();
                 for _ in 0..rng.usize(..30) {
-                    let before = batch_ids.last().copied().unwrap_or(0);
-                    sent.extend(linked_batch(batch_ids.len() as i64, before, next, rng.usize(..6_000)));
+                    let previous_id = batch_ids.last().copied().unwrap_or(0);
+                    sent.extend(linked_batch(batch_ids.len() as i64, previous_id, next, rng.usize(..6_000)));
                     batch_ids.push(next);
                     next += 1;
                 }
@@ -155,8 +155,8 @@ fn readers_see_one_history_or_an_error() {
 fn returned_bytes_are_unchanged_by_truncation() {
     let path = tempdir();
     let (_dir, log) = open(path.path(), 0, config());
-    let append = |from: i64, name: u64| {
-        let sent: Vec<u8> = (from..40).flat_map(|offset| linked_batch(offset, name, name, 5_000)).collect();
+    let append = |from: i64, batch_id: u64| {
+        let sent: Vec<u8> = (from..40).flat_map(|offset| linked_batch(offset, batch_id, batch_id, 5_000)).collect();
         log.append_as_follower(sent.into(), 0, NOW_MS).unwrap();
     };
     append(0, 1);
@@ -165,10 +165,10 @@ fn returned_bytes_are_unchanged_by_truncation() {
         HeldRead::new(&log.read_zero_copy(0, 150_000, i64::MAX, true).unwrap()),
     ];
     assert!(held[1].chunks.iter().all(|chunk| file_location(chunk).is_some()));
-    for (offset, name) in [(39, 2), (11, 3), (0, 4)] {
+    for (offset, batch_id) in [(39, 2), (11, 3), (0, 4)] {
         log.truncate_to(offset).unwrap();
         held.iter().for_each(HeldRead::check);
-        append(offset, name);
+        append(offset, batch_id);
         held.iter().for_each(HeldRead::check);
     }
     check_links(log.read(0, 1 << 20, i64::MAX, true).unwrap().records.chunks());
@@ -184,7 +184,7 @@ fn concurrent_compaction_and_truncation_leave_a_valid_log() {
     thread::scope(|scope| {
         scope.spawn(|| {
             while !done.load(Ordering::Relaxed) {
-                log.compact(NOW_MS, 1 << 20, &NoLimit).unwrap();
+                log.compact(NOW_MS, 1 << 20, &NoThrottle).unwrap();
                 thread::yield_now();
             }
         });

@@ -3,11 +3,11 @@
 use bytes::{Bytes, BytesMut};
 use protocol::records::{BatchBuilder, Codec, TimestampType, batches, patch};
 use storage::{AppendError, AppendOrigin, LogConfig, PartitionLog, RecordError};
-use test_support::log_fixture::{FaultyDisk, append, config, open_one, plain_batch, read_all, tempdir};
+use test_support::log_fixture::{FaultyDisk, append, config, open_first_partition, plain_batch, read_all, tempdir};
 
-fn log_with(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
+fn with_log(config: LogConfig, test: impl FnOnce(&PartitionLog)) {
     let (disk, path) = (FaultyDisk::default(), tempdir());
-    let (_dir, log) = open_one(&disk, path.path(), config);
+    let (_dir, log) = open_first_partition(&disk, path.path(), config);
     test(&log);
 }
 
@@ -32,7 +32,7 @@ fn record_indexes(records: &[RecordError]) -> Vec<u32> {
 #[test]
 fn topic_codec_replaces_the_producer_codec() {
     for codec in Codec::ALL {
-        log_with(LogConfig { compression: Some((codec, None)), ..config() }, |log| {
+        with_log(LogConfig { compression: Some((codec, None)), ..config() }, |log| {
             for sent_as in Codec::ALL {
                 let mut builder = BatchBuilder::new(0).codec(sent_as, None);
                 for i in 0..3 {
@@ -57,7 +57,7 @@ fn topic_codec_replaces_the_producer_codec() {
 
 #[test]
 fn compacted_topics_reject_records_without_keys() {
-    log_with(LogConfig { compact: true, ..config() }, |log| {
+    with_log(LogConfig { compact: true, ..config() }, |log| {
         for codec in Codec::ALL {
             let mut builder = BatchBuilder::new(0).codec(codec, None);
             for key in [Some(&b"k"[..]), None, Some(b"k"), None] {
@@ -74,7 +74,7 @@ fn compacted_topics_reject_records_without_keys() {
 #[test]
 fn out_of_range_timestamps_are_rejected() {
     let limited = LogConfig { timestamp_before_max_ms: Some(300), timestamp_after_max_ms: Some(500), ..config() };
-    log_with(limited.clone(), |log| {
+    with_log(limited.clone(), |log| {
         // The current time is 1,000.
         for rejected in [699, 1_501] {
             assert!(matches!(
@@ -86,13 +86,13 @@ fn out_of_range_timestamps_are_rejected() {
             append(log, plain_batch(1, accepted, b"v")).unwrap();
         }
     });
-    let by_broker = LogConfig { timestamp_type: TimestampType::LogAppendTime, ..limited };
-    log_with(by_broker, |log| assert!(append(log, plain_batch(1, 77_777, b"v")).is_ok()));
+    let log_append_time_config = LogConfig { timestamp_type: TimestampType::LogAppendTime, ..limited };
+    with_log(log_append_time_config, |log| assert!(append(log, plain_batch(1, 77_777, b"v")).is_ok()));
 }
 
 #[test]
 fn invalid_producer_batches_are_rejected() {
-    log_with(LogConfig { max_message_bytes: 1_000, segment_bytes: 2_000, ..config() }, |log| {
+    with_log(LogConfig { max_message_bytes: 1_000, segment_bytes: 2_000, ..config() }, |log| {
         let good = plain_batch(2, 0, b"v");
         assert!(matches!(assert_rejected(log, good.slice(..good.len() - 1)), AppendError::Corrupt(_)));
         assert!(matches!(assert_rejected(log, patched(&good, |bytes| bytes[65] ^= 1)), AppendError::Corrupt(_)));
@@ -120,7 +120,7 @@ fn invalid_producer_batches_are_rejected() {
 
 #[test]
 fn coordinator_batch_is_limited_only_by_segment_bytes() {
-    log_with(LogConfig { max_message_bytes: 100, segment_bytes: 2_000, ..config() }, |log| {
+    with_log(LogConfig { max_message_bytes: 100, segment_bytes: 2_000, ..config() }, |log| {
         let append_as_coordinator = |size| {
             let batch = plain_batch(1, 0, &vec![0; size]);
             log.append_as_leader(batch, 0, AppendOrigin::Coordinator, 1_000)
@@ -132,7 +132,7 @@ fn coordinator_batch_is_limited_only_by_segment_bytes() {
 
 #[test]
 fn undecodable_batch_from_an_earlier_release_does_not_fail_timestamp_lookup() {
-    log_with(config(), |log| {
+    with_log(config(), |log| {
         let mut builder = BatchBuilder::new(0).codec(Codec::Zstd, None);
         builder.append(500, None, Some(b"value"), &[]);
         // A batch that does not decompress, as stored by a writer that did not validate records.

@@ -36,7 +36,7 @@ fn fill(log: &PartitionLog, rng: &mut fastrand::Rng) {
 }
 
 /// Compares reads at random offsets and sizes. Returns how many were zero-copy.
-fn compare(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_right: bool) -> usize {
+fn compare_reads(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_valid: bool) -> usize {
     let (end, mut windows) = (log.log_end_offset(), 0);
     for _ in 0..2_000 {
         let (offset, max_bytes) = (rng.i64(0..=end), rng.usize(..400_000));
@@ -58,7 +58,7 @@ fn compare(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_right: bool) ->
         let (shorter, longer) = if read.len() < zero_copy.len() { (&read, &zero_copy) } else { (&zero_copy, &read) };
         assert!(longer.starts_with(shorter) && shorter.is_empty() == longer.is_empty(), "{context}");
         // With a wrong index, reads are still correct but may be shorter.
-        assert!(!is_index_right || shorter == longer, "{context}");
+        assert!(!is_index_valid || shorter == longer, "{context}");
         assert!(shorter != longer || read_hit_limit == hit_limit, "{context}");
     }
     windows
@@ -72,7 +72,7 @@ fn zero_copy_reads_match_ordinary_reads() {
     let (_dir, log) = open(path.path());
     fill(&log, &mut rng);
     assert!(log.segment_count() > 1);
-    let windows = compare(&log, &mut rng, true);
+    let windows = compare_reads(&log, &mut rng, true);
     assert!(windows > 500);
 }
 
@@ -209,14 +209,14 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
         drop((dir, log));
         let index = &test_support::log_fixture::files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
-        // Spare the last entry, because opening the log would detect its corruption.
+        // Leave the last entry intact, because opening the log would detect its corruption.
         for _ in 0..3 {
             let position = rng.usize(..content.len() / 8 - 1) * 8 + rng.usize(6..8);
             content[position] ^= rng.u8(1..);
         }
         fs::write(index, content).unwrap();
         let (_dir, log) = open(path.path());
-        compare(&log, &mut rng, false);
+        compare_reads(&log, &mut rng, false);
     }
 }
 

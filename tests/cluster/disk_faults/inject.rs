@@ -30,15 +30,15 @@ impl FaultInjector<'_> {
         };
         let data_dir = self.nodes.node(id).data_dir.clone();
         let backup = match step.fault {
-            Fault::RollBack { backup_state: node_state, .. } | Fault::Clone { backup_state: node_state, .. } => {
-                self.back_up(id, node_state).await
+            Fault::RollBack { backup_state, .. } | Fault::Clone { backup_state, .. } => {
+                self.back_up(id, backup_state).await
             }
             _ => PathBuf::new(),
         };
         if step.is_idle {
             self.workload.pause().await;
         }
-        self.run_up_to(1500).await;
+        self.run_for_random_time(1500).await;
         match &step.fault {
             Fault::RollBack { part, restore, outage, .. } => {
                 let roll_back = |_: &mut Self| files::restore(&part.path(&backup), &part.path(&data_dir), *restore);
@@ -52,7 +52,7 @@ impl FaultInjector<'_> {
             Fault::DamageLive { file, damage, shutdown } => {
                 let version = files::format_version(&data_dir);
                 self.damage(id, file, *damage);
-                self.run_up_to(2000).await;
+                self.run_for_random_time(2000).await;
                 self.with_outage(Outage::Victim(*shutdown), id, |_| {}).await;
                 self.undo_newer_format(id, version).await;
             }
@@ -62,13 +62,13 @@ impl FaultInjector<'_> {
             }
             Fault::SlowDisk { delay_ms } => {
                 let _slow = self.delay_fsync(id, *delay_ms);
-                self.run_up_to(4000).await;
+                self.run_for_random_time(4000).await;
                 self.workload.await_progress(self.nodes).await;
             }
             Fault::SlowDisks { delay_ms } => self.fail_over_on_slow_disks(id, *delay_ms).await,
             Fault::HungDisk { is_killed } => self.hang_disk(id, *is_killed).await,
             Fault::PowerCut { all_nodes } => self.cut_power(id, *all_nodes).await,
-            Fault::Clone { list, .. } => restore_drill::run_clone(self.nodes, id, &backup, *list).await,
+            Fault::Clone { voters: list, .. } => restore_drill::run_clone(self.nodes, id, &backup, *list).await,
             Fault::RestartAll { shutdown } => self.with_outage(Outage::All(*shutdown), id, |_| {}).await,
             Fault::Idle { duration_ms } => {
                 self.workload.pause().await;
@@ -79,28 +79,28 @@ impl FaultInjector<'_> {
         }
     }
 
-    async fn run_up_to(&mut self, max_ms: u64) {
+    async fn run_for_random_time(&mut self, max_ms: u64) {
         self.nodes.run_for(Duration::from_millis(self.rng.u64(0..=max_ms))).await;
     }
 
     /// Copies a node's directory, and returns once the cluster has acknowledged writes that the copy lacks.
-    async fn back_up(&mut self, id: i32, node_state: BackupState) -> PathBuf {
+    async fn back_up(&mut self, id: i32, backup_state: BackupState) -> PathBuf {
         let backup = self.nodes.root().join("backup");
         files::remove(&backup);
         let node = self.nodes.node(id);
-        match node_state {
+        match backup_state {
             BackupState::Stopped => node.stop(),
             BackupState::Paused => node.signal(Signal::STOP),
             BackupState::Running => {}
         }
         files::copy(&node.data_dir, &backup);
         node.annotate_log("the directory is copied");
-        match node_state {
+        match backup_state {
             BackupState::Stopped => node.start(),
             BackupState::Paused => node.signal(Signal::CONT),
             BackupState::Running => {}
         }
-        self.nodes.until_healthy().await;
+        self.nodes.wait_until_healthy().await;
         self.workload.await_progress(self.nodes).await;
         backup
     }
@@ -116,22 +116,22 @@ impl FaultInjector<'_> {
             // The exit status does not matter: a node with damaged files may fail to shut down cleanly.
             self.nodes.node(*id).signal(if matches!(shutdown, Shutdown::Stop) { Signal::TERM } else { Signal::KILL });
             self.nodes.node(*id).wait();
-            self.maybe_run_up_to(1000).await;
+            self.maybe_run_for_random_time(1000).await;
         }
         change(self);
-        let ended = ids.clone();
+        let stop_order = ids.clone();
         self.rng.shuffle(&mut ids);
-        eprintln!("    the victim is node {victim}; ended {ended:?}, starting {ids:?}");
+        eprintln!("    the victim is node {victim}; ended {stop_order:?}, starting {ids:?}");
         for id in ids {
             self.nodes.node(id).start();
-            self.maybe_run_up_to(2500).await;
+            self.maybe_run_for_random_time(2500).await;
         }
     }
 
     /// Races need events in quick succession as well as far apart.
-    async fn maybe_run_up_to(&mut self, max_ms: u64) {
+    async fn maybe_run_for_random_time(&mut self, max_ms: u64) {
         if self.rng.bool() {
-            self.run_up_to(max_ms).await;
+            self.run_for_random_time(max_ms).await;
         }
     }
 
@@ -142,7 +142,7 @@ impl FaultInjector<'_> {
         node.annotate_log(&description);
     }
 
-    /// The one refusal that needs an operator: a format file that names a newer version looks like a downgrade.
+    /// The only startup failure that needs an operator: a format file that names a newer version looks like a downgrade.
     async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;
@@ -152,7 +152,7 @@ impl FaultInjector<'_> {
             let has_rejected = async |nodes: &Supervisor| {
                 nodes.nodes[&id].log().contains(&rejection).then_some(()).ok_or("its log has no refusal".to_owned())
             };
-            self.nodes.until("the node refuses a newer format", has_rejected).await;
+            self.nodes.wait_until("the node refuses a newer format", has_rejected).await;
             files::set_format_version(&self.nodes.node(id).data_dir, original);
         }
     }

@@ -24,24 +24,24 @@ use tokio::task::JoinSet;
 
 use self::inject::FaultInjector;
 use self::plan::Step;
-use crate::workload::{self, IDLE_TOPIC, Workload, changes};
+use crate::workload::{self, IDLE_TOPIC, Workload, metadata_changes};
 
 const FIRST_SEED: u64 = 1;
 const STEPS_PER_SEED: u64 = 6;
-/// The ordinary run starts no further fault after this.
-const SHORT_RUN: Duration = Duration::from_secs(60);
+/// The default run starts no further fault after this time.
+const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(60);
 /// Every seed that is a multiple of this begins with a metadata snapshot, which takes too long for each cluster.
-const SNAPSHOT_SEEDS: u64 = 8;
+const SNAPSHOT_SEED_INTERVAL: u64 = 8;
 /// A node takes a snapshot after 10,000 entries.
 const SNAPSHOT_CHANGES: u64 = 10_240;
 const SNAPSHOT_CLIENTS: u64 = 32;
 /// The scrubber finds damage that no client reads. By default it would take at least 10 s for that.
-const SCRUBBER: &[&str] = &["ottla.log.scrub.interval.ms=2000"];
+const SCRUBBER_SETTINGS: &[&str] = &["ottla.log.scrub.interval.ms=2000"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_heals_from_disk_and_operator_faults() {
     let (seed, cycles) = (env_number("OTTLA_SEED"), env_number("OTTLA_CYCLES"));
-    let deadline = (seed.is_none() && cycles.is_none()).then(|| Instant::now() + SHORT_RUN);
+    let deadline = (seed.is_none() && cycles.is_none()).then(|| Instant::now() + DEFAULT_RUN_DURATION);
     let seeds = if deadline.is_some() { usize::MAX } else { cycles.unwrap_or(1).div_ceil(STEPS_PER_SEED) as usize };
     let has_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
     for seed in (seed.unwrap_or(FIRST_SEED)..).take(seeds).take_while(|_| has_time()) {
@@ -52,17 +52,17 @@ async fn the_cluster_heals_from_disk_and_operator_faults() {
 
 async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
     let mut rng = Rng::with_seed(seed);
-    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[&workload::SETTINGS[..], SCRUBBER].concat());
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[&workload::SETTINGS[..], SCRUBBER_SETTINGS].concat());
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, rng.fork()).await;
-    if seed.is_multiple_of(SNAPSHOT_SEEDS) {
+    if seed.is_multiple_of(SNAPSHOT_SEED_INTERVAL) {
         workload.pause().await;
         fill_metadata_log(&nodes).await;
     }
-    let only = env_number("OTTLA_STEP");
+    let only_step = env_number("OTTLA_STEP");
     for index in (0..STEPS_PER_SEED).take_while(|_| has_time()) {
         let (step, rng) = (Step::draw(seed * STEPS_PER_SEED + index, &mut rng), rng.fork());
-        if only.is_some_and(|only| only != index) {
+        if only_step.is_some_and(|only_step| only_step != index) {
             continue;
         }
         eprintln!("  step {index}: {step:?}");
@@ -83,7 +83,7 @@ async fn fill_metadata_log(nodes: &Supervisor) {
         clients.spawn(async move {
             for change in (client..SNAPSHOT_CHANGES).step_by(SNAPSHOT_CLIENTS as usize) {
                 assert_eq!(
-                    changes::set_retention_bytes(&address, IDLE_TOPIC, (1 << 30) + change).await,
+                    metadata_changes::set_retention_bytes(&address, IDLE_TOPIC, (1 << 30) + change).await,
                     Ok(ErrorCode::NONE)
                 );
             }

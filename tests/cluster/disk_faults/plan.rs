@@ -42,7 +42,7 @@ pub(super) enum Fault {
     /// The victim's machine loses power, or every machine does and the victim returns last.
     PowerCut { all_nodes: bool },
     /// Starts a copy of the victim's directory on other addresses.
-    Clone { backup_state: BackupState, list: VoterList },
+    Clone { backup_state: BackupState, voters: VoterList },
     /// Stops all nodes, and starts them in any order.
     RestartAll { shutdown: Shutdown },
     /// No client writes for this long, and then the victim is killed.
@@ -76,7 +76,7 @@ pub(super) enum RestoreMode {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Outage {
     Victim(Shutdown),
-    /// The nodes end in any order, and start again in any order.
+    /// The nodes shut down in any order, and start again in any order.
     All(Shutdown),
 }
 
@@ -113,7 +113,7 @@ pub(super) enum VoterList {
 }
 
 impl Step {
-    /// Draws the step with this running number.
+    /// Randomly chooses the step with this sequence number.
     pub(super) fn draw(number: u64, rng: &mut Rng) -> Step {
         let victim = if rng.u8(0..3) == 0 { Victim::Controller } else { Victim::Node(rng.i32(1..=3)) };
         Step { fault: Fault::draw(number % FAULT_KINDS, rng), victim, is_idle: rng.u8(0..3) == 0 }
@@ -148,8 +148,8 @@ impl Fault {
             9 => Fault::PowerCut { all_nodes: rng.bool() },
             10 => Fault::RollBack { part: DataDirPart::Partition(partition), backup_state, restore, outage },
             11 => {
-                let list = pick(rng, [VoterList::OnlyItself, VoterList::ThreeNewAddresses, VoterList::Production]);
-                Fault::Clone { backup_state, list }
+                let voters = pick(rng, [VoterList::OnlyItself, VoterList::ThreeNewAddresses, VoterList::Production]);
+                Fault::Clone { backup_state, voters }
             }
             12 => Fault::Wipe { part: DataDirPart::Everything, outage },
             13 => Fault::RollBack { part: DataDirPart::MetadataLog, backup_state, restore, outage },

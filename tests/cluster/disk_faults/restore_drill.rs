@@ -7,14 +7,14 @@ use test_support::supervisor::Supervisor;
 
 use super::files;
 use super::plan::VoterList;
-use crate::workload::{BUSY_TOPIC, SETTINGS, changes, image};
+use crate::workload::{BUSY_TOPIC, SETTINGS, metadata_changes, metadata_image};
 
 /// Longer than a session timeout, after which a clone could take the place of a node.
 const DRILL_DURATION: Duration = Duration::from_secs(4);
 const DRILL_TOPIC: &str = "made-in-the-drill";
 
 /// Runs the clone and changes topics on it. The original cluster must be unaffected, whether the clone serves or
-/// refuses.
+/// fails to start.
 pub(super) async fn run_clone(production: &mut Supervisor, id: i32, backup: &Path, voters: VoterList) {
     let original = production.node(id);
     let mut drill = Supervisor::new(3, &original.program, &SETTINGS);
@@ -31,8 +31,8 @@ pub(super) async fn run_clone(production: &mut Supervisor, id: i32, backup: &Pat
     let (address, host) = (clone.client_address(), clone.host.clone());
     let operator = tokio::spawn(async move {
         loop {
-            let _ = changes::create_topic(&address, DRILL_TOPIC).await;
-            let _ = changes::delete_topic(&address, BUSY_TOPIC).await;
+            let _ = metadata_changes::create_topic(&address, DRILL_TOPIC).await;
+            let _ = metadata_changes::delete_topic(&address, BUSY_TOPIC).await;
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     });
@@ -48,7 +48,8 @@ pub(super) async fn run_clone(production: &mut Supervisor, id: i32, backup: &Pat
 
 async fn assert_untouched(production: &mut Supervisor, clone_host: &str) {
     for address in production.client_addresses() {
-        let metadata = production.until("production responds", async |_| image::metadata(&address).await).await;
+        let metadata =
+            production.wait_until("production responds", async |_| metadata_image::metadata(&address).await).await;
         let has_topic = |name| metadata.topics.iter().any(|topic| topic.name.as_deref() == Some(name));
         assert!(metadata.brokers.iter().all(|broker| broker.host != clone_host), "the clone has joined production");
         assert!(has_topic(BUSY_TOPIC) && !has_topic(DRILL_TOPIC), "a change on the clone has reached production");

@@ -3,8 +3,8 @@
 //! The load consists of idempotent acks=all producers on a busy topic and a mostly idle topic, and a stream of
 //! metadata changes.
 
-pub(crate) mod changes;
-pub(crate) mod image;
+pub(crate) mod metadata_changes;
+pub(crate) mod metadata_image;
 pub(crate) mod segments;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ use test_support::supervisor::Supervisor;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
-use self::changes::Ledger;
+use self::metadata_changes::Ledger;
 use crate::load::Load;
 use crate::log_checks::check_contents;
 use crate::test_cluster::create_topic;
@@ -53,7 +53,7 @@ pub(crate) struct Workload {
 impl Workload {
     /// Starts the clients on a new cluster.
     pub(crate) async fn start(nodes: &mut Supervisor, mut rng: Rng) -> Workload {
-        nodes.until_healthy().await;
+        nodes.wait_until_healthy().await;
         let cluster = nodes.client().await;
         for topic in [BUSY_TOPIC, IDLE_TOPIC] {
             create_topic(&cluster, topic, PARTITIONS, 3).await;
@@ -61,17 +61,21 @@ impl Workload {
         let address = nodes.node(1).client_address();
         // These names hash to different partitions, so each partition of the offsets topic has a segment.
         for group in ["a", "b", "c"] {
-            let commit = async |_: &Supervisor| match changes::commit_offset(&address, group).await? {
+            let commit = async |_: &Supervisor| match metadata_changes::commit_offset(&address, group).await? {
                 ErrorCode::NONE => Ok(()),
                 error => Err(error.to_string()),
             };
-            nodes.until("an offset is committed", commit).await;
+            nodes.wait_until("an offset is committed", commit).await;
         }
         let ledger = Arc::<Mutex<Ledger>>::default();
         let mut workload = Workload {
             busy: Load::start_paced(&cluster, BUSY_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
             idle: Load::start_paced(&cluster, IDLE_TOPIC, PARTITIONS, BATCH_INTERVAL).await,
-            metadata_task: tokio::spawn(changes::run(nodes.client_addresses(), Arc::clone(&ledger), rng.fork())),
+            metadata_task: tokio::spawn(metadata_changes::run(
+                nodes.client_addresses(),
+                Arc::clone(&ledger),
+                rng.fork(),
+            )),
             ledger,
             rng,
         };
@@ -103,7 +107,7 @@ impl Workload {
                 false => Err("no metadata change is acknowledged".to_owned()),
             }
         };
-        nodes.until("writes are acknowledged", check).await;
+        nodes.wait_until("writes are acknowledged", check).await;
         self.idle.set_paused(true);
     }
 
@@ -111,14 +115,14 @@ impl Workload {
     ///
     /// Healing must not depend on new writes, so this neither resumes the clients nor pauses them before the ISRs are full.
     pub(crate) async fn verify(&mut self, nodes: &mut Supervisor) {
-        nodes.until_healthy().await;
+        nodes.wait_until_healthy().await;
         self.pause().await;
         let has_converged = async |nodes: &Supervisor| {
             self.check_replicas(nodes)?;
             nodes.check_health().await?;
-            image::check(nodes, &*self.ledger.lock().await).await
+            metadata_image::check(nodes, &*self.ledger.lock().await).await
         };
-        nodes.until("replicas and images converge", has_converged).await;
+        nodes.wait_until("replicas and images converge", has_converged).await;
         for (topic, load) in [(BUSY_TOPIC, &self.busy), (IDLE_TOPIC, &self.idle)] {
             for (partition, acknowledged) in (0..).zip(load.acknowledged()) {
                 let topic_partition = TopicPartition::new(topic, partition);
@@ -127,7 +131,7 @@ impl Workload {
                     let checked = check_records(&nodes.client().await, &topic_partition, acknowledged, &seeks).await;
                     checked.map_err(|error| format!("{topic_partition}: {error}"))
                 };
-                nodes.until("all records are readable", check).await;
+                nodes.wait_until("all records are readable", check).await;
             }
         }
     }
@@ -144,9 +148,9 @@ impl Workload {
     }
 
     fn check_replicas(&self, nodes: &Supervisor) -> Result<(), String> {
-        let of_topic = |topic| (0..PARTITIONS).map(move |partition| format!("{topic}-{partition}"));
+        let partition_names = |topic| (0..PARTITIONS).map(move |partition| format!("{topic}-{partition}"));
         let partitions: BTreeSet<String> =
-            [BUSY_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC].into_iter().flat_map(of_topic).collect();
+            [BUSY_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC].into_iter().flat_map(partition_names).collect();
         segments::check(nodes, &partitions)
     }
 }

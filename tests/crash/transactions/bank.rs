@@ -28,7 +28,7 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    fn text(&self) -> String {
+    fn encode(&self) -> String {
         format!("{}/{}/{}", self.transfer, self.account, self.balance)
     }
 
@@ -55,24 +55,24 @@ impl Balances {
         let mut state = Balances { balances: vec![INITIAL_BALANCE; ACCOUNTS as usize], transfers: 0 };
         let mut transfers: BTreeMap<u64, Vec<Statement>> = BTreeMap::new();
         statements.iter().for_each(|statement| transfers.entry(statement.transfer).or_default().push(*statement));
-        for (transfer, both) in transfers {
-            let accounts_differ = both.len() == 2 && both[0].account != both[1].account;
+        for (transfer, entries) in transfers {
+            let accounts_differ = entries.len() == 2 && entries[0].account != entries[1].account;
             if transfer != state.transfers + 1 || !accounts_differ {
-                return Err(format!("after transfer {} comes {both:?}", state.transfers));
+                return Err(format!("after transfer {} comes {entries:?}", state.transfers));
             }
-            for Statement { account, balance, .. } in &both {
+            for Statement { account, balance, .. } in &entries {
                 state.balances[*account as usize] = *balance;
             }
             state.transfers = transfer;
             let sum: i64 = state.balances.iter().sum();
             if sum != INITIAL_BALANCE * i64::from(ACCOUNTS) {
-                return Err(format!("{sum} in all after {both:?}"));
+                return Err(format!("{sum} in all after {entries:?}"));
             }
         }
         Ok(state)
     }
 
-    fn next(&self, random: &mut fastrand::Rng) -> [Statement; 2] {
+    fn random_transfer(&self, random: &mut fastrand::Rng) -> [Statement; 2] {
         let from = random.i32(0..ACCOUNTS);
         let to = (from + random.i32(1..ACCOUNTS)) % ACCOUNTS;
         let amount = random.i64(0..40);
@@ -105,7 +105,7 @@ pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) 
             state.transfers
         );
         while !context.is_stopped() {
-            let (next, retries, ending) = (state.next(&mut random), random.u32(..4) > 0, random.u32(..8));
+            let (next, retries, ending) = (state.random_transfer(&mut random), random.u32(..4) > 0, random.u32(..8));
             producer.retries = retries;
             match transact(&mut producer, &next, ending).await {
                 Ok(true) => state.apply(&next),
@@ -127,7 +127,7 @@ pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) 
 async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: u32) -> Result<bool, StopReason> {
     for statement in statements {
         let partition: PartitionKey = (BANK_TOPIC, statement.account % PARTITIONS);
-        producer.write(&BTreeMap::from([(partition, vec![statement.text()])])).await?;
+        producer.write(&BTreeMap::from([(partition, vec![statement.encode()])])).await?;
     }
     if ending > 0 {
         producer.end(ending > 1).await?;
@@ -169,7 +169,7 @@ mod tests {
         let good = [statement(1, 0, 90), statement(2, 2, 105), statement(1, 1, 110), statement(2, 0, 85)];
         let state = Balances::replay(&good).unwrap();
         assert_eq!((state.balances, state.transfers), (vec![85, 110, 105, 100, 100], 2));
-        assert_eq!(Statement::parse(&good[1].text()), Some(good[1]));
+        assert_eq!(Statement::parse(&good[1].encode()), Some(good[1]));
         let without =
             |at: usize| good.iter().enumerate().filter(|(i, _)| *i != at).map(|(_, s)| *s).collect::<Vec<_>>();
         (0..4).for_each(|at| assert!(Balances::replay(&without(at)).is_err(), "without {at}"));

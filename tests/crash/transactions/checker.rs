@@ -72,7 +72,7 @@ pub(crate) fn check(history: &History, contents: &BTreeMap<PartitionKey, FinalLo
 fn successors(history: &History) -> BTreeMap<usize, usize> {
     let (mut last, mut successors) = (BTreeMap::new(), BTreeMap::new());
     for (number, instance) in history.instances.iter().enumerate() {
-        if let Some(before) = last.insert(&instance.name, number) {
+        if let Some(before) = last.insert(&instance.transactional_id, number) {
             successors.insert(before, number);
         }
     }
@@ -140,24 +140,24 @@ impl Checker<'_> {
     /// Checks that a transaction is atomic and that its visibility matches its outcome.
     fn check_outcome(&mut self, number: usize, visible: &BTreeSet<RecordId>) {
         let transaction = &self.history.transactions[number];
-        let (mut shown, mut missing) = (Vec::new(), Vec::new());
+        let (mut visible_writes, mut missing) = (Vec::new(), Vec::new());
         for (write, sent) in transaction.writes.iter().enumerate() {
             let value = RecordId { transaction: number, write };
             match visible.contains(&value) {
-                true => shown.push((value, sent.partition)),
+                true => visible_writes.push((value, sent.partition)),
                 // An unacknowledged write may never have reached the log.
                 false if sent.responded_at.is_some() => missing.push((value, sent.partition)),
                 false => {}
             }
         }
-        let anomaly = match self.commit_of(transaction) {
+        let anomaly = match self.requested_commit(transaction) {
             Some(end) if end.responded_at.is_some() => (!missing.is_empty()).then_some(Anomaly::LostWrite),
-            Some(_) => (!missing.is_empty() && !shown.is_empty()).then_some(Anomaly::TornTransaction),
-            None => (!shown.is_empty()).then_some(Anomaly::AbortedRead),
+            Some(_) => (!missing.is_empty() && !visible_writes.is_empty()).then_some(Anomaly::TornTransaction),
+            None => (!visible_writes.is_empty()).then_some(Anomaly::AbortedRead),
         };
         if let Some(anomaly) = anomaly {
             let end = transaction.end;
-            self.report(anomaly, format!("transaction {number}, {end:?}: visible {shown:?}, not {missing:?}"));
+            self.report(anomaly, format!("transaction {number}, {end:?}: visible {visible_writes:?}, not {missing:?}"));
         }
     }
 
@@ -184,7 +184,7 @@ impl Checker<'_> {
     }
 
     /// Returns the transaction's commit, if it was requested before the producer was fenced.
-    fn commit_of(&self, transaction: &Transaction) -> Option<EndTxn> {
+    fn requested_commit(&self, transaction: &Transaction) -> Option<EndTxn> {
         let since = self.fenced_since(transaction);
         transaction.end.filter(|end| end.committed && since.is_none_or(|since| end.requested_at < since))
     }
@@ -219,7 +219,7 @@ impl Checker<'_> {
             .collect();
         values.sort();
         for (instance, value, partition, offset) in values {
-            let name = self.history.instances[instance].name.as_str();
+            let name = self.history.instances[instance].transactional_id.as_str();
             if let Some((previous_instance, before, at)) = last.insert((name, partition), (instance, value, offset))
                 && at > offset
             {
@@ -247,7 +247,7 @@ impl Checker<'_> {
                 );
             }
             let transaction = &self.history.transactions[value.transaction];
-            match self.commit_of(transaction) {
+            match self.requested_commit(transaction) {
                 None => self.report(Anomaly::AbortedRead, format!("{read:?} of {transaction:?}")),
                 Some(end) if read.at < end.requested_at => {
                     self.report(Anomaly::EarlyRead, format!("{read:?} before {end:?}"))

@@ -16,7 +16,7 @@ pub(crate) struct RecordId {
 
 impl RecordId {
     /// Encodes the identifier and a payload as a record value.
-    pub(crate) fn text(self, payload: &str) -> String {
+    pub(crate) fn encode(self, payload: &str) -> String {
         format!("{}.{}:{payload}", self.transaction, self.write)
     }
 
@@ -32,7 +32,7 @@ impl RecordId {
 #[derive(Clone, Debug)]
 pub(crate) struct ProducerInstance {
     /// The transactional ID. Only the latest instance with this ID may write.
-    pub(crate) name: String,
+    pub(crate) transactional_id: String,
     pub(crate) requested_at: Time,
     pub(crate) responded_at: Option<Time>,
 }
@@ -103,9 +103,13 @@ impl History {
         self.clock
     }
 
-    pub(crate) fn record_init_request(&mut self, name: &str) -> usize {
+    pub(crate) fn record_init_request(&mut self, transactional_id: &str) -> usize {
         let requested_at = self.tick();
-        self.instances.push(ProducerInstance { name: name.to_owned(), requested_at, responded_at: None });
+        self.instances.push(ProducerInstance {
+            transactional_id: transactional_id.to_owned(),
+            requested_at,
+            responded_at: None,
+        });
         self.instances.len() - 1
     }
 
@@ -162,7 +166,7 @@ mod tests {
     #[test]
     fn record_id_round_trips_through_text() {
         let value = RecordId { transaction: 12, write: 3 };
-        assert_eq!(RecordId::parse(&value.text("a:b.c")), Some((value, "a:b.c")));
+        assert_eq!(RecordId::parse(&value.encode("a:b.c")), Some((value, "a:b.c")));
         for malformed in ["", "1.2", "1:2", "a.1:", "1.:x"] {
             assert_eq!(RecordId::parse(malformed), None, "{malformed}");
         }

@@ -33,14 +33,14 @@ enum Ending {
 }
 
 /// The planned writes and ending of a transaction.
-struct Plan {
+struct TransactionPlan {
     writes: Vec<BTreeMap<PartitionKey, Vec<String>>>,
     ending: Ending,
     retries: bool,
 }
 
-impl Plan {
-    fn draw(random: &mut fastrand::Rng) -> Plan {
+impl TransactionPlan {
+    fn draw(random: &mut fastrand::Rng) -> TransactionPlan {
         let requests = random.u32(1..=REQUESTS_MAX);
         let writes = (0..requests).map(|_| random_writes(random)).collect();
         let ending = match random.u32(..20) {
@@ -51,7 +51,7 @@ impl Plan {
             17 => Ending::ZombieCommit,
             _ => Ending::ConcurrentCommit,
         };
-        Plan { writes, ending, retries: random.u32(..4) > 0 }
+        TransactionPlan { writes, ending, retries: random.u32(..4) > 0 }
     }
 }
 
@@ -72,7 +72,7 @@ pub(crate) async fn append(context: ClientContext, transactional_id: String, mut
     'instances: while !context.is_stopped() {
         let mut producer = Producer::init(context.with_own_connections().await, &config).await;
         while !context.is_stopped() {
-            let plan = Plan::draw(&mut random);
+            let plan = TransactionPlan::draw(&mut random);
             match transact(&mut producer, &plan).await {
                 Ok(()) => {}
                 Err(StopReason::GaveUp) => continue 'instances,
@@ -91,7 +91,7 @@ pub(crate) async fn append(context: ClientContext, transactional_id: String, mut
     }
 }
 
-async fn transact(producer: &mut Producer, plan: &Plan) -> Result<(), StopReason> {
+async fn transact(producer: &mut Producer, plan: &TransactionPlan) -> Result<(), StopReason> {
     producer.retries = plan.retries;
     for writes in &plan.writes {
         producer.write(writes).await?;
@@ -114,8 +114,8 @@ async fn replace_with_zombie(
     let init = Producer::init(context.with_own_connections().await, config);
     if ending == Ending::ConcurrentCommit {
         let (producer, ended) = tokio::join!(init, zombie.end(true));
-        if let Err(stopped) = ended {
-            assert!(is_fenced(stopped), "{}: {stopped:?}", config.transactional_id);
+        if let Err(stop_reason) = ended {
+            assert!(is_fenced(stop_reason), "{}: {stop_reason:?}", config.transactional_id);
         }
         return producer;
     }
@@ -129,9 +129,9 @@ async fn replace_with_zombie(
     producer
 }
 
-fn is_fenced(stopped: StopReason) -> bool {
+fn is_fenced(stop_reason: StopReason) -> bool {
     matches!(
-        stopped,
+        stop_reason,
         StopReason::Rejected(
             _,
             // With the new protocol, the stale epoch looks like a retried EndTxn of the aborted transaction, which

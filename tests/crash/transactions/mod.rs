@@ -54,10 +54,10 @@ fn exactly_once_holds_when_killed_in_every_transaction_phase() {
 fn run_seed(seed: u64) -> RunStats {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build().unwrap();
     runtime.block_on(async {
-        let mut world = seed_run::SeedRun::new(seed).await;
+        let mut run = seed_run::SeedRun::new(seed).await;
         for _ in 0..KILLS_PER_SEED {
-            world.cycle().await;
+            run.cycle().await;
         }
-        world.finish().await
+        run.finish().await
     })
 }

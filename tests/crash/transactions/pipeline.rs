@@ -59,8 +59,8 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
         consumer.assign_at(BTreeMap::from([(TopicPartition::new(INPUT_TOPIC, 0), position)]), None);
         loop {
             let was_input_finished = input_finished.load(Ordering::Acquire);
-            let step = poll_numbers(&mut consumer, random.u32(1..=RECORDS_PER_TRANSACTION_MAX)).await;
-            let Some(&(last, _)) = step.last() else {
+            let inputs = poll_numbers(&mut consumer, random.u32(1..=RECORDS_PER_TRANSACTION_MAX)).await;
+            let Some(&(last, _)) = inputs.last() else {
                 if was_input_finished
                     && latest_offset(&context, (INPUT_TOPIC, 0), Isolation::ReadCommitted).await == Some(position)
                 {
@@ -69,7 +69,7 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
                 continue;
             };
             producer.retries = random.u32(..4) > 0;
-            match transact(&mut producer, &step, last + 1, &mut random).await {
+            match transact(&mut producer, &inputs, last + 1, &mut random).await {
                 Ok(true) => (position, committed) = (last + 1, last + 1),
                 // Nothing is known to be committed; the next instance resumes from the committed offset.
                 Ok(false) | Err(StopReason::GaveUp) => break,
@@ -80,12 +80,12 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
 }
 
 async fn poll_numbers(consumer: &mut Consumer, count_max: u32) -> Vec<(i64, u64)> {
-    let mut taken = Vec::new();
+    let mut inputs = Vec::new();
     for _ in 0..count_max {
         let Some(record) = poll_with_retries(consumer, Duration::from_millis(15)).await else { break };
-        taken.push((record.offset, number(record.value.as_deref())));
+        inputs.push((record.offset, number(record.value.as_deref())));
     }
-    taken
+    inputs
 }
 
 fn number(value: Option<&[u8]>) -> u64 {
@@ -96,12 +96,12 @@ fn number(value: Option<&[u8]>) -> u64 {
 /// Runs one transaction and returns whether it committed.
 async fn transact(
     producer: &mut Producer,
-    step: &[(i64, u64)],
+    inputs: &[(i64, u64)],
     next_offset: i64,
     random: &mut fastrand::Rng,
 ) -> Result<bool, StopReason> {
     let mut outputs: BTreeMap<PartitionKey, Vec<String>> = BTreeMap::new();
-    for (_, number) in step {
+    for (_, number) in inputs {
         let partition = (*number % OUTPUT_PARTITIONS as u64) as i32;
         outputs.entry((OUTPUT_TOPIC, partition)).or_default().push(number.to_string());
     }

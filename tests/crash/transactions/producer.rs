@@ -93,7 +93,7 @@ impl Producer {
         };
         let phase = Phase::Initialising;
         let response = producer.send_with_retries(&request, 4, phase, |response| response.error_code).await;
-        let response = response.unwrap_or_else(|stopped| panic!("{id} is not initialised: {stopped:?}"));
+        let response = response.unwrap_or_else(|stop_reason| panic!("{id} is not initialised: {stop_reason:?}"));
         (producer.producer_id, producer.epoch) = (response.producer_id, response.producer_epoch);
         producer.context.with_history(|history| history.record_init_response(instance));
         producer.context.signal_phase(Phase::Initialised);
@@ -124,13 +124,16 @@ impl Producer {
             let request = produce_request(&self.config.transactional_id, &pending);
             let version = if self.is_v2() { 12 } else { 11 };
             let response = self.send_with_retries(&request, version, Phase::Appending, |_| ErrorCode::NONE).await?;
-            for (name, found) in response
-                .responses
-                .iter()
-                .flat_map(|topic| topic.partition_responses.iter().map(move |found| (topic.name.as_str(), found)))
-            {
-                match found.error_code {
-                    ErrorCode::NONE => self.record_ack(&mut pending, name, found.index, found.base_offset),
+            for (name, partition_response) in response.responses.iter().flat_map(|topic| {
+                topic
+                    .partition_responses
+                    .iter()
+                    .map(move |partition_response| (topic.name.as_str(), partition_response))
+            }) {
+                match partition_response.error_code {
+                    ErrorCode::NONE => {
+                        self.record_ack(&mut pending, name, partition_response.index, partition_response.base_offset)
+                    }
                     code if is_retriable(code) => {}
                     code => return Err(StopReason::Rejected(ProduceRequest::NAME, code)),
                 }
@@ -147,7 +150,7 @@ impl Producer {
             .context
             .with_history(|history| payloads.iter().map(|_| history.record_write_request(transaction, key)).collect());
         for (value, payload) in values.iter().zip(payloads) {
-            builder.append(now_ms(), None, Some(value.text(payload).as_bytes()), &[]);
+            builder.append(now_ms(), None, Some(value.encode(payload).as_bytes()), &[]);
         }
         Batch { key, values, bytes: Bytes::from(builder.build()) }
     }

@@ -28,14 +28,14 @@ const READERS: u32 = 2;
 /// Timeout for a producer to reach the phase in which the broker is to be killed.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Exclusive upper bound on the file damages between a kill and a restart.
-const DAMAGES: u32 = 3;
+const DAMAGES_LIMIT: u32 = 3;
 const INTERNAL_PARTITIONS: [&str; 3] = ["__transaction_state-0", "__transaction_state-1", "__consumer_offsets-0"];
 
 fn all_partitions() -> Vec<PartitionKey> {
-    let of = |topic: &'static str, count: i32| (0..count).map(move |index| (topic, index));
-    of(LISTS_TOPIC, list_append::PARTITIONS)
-        .chain(of(BANK_TOPIC, bank::PARTITIONS))
-        .chain(of(OUTPUT_TOPIC, OUTPUT_PARTITIONS))
+    let topic_partitions = |topic: &'static str, count: i32| (0..count).map(move |index| (topic, index));
+    topic_partitions(LISTS_TOPIC, list_append::PARTITIONS)
+        .chain(topic_partitions(BANK_TOPIC, bank::PARTITIONS))
+        .chain(topic_partitions(OUTPUT_TOPIC, OUTPUT_PARTITIONS))
         .collect()
 }
 
@@ -79,17 +79,17 @@ impl SeedRun {
             let appending = list_append::append(context.clone(), format!("appender-{appender}"), random.fork());
             clients.spawn(appending);
         }
-        let other = async || context.with_own_connections().await;
-        clients.spawn(list_append::abandon(other().await, "abandoned".into(), random.fork()));
-        clients.spawn(bank::transfer(other().await, random.fork()));
-        clients.spawn(pipeline::copy(other().await, Arc::clone(&input_finished), random.fork()));
+        let new_context = async || context.with_own_connections().await;
+        clients.spawn(list_append::abandon(new_context().await, "abandoned".into(), random.fork()));
+        clients.spawn(bank::transfer(new_context().await, random.fork()));
+        clients.spawn(pipeline::copy(new_context().await, Arc::clone(&input_finished), random.fork()));
         for reader in 0..READERS {
-            let context = other().await;
+            let context = new_context().await;
             clients.spawn(async move { consume_committed(context, reader, &all_partitions()).await });
         }
-        let (prober, probe_random) = (other().await, random.fork());
+        let (prober, probe_random) = (new_context().await, random.fork());
         clients.spawn(async move { probe_last_stable_offsets(prober, &all_partitions(), probe_random).await });
-        let feeder = tokio::spawn(pipeline::feed(other().await, random.fork()));
+        let feeder = tokio::spawn(pipeline::feed(new_context().await, random.fork()));
         let (broker, stats, events) = (Some(broker), RunStats::default(), Vec::new());
         SeedRun { seed, random, broker, context, clients, feeder, input_finished, stats, events }
     }
@@ -122,7 +122,7 @@ impl SeedRun {
         let mut broker = self.broker.take().unwrap();
         broker.crash();
         assert_no_errors_logged(&broker.log());
-        for _ in 0..self.random.u32(..DAMAGES) {
+        for _ in 0..self.random.u32(..DAMAGES_LIMIT) {
             let damage = Damage::random(&mut self.random);
             let mut partitions: Vec<String> = INTERNAL_PARTITIONS.map(str::to_owned).into();
             partitions.extend(all_partitions().into_iter().map(|(topic, index)| format!("{topic}-{index}")));
@@ -168,13 +168,13 @@ impl SeedRun {
             let all = read(&self.context, key, Isolation::ReadUncommitted).await;
             let committed = read(&self.context, key, Isolation::ReadCommitted).await;
             self.stats.records += all.len() as u64;
-            let named = |found: &[(i64, String)]| {
+            let with_record_ids = |found: &[(i64, String)]| {
                 found.iter().map(|(offset, text)| (*offset, RecordId::parse(text).map(|(value, _)| value))).collect()
             };
             let payload =
                 |(_, text): &(i64, String)| RecordId::parse(text).map_or(String::new(), |(_, p)| p.to_owned());
             payloads.insert(key, committed.iter().map(payload).collect());
-            let (all, committed) = (named(&all), named(&committed));
+            let (all, committed) = (with_record_ids(&all), with_record_ids(&committed));
             contents.insert(key, FinalLog { committed, all, last_stable_offset, end_offset });
         }
         let violations = self.context.with_history(|history| {

@@ -52,9 +52,9 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     let denied = [(TOPIC, DENIED), (TOPIC, DENIED_MISSING), (GROUP, DENIED), (TRANSACTIONAL_ID, DENIED)];
     let all = AclCreation { principal: "User:*".into(), operation: ALL, ..acl(CLUSTER, CLUSTER_NAME) };
     let mut creations = vec![AclCreation { permission_type: ALLOW, ..all }];
-    creations.extend(denied.map(|(kind, name)| denial(kind, name, ALL)));
+    creations.extend(denied.map(|(kind, name)| deny_acl(kind, name, ALL)));
     // Create or Delete on the cluster would permit the operation on every topic, including denied ones.
-    creations.extend([CREATE, DELETE].map(|operation| denial(CLUSTER, CLUSTER_NAME, operation)));
+    creations.extend([CREATE, DELETE].map(|operation| deny_acl(CLUSTER, CLUSTER_NAME, operation)));
     apply_to_both(pair, &CreateAclsRequest { creations }, 3);
     await_acl_result(pair, ErrorCode::TOPIC_AUTHORIZATION_FAILED);
     records(pair);
@@ -75,7 +75,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     await_acl_result(pair, ErrorCode::NONE);
 }
 
-fn denial(resource_type: i8, name: &str, operation: i8) -> AclCreation {
+fn deny_acl(resource_type: i8, name: &str, operation: i8) -> AclCreation {
     AclCreation { principal: ANONYMOUS.into(), operation, permission_type: DENY, ..acl(resource_type, name) }
 }
 
@@ -89,9 +89,9 @@ fn apply_to_both<R: Request>(pair: &mut BrokerPair, request: &R, version: i16) {
 /// Waits until both brokers return `code` for the denied topic. Kafka's broker and controller apply ACLs
 /// independently.
 fn await_acl_result(pair: &mut BrokerPair, code: ErrorCode) {
-    let more = CreatePartitionsTopic { name: DENIED.into(), count: 2, assignments: None };
-    let grow = CreatePartitionsRequest { topics: vec![more], timeout_ms: 5000, validate_only: true };
-    let metadata_request = MetadataRequest { topics: Some(vec![named(DENIED)]), ..Default::default() };
+    let new_partitions = CreatePartitionsTopic { name: DENIED.into(), count: 2, assignments: None };
+    let grow = CreatePartitionsRequest { topics: vec![new_partitions], timeout_ms: 5000, validate_only: true };
+    let metadata_request = MetadataRequest { topics: Some(vec![metadata_topic(DENIED)]), ..Default::default() };
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -108,14 +108,16 @@ fn await_acl_result(pair: &mut BrokerPair, code: ErrorCode) {
     }
 }
 
-fn named(name: &str) -> MetadataRequestTopic {
+fn metadata_topic(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
 }
 
 fn records(pair: &mut BrokerPair) {
     let batch = batch::plain(1);
     for topic in TOPICS {
-        produce::every_version(pair, &format!("produce to {topic}"), |side| produce_to(side, topic, 0, &batch));
+        produce::compare_batch_versions(pair, &format!("produce to {topic}"), |side| {
+            produce_to(side, topic, 0, &batch)
+        });
         pair.compare_all_versions(&format!("fetch from {topic}"), |side| fetch::fetch(side, topic, 0, 0));
     }
     let list = |name: &str| {
@@ -148,14 +150,14 @@ fn records(pair: &mut BrokerPair) {
 fn metadata(pair: &mut BrokerPair) {
     for flag in [false, true] {
         pair.compare_all_versions(&format!("metadata by name, operations {flag}"), |_| MetadataRequest {
-            topics: Some(TOPICS.map(named).into()),
+            topics: Some(TOPICS.map(metadata_topic).into()),
             allow_auto_topic_creation: flag,
             include_cluster_authorized_operations: flag,
             include_topic_authorized_operations: flag,
         });
     }
     pair.compare_all_versions("metadata of all", |_| MetadataRequest { topics: None, ..Default::default() });
-    for version in 12..=pair.latest::<MetadataRequest>() {
+    for version in 12..=pair.latest_version::<MetadataRequest>() {
         pair.compare("metadata by id", version, |side| {
             let topic = |name: &str| MetadataRequestTopic { topic_id: side.topic_id(name), name: None };
             MetadataRequest { topics: Some(TOPICS.map(topic).into()), ..Default::default() }
@@ -176,9 +178,9 @@ fn topics(pair: &mut BrokerPair) {
         replication_factor: 1,
         ..Default::default()
     };
-    let more = |name: &str| CreatePartitionsTopic { name: name.into(), count: 2, assignments: None };
+    let new_partitions = |name: &str| CreatePartitionsTopic { name: name.into(), count: 2, assignments: None };
     pair.compare_all_versions("more partitions", |_| CreatePartitionsRequest {
-        topics: TOPICS.map(more).into(),
+        topics: TOPICS.map(new_partitions).into(),
         timeout_ms: 5000,
         validate_only: true,
     });
@@ -284,10 +286,10 @@ fn offsets(pair: &mut BrokerPair) {
                 topic_id: side.topic_id(topic),
                 partition_indexes: vec![0],
             };
-            let of_group =
+            let request_group =
                 OffsetFetchRequestGroup { group_id: group.into(), topics: Some(vec![newer]), ..Default::default() };
             let topics = Some(vec![older]);
-            OffsetFetchRequest { group_id: group.into(), topics, groups: vec![of_group], require_stable: false }
+            OffsetFetchRequest { group_id: group.into(), topics, groups: vec![request_group], require_stable: false }
         });
         let topics = vec![OffsetDeleteRequestTopic {
             name: topic.into(),
@@ -346,7 +348,8 @@ fn transactions(pair: &mut BrokerPair) {
 
 /// Denies describing the cluster and accessing its configs, while other operations stay allowed.
 fn cluster(pair: &mut BrokerPair) {
-    let denials = [DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS].map(|operation| denial(CLUSTER, CLUSTER_NAME, operation));
+    let denials =
+        [DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS].map(|operation| deny_acl(CLUSTER, CLUSTER_NAME, operation));
     apply_to_both(pair, &CreateAclsRequest { creations: denials.into() }, 3);
     pair.compare_all_versions("rules", |_| DescribeAclsRequest {
         resource_type_filter: ANY,

@@ -119,13 +119,14 @@ fn single_member_lifecycle(pair: &mut BrokerPair, version: i16) {
     }
     let describe = |pair: &mut BrokerPair, state: &str| {
         let label = format!("alone: described when {state}");
-        let version = version.min(pair.latest::<DescribeGroupsRequest>());
+        let version = version.min(pair.latest_version::<DescribeGroupsRequest>());
         pair.compare(&label, version, |_| DescribeGroupsRequest {
             groups: vec![group.clone()],
             include_authorized_operations: version % 2 == 1,
         });
     };
-    let clamp = |pair: &BrokerPair, latest: i16| version.min(latest).min(pair.latest::<SyncGroupRequest>().max(latest));
+    let clamp =
+        |pair: &BrokerPair, latest: i16| version.min(latest).min(pair.latest_version::<SyncGroupRequest>().max(latest));
     let (sync_version, heartbeat_version, leave_version) = (clamp(pair, 5), clamp(pair, 4), clamp(pair, 5));
     describe(pair, "it waits for a sync");
     pair.compare("alone: heartbeat before the sync", heartbeat_version, |side| {
@@ -186,7 +187,7 @@ fn static_member(pair: &mut BrokerPair) {
         group_instance_id: Some("instance".into()),
         ..join(side, group, member)
     };
-    let latest = pair.latest::<JoinGroupRequest>();
+    let latest = pair.latest_version::<JoinGroupRequest>();
     let both = pair.compare("static: join", latest, |side| static_join(side, ""));
     store_member_id(pair, "static.1", &both);
     pair.compare_latest("static: sync", |side| SyncGroupRequest {
@@ -287,7 +288,7 @@ fn two_members(pair: &mut BrokerPair) {
 }
 
 fn is_rebalancing(pair: &mut BrokerPair, group: &str) -> bool {
-    let both = [&mut pair.kafka, &mut pair.ottla].map(|side| {
+    let rebalancing = [&mut pair.kafka, &mut pair.ottla].map(|side| {
         let request = DescribeGroupsRequest { groups: vec![group.into()], ..Default::default() };
         side.send(0, 5, &request);
         match side.receive::<DescribeGroupsRequest>(0, 5) {
@@ -295,7 +296,7 @@ fn is_rebalancing(pair: &mut BrokerPair, group: &str) -> bool {
             other => panic!("{other:?}"),
         }
     });
-    both == [true, true]
+    rebalancing == [true, true]
 }
 
 fn member_errors(pair: &mut BrokerPair) {
@@ -324,10 +325,12 @@ fn member_errors(pair: &mut BrokerPair) {
 
 fn admin(pair: &mut BrokerPair) {
     for groups in [vec!["nobody.is.there"], vec![""], vec!["one.9", "nobody.is.there", "one.9"], vec![]] {
-        for flag in [false, true] {
-            pair.compare_all_versions(&format!("describe {groups:?}, operations {flag}"), |_| DescribeGroupsRequest {
-                groups: groups.iter().map(ToString::to_string).collect(),
-                include_authorized_operations: flag,
+        for include_operations in [false, true] {
+            pair.compare_all_versions(&format!("describe {groups:?}, operations {include_operations}"), |_| {
+                DescribeGroupsRequest {
+                    groups: groups.iter().map(ToString::to_string).collect(),
+                    include_authorized_operations: include_operations,
+                }
             });
         }
     }

@@ -200,9 +200,9 @@ fn log_dirs(pair: &mut BrokerPair) {
         assert_eq!(response.results.len(), 1, "one directory");
         side.set_name(LOG_DIR_ALIAS, &response.results[0].log_dir);
     }
-    let long = "l".repeat(249);
-    let fits = "l".repeat(213);
-    create_topic(pair, &fits, 1, &[]);
+    let too_long_name = "l".repeat(249);
+    let longest_name = "l".repeat(213);
+    create_topic(pair, &longest_name, 1, &[]);
     /// A directory, a path suffix and the partitions to move there.
     type Dir<'a> = (&'a str, &'a str, &'a [(&'a str, &'a [i32])]);
     let cases: &[(&str, &[Dir<'_>])] = &[
@@ -221,9 +221,9 @@ fn log_dirs(pair: &mut BrokerPair) {
         ("nowhere in the end", &[(LOG_DIR_ALIAS, "", &[("moved", &[0])]), ("/no", "", &[("moved", &[0])])]),
         ("one topic in two parts", &[(LOG_DIR_ALIAS, "", &[("moved", &[0]), ("moved", &[1])])]),
         ("one partition twice", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 0])])]),
-        ("a name that is too long", &[(LOG_DIR_ALIAS, "", &[(&long, &[0])])]),
-        ("a name that fits just", &[(LOG_DIR_ALIAS, "", &[(&fits, &[0])])]),
-        ("a name that would fit with a shorter index", &[(LOG_DIR_ALIAS, "", &[(&fits, &[10])])]),
+        ("a name that is too long", &[(LOG_DIR_ALIAS, "", &[(&too_long_name, &[0])])]),
+        ("a name that fits just", &[(LOG_DIR_ALIAS, "", &[(&longest_name, &[0])])]),
+        ("a name that would fit with a shorter index", &[(LOG_DIR_ALIAS, "", &[(&longest_name, &[10])])]),
         ("no partitions", &[(LOG_DIR_ALIAS, "", &[("moved", &[])])]),
         ("no topics", &[(LOG_DIR_ALIAS, "", &[])]),
         ("no directories", &[]),

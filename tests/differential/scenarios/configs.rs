@@ -96,32 +96,35 @@ const REJECTED_AT_RUNTIME: &[(&str, &str)] = &[
 ];
 
 fn incremental(pair: &mut BrokerPair) {
-    let on = |changed: &[Change<'_>]| vec![changes(TOPIC, "set", changed)];
+    let topic_changes = |changed: &[Change<'_>]| vec![changes(TOPIC, "set", changed)];
     let cases: Vec<(&str, Vec<AlterConfigsResource>)> = vec![
-        ("set", on(&[("retention.ms", SET, Some("5000000"))])),
-        ("set two", on(&[("retention.bytes", SET, Some("5000000")), ("segment.bytes", SET, Some("2000000"))])),
-        ("set one twice", on(&[("retention.ms", SET, Some("1")), ("retention.ms", SET, Some("2"))])),
-        ("set an unknown key", on(&[("no.such.key", SET, Some("1"))])),
-        ("set null", on(&[("retention.ms", SET, None)])),
-        ("set an empty value", on(&[("retention.ms", SET, Some(""))])),
-        ("set a word to a number", on(&[("retention.ms", SET, Some("soon"))])),
-        ("set out of range", on(&[("min.insync.replicas", SET, Some("0"))])),
-        ("delete", on(&[("retention.ms", DELETE, None)])),
-        ("delete with a value", on(&[("retention.bytes", DELETE, Some("5"))])),
-        ("delete what is not set", on(&[("retention.ms", DELETE, None)])),
-        ("delete an unknown key", on(&[("no.such.key", DELETE, None)])),
-        ("append", on(&[("cleanup.policy", APPEND, Some("compact"))])),
-        ("append it again", on(&[("cleanup.policy", APPEND, Some("compact"))])),
-        ("append a bad value", on(&[("cleanup.policy", APPEND, Some("burn"))])),
-        ("append null", on(&[("cleanup.policy", APPEND, None)])),
-        ("append to what is no list", on(&[("retention.ms", APPEND, Some("1"))])),
-        ("subtract", on(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
-        ("subtract what is not there", on(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
-        ("subtract all", on(&[("cleanup.policy", SUBTRACT, Some("delete"))])),
-        ("subtract from what is no list", on(&[("retention.ms", SUBTRACT, Some("1"))])),
-        ("an operation nobody knows", on(&[("retention.ms", 9, Some("1"))])),
-        ("a negative operation", on(&[("retention.ms", -1, Some("1"))])),
-        ("nothing of a topic", on(&[])),
+        ("set", topic_changes(&[("retention.ms", SET, Some("5000000"))])),
+        (
+            "set two",
+            topic_changes(&[("retention.bytes", SET, Some("5000000")), ("segment.bytes", SET, Some("2000000"))]),
+        ),
+        ("set one twice", topic_changes(&[("retention.ms", SET, Some("1")), ("retention.ms", SET, Some("2"))])),
+        ("set an unknown key", topic_changes(&[("no.such.key", SET, Some("1"))])),
+        ("set null", topic_changes(&[("retention.ms", SET, None)])),
+        ("set an empty value", topic_changes(&[("retention.ms", SET, Some(""))])),
+        ("set a word to a number", topic_changes(&[("retention.ms", SET, Some("soon"))])),
+        ("set out of range", topic_changes(&[("min.insync.replicas", SET, Some("0"))])),
+        ("delete", topic_changes(&[("retention.ms", DELETE, None)])),
+        ("delete with a value", topic_changes(&[("retention.bytes", DELETE, Some("5"))])),
+        ("delete what is not set", topic_changes(&[("retention.ms", DELETE, None)])),
+        ("delete an unknown key", topic_changes(&[("no.such.key", DELETE, None)])),
+        ("append", topic_changes(&[("cleanup.policy", APPEND, Some("compact"))])),
+        ("append it again", topic_changes(&[("cleanup.policy", APPEND, Some("compact"))])),
+        ("append a bad value", topic_changes(&[("cleanup.policy", APPEND, Some("burn"))])),
+        ("append null", topic_changes(&[("cleanup.policy", APPEND, None)])),
+        ("append to what is no list", topic_changes(&[("retention.ms", APPEND, Some("1"))])),
+        ("subtract", topic_changes(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
+        ("subtract what is not there", topic_changes(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
+        ("subtract all", topic_changes(&[("cleanup.policy", SUBTRACT, Some("delete"))])),
+        ("subtract from what is no list", topic_changes(&[("retention.ms", SUBTRACT, Some("1"))])),
+        ("an operation nobody knows", topic_changes(&[("retention.ms", 9, Some("1"))])),
+        ("a negative operation", topic_changes(&[("retention.ms", -1, Some("1"))])),
+        ("nothing of a topic", topic_changes(&[])),
         ("an unknown topic", vec![changes(TOPIC, "missing", &[("retention.ms", SET, Some("1"))])]),
         ("an invalid topic", vec![changes(TOPIC, "a/b", &[("retention.ms", SET, Some("1"))])]),
         ("no topic", vec![changes(TOPIC, "", &[("retention.ms", SET, Some("1"))])]),
@@ -144,11 +147,11 @@ fn incremental(pair: &mut BrokerPair) {
             ],
         ),
     ];
-    let of_broker = |(name, value): &(&str, &str)| {
+    let broker_case = |(name, value): &(&str, &str)| {
         (format!("{name}={value} of a broker"), vec![changes(BROKER, "1", &[(*name, SET, Some(*value))])])
     };
     let cases = cases.into_iter().map(|(label, resources)| (label.to_owned(), resources));
-    for (label, resources) in cases.chain(REJECTED_AT_RUNTIME.iter().map(of_broker)) {
+    for (label, resources) in cases.chain(REJECTED_AT_RUNTIME.iter().map(broker_case)) {
         for validate_only in [true, false] {
             pair.compare_all_versions(&format!("change: {label}, validation only {validate_only}"), |_| {
                 IncrementalAlterConfigsRequest { resources: resources.clone(), validate_only }
@@ -162,28 +165,32 @@ fn incremental(pair: &mut BrokerPair) {
 
 fn replace(pair: &mut BrokerPair) {
     create_topic(pair, "replaced", 1, &[("retention.ms", "1000000"), ("segment.bytes", "1048577")]);
-    let with = |resource_type: i8, name: &str, configs: &[(&str, Option<&str>)]| alter_configs::AlterConfigsResource {
-        resource_type,
-        resource_name: name.into(),
-        configs: configs
-            .iter()
-            .map(|(name, value)| alter_configs::AlterableConfig {
-                name: name.to_string(),
-                value: value.map(Into::into),
-            })
-            .collect(),
-    };
+    let alter_resource =
+        |resource_type: i8, name: &str, configs: &[(&str, Option<&str>)]| alter_configs::AlterConfigsResource {
+            resource_type,
+            resource_name: name.into(),
+            configs: configs
+                .iter()
+                .map(|(name, value)| alter_configs::AlterableConfig {
+                    name: name.to_string(),
+                    value: value.map(Into::into),
+                })
+                .collect(),
+        };
     let cases: Vec<(&str, Vec<alter_configs::AlterConfigsResource>)> = vec![
-        ("one key", vec![with(TOPIC, "replaced", &[("retention.ms", Some("2000000"))])]),
-        ("another key", vec![with(TOPIC, "replaced", &[("retention.bytes", Some("2000000"))])]),
-        ("an unknown key", vec![with(TOPIC, "replaced", &[("no.such.key", Some("1"))])]),
-        ("a null value", vec![with(TOPIC, "replaced", &[("retention.ms", None)])]),
-        ("a bad value", vec![with(TOPIC, "replaced", &[("retention.ms", Some("soon"))])]),
-        ("one key twice", vec![with(TOPIC, "replaced", &[("retention.ms", Some("1")), ("retention.ms", Some("2"))])]),
-        ("no keys", vec![with(TOPIC, "replaced", &[])]),
-        ("an unknown topic", vec![with(TOPIC, "missing", &[("retention.ms", Some("1"))])]),
-        ("an unknown broker", vec![with(BROKER, "77", &[("message.max.bytes", Some("1"))])]),
-        ("a type nobody knows", vec![with(99, "x", &[("a", Some("1"))])]),
+        ("one key", vec![alter_resource(TOPIC, "replaced", &[("retention.ms", Some("2000000"))])]),
+        ("another key", vec![alter_resource(TOPIC, "replaced", &[("retention.bytes", Some("2000000"))])]),
+        ("an unknown key", vec![alter_resource(TOPIC, "replaced", &[("no.such.key", Some("1"))])]),
+        ("a null value", vec![alter_resource(TOPIC, "replaced", &[("retention.ms", None)])]),
+        ("a bad value", vec![alter_resource(TOPIC, "replaced", &[("retention.ms", Some("soon"))])]),
+        (
+            "one key twice",
+            vec![alter_resource(TOPIC, "replaced", &[("retention.ms", Some("1")), ("retention.ms", Some("2"))])],
+        ),
+        ("no keys", vec![alter_resource(TOPIC, "replaced", &[])]),
+        ("an unknown topic", vec![alter_resource(TOPIC, "missing", &[("retention.ms", Some("1"))])]),
+        ("an unknown broker", vec![alter_resource(BROKER, "77", &[("message.max.bytes", Some("1"))])]),
+        ("a type nobody knows", vec![alter_resource(99, "x", &[("a", Some("1"))])]),
         // A duplicate topic is not tested, because Apache Kafka sends no response to it.
         ("nothing", Vec::new()),
     ];

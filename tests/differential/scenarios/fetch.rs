@@ -22,7 +22,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     });
     positions(pair);
     limits(pair);
-    requests(pair);
+    request_variants(pair);
     sessions(pair);
     session_errors(pair);
 }
@@ -97,7 +97,7 @@ fn limits(pair: &mut BrokerPair) {
     }
 }
 
-fn requests(pair: &mut BrokerPair) {
+fn request_variants(pair: &mut BrokerPair) {
     for isolation_level in [0, 1, 2, -1] {
         pair.compare_all_versions(&format!("isolation level {isolation_level}"), |side| FetchRequest {
             isolation_level,
@@ -131,7 +131,7 @@ fn requests(pair: &mut BrokerPair) {
 
 /// The lifecycle of a fetch session, in several versions.
 fn sessions(pair: &mut BrokerPair) {
-    for version in [7, 11, 12, 13, pair.latest::<FetchRequest>()] {
+    for version in [7, 11, 12, 13, pair.latest_version::<FetchRequest>()] {
         create_topic(pair, &format!("out.session.{version}"), 2, &[]);
         let topic = format!("out.session.{version}");
         let both = pair.compare("session: begin", version, |side| FetchRequest {
@@ -151,7 +151,10 @@ fn sessions(pair: &mut BrokerPair) {
                         .iter()
                         .map(|(topic, index, offset)| fetch_topic(side, topic, &[(*index, *offset)]))
                         .collect(),
-                    forgotten_topics_data: forget.iter().map(|(topic, index)| forgotten(side, topic, *index)).collect(),
+                    forgotten_topics_data: forget
+                        .iter()
+                        .map(|(topic, index)| forgotten_topic(side, topic, *index))
+                        .collect(),
                     ..fetch(side, "out", 0, 0)
                 });
             };
@@ -176,13 +179,13 @@ fn sessions(pair: &mut BrokerPair) {
     }
 }
 
-fn forgotten(side: &BrokerClient, topic: &str, partition: i32) -> ForgottenTopic {
+fn forgotten_topic(side: &BrokerClient, topic: &str, partition: i32) -> ForgottenTopic {
     ForgottenTopic { topic: topic.into(), topic_id: side.topic_id(topic), partitions: vec![partition] }
 }
 
 fn session_errors(pair: &mut BrokerPair) {
     for (id, epoch) in [(123_456_789, 1), (123_456_789, 0), (123_456_789, -1), (0, 1), (0, 5), (-1, 1), (5, -2)] {
-        for version in 7..=pair.latest::<FetchRequest>() {
+        for version in 7..=pair.latest_version::<FetchRequest>() {
             pair.compare(&format!("session {id}, epoch {epoch}"), version, |side| FetchRequest {
                 session_id: id,
                 session_epoch: epoch,

@@ -9,7 +9,7 @@ use super::create_topic;
 use crate::broker_pair::BrokerPair;
 
 /// A label, the topics, the partition limit and the cursor.
-type Page<'a> = (&'a str, &'a [&'a str], i32, Option<(&'a str, i32)>);
+type PageCase<'a> = (&'a str, &'a [&'a str], i32, Option<(&'a str, i32)>);
 
 pub(crate) fn run(pair: &mut BrokerPair) {
     create_topic(pair, "meta.one", 1, &[]);
@@ -19,7 +19,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     describe_topic_partitions(pair);
 }
 
-fn named(name: &str) -> MetadataRequestTopic {
+fn topic_by_name(name: &str) -> MetadataRequestTopic {
     MetadataRequestTopic { name: Some(name.into()), ..Default::default() }
 }
 
@@ -28,13 +28,13 @@ fn by_name(pair: &mut BrokerPair) {
     let cases: Vec<(&str, Option<Vec<MetadataRequestTopic>>)> = vec![
         ("everything", None),
         ("nothing", Some(Vec::new())),
-        ("topics that exist", Some(vec![named("meta.three"), named("meta.one")])),
-        ("a topic twice", Some(vec![named("meta.one"), named("meta.one")])),
-        ("an unknown topic", Some(vec![named("missing"), named("meta.one")])),
-        ("an empty name", Some(vec![named("")])),
-        ("an invalid name", Some(vec![named("a/b"), named("..")])),
-        ("a name too long", Some(vec![named(&long)])),
-        ("the topic of the offsets", Some(vec![named("__consumer_offsets_")])),
+        ("topics that exist", Some(vec![topic_by_name("meta.three"), topic_by_name("meta.one")])),
+        ("a topic twice", Some(vec![topic_by_name("meta.one"), topic_by_name("meta.one")])),
+        ("an unknown topic", Some(vec![topic_by_name("missing"), topic_by_name("meta.one")])),
+        ("an empty name", Some(vec![topic_by_name("")])),
+        ("an invalid name", Some(vec![topic_by_name("a/b"), topic_by_name("..")])),
+        ("a name too long", Some(vec![topic_by_name(&long)])),
+        ("the topic of the offsets", Some(vec![topic_by_name("__consumer_offsets_")])),
     ];
     for (label, topics) in cases {
         for flag in [false, true] {
@@ -55,24 +55,27 @@ fn by_id(pair: &mut BrokerPair) {
         ("a known id and its name", Some("meta.one"), "meta.one"),
         ("a known id and another name", Some("meta.three"), "meta.one"),
     ];
-    for (label, name, id_of) in cases {
-        for version in 10..=pair.latest::<MetadataRequest>() {
+    for (label, name, id_topic) in cases {
+        for version in 10..=pair.latest_version::<MetadataRequest>() {
             // The name is not nullable before version 12.
             let name = if version < 12 { Some(name.unwrap_or("")) } else { *name };
             pair.compare(label, version, |side| MetadataRequest {
-                topics: Some(vec![MetadataRequestTopic { topic_id: side.topic_id(id_of), name: name.map(Into::into) }]),
+                topics: Some(vec![MetadataRequestTopic {
+                    topic_id: side.topic_id(id_topic),
+                    name: name.map(Into::into),
+                }]),
                 ..Default::default()
             });
         }
     }
-    for version in 10..=pair.latest::<MetadataRequest>() {
+    for version in 10..=pair.latest_version::<MetadataRequest>() {
         pair.compare("neither id nor name", version, |_| MetadataRequest {
             topics: Some(vec![MetadataRequestTopic { topic_id: Uuid::ZERO, name: None }]),
             ..Default::default()
         });
         pair.compare("by name and by id at once", version, |side| MetadataRequest {
             topics: Some(vec![
-                named("meta.one"),
+                topic_by_name("meta.one"),
                 MetadataRequestTopic { topic_id: side.topic_id("meta.three"), name: None },
             ]),
             ..Default::default()
@@ -82,7 +85,7 @@ fn by_id(pair: &mut BrokerPair) {
 
 fn describe_topic_partitions(pair: &mut BrokerPair) {
     let topics = |names: &[&str]| names.iter().map(|name| TopicRequest { name: name.to_string() }).collect::<Vec<_>>();
-    let cases: &[Page<'_>] = &[
+    let cases: &[PageCase<'_>] = &[
         ("two topics", &["meta.three", "meta.one"], 2000, None),
         ("an unknown topic", &["missing", "meta.one"], 2000, None),
         ("invalid names", &["a/b", ""], 2000, None),

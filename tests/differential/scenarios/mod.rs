@@ -8,9 +8,9 @@ mod cluster;
 mod configs;
 mod consumer_protocol;
 mod fetch;
+mod log_offsets;
 mod metadata;
 mod offset_commits;
-mod offsets;
 mod produce;
 mod quotas;
 mod records;
@@ -35,7 +35,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
         ("produce", produce::run),
         ("records", records::run),
         ("fetch", fetch::run),
-        ("offsets", offsets::run),
+        ("offsets", log_offsets::run),
         ("configs", configs::run),
         ("client_metrics", client_metrics::run),
         ("quotas", quotas::run),

@@ -32,8 +32,9 @@ pub(crate) fn wait_for_coordinator(pair: &mut BrokerPair) {
         loop {
             side.send(0, 3, &FindCoordinatorRequest { key: "group".into(), ..Default::default() });
             let found = side.receive::<FindCoordinatorRequest>(0, 3);
-            let group = HeartbeatRequest { group_id: "group".into(), member_id: "nobody".into(), ..Default::default() };
-            side.send(0, 4, &group);
+            let heartbeat =
+                HeartbeatRequest { group_id: "group".into(), member_id: "nobody".into(), ..Default::default() };
+            side.send(0, 4, &heartbeat);
             let Outcome::Response(response) = side.receive::<HeartbeatRequest>(0, 4) else { panic!("no response") };
             if !response.error_code.is_retriable() {
                 break;
@@ -108,9 +109,9 @@ fn simple_commits(pair: &mut BrokerPair) {
         ("no topics", |commit| commit.topics.clear()),
         ("no partitions", |commit| commit.topics[0].partitions.clear()),
         ("one partition twice", |commit| {
-            let mut again = commit.topics[0].partitions[0].clone();
-            again.committed_offset += 1;
-            commit.topics[0].partitions.push(again);
+            let mut duplicate = commit.topics[0].partitions[0].clone();
+            duplicate.committed_offset += 1;
+            commit.topics[0].partitions.push(duplicate);
         }),
     ];
     for (label, change) in changes {
@@ -175,7 +176,7 @@ fn offset_fetches(pair: &mut BrokerPair) {
             }
         }
     }
-    for version in 8..=pair.latest::<OffsetFetchRequest>() {
+    for version in 8..=pair.latest_version::<OffsetFetchRequest>() {
         pair.compare("fetch of several groups", version, |side| {
             let mut request = fetch(side, "simple", None);
             request.groups.extend(fetch(side, "nobody", Some(&[("read", &[0])])).groups);

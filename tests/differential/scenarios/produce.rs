@@ -31,15 +31,19 @@ pub(crate) fn run(pair: &mut BrokerPair) {
         pair.compare("a format before record batches", version, |side| produce_to(side, "in.old", 0, &batch::plain(1)));
     }
     batches(pair);
-    requests(pair);
+    request_variants(pair);
     acks_values(pair);
     sequences(pair);
     producer_ids(pair);
 }
 
 /// Sends a request in every version that uses record batches.
-pub(crate) fn every_version(pair: &mut BrokerPair, label: &str, build: impl Fn(&BrokerClient) -> ProduceRequest) {
-    for version in FIRST_VERSION..=pair.latest::<ProduceRequest>() {
+pub(crate) fn compare_batch_versions(
+    pair: &mut BrokerPair,
+    label: &str,
+    build: impl Fn(&BrokerClient) -> ProduceRequest,
+) {
+    for version in FIRST_VERSION..=pair.latest_version::<ProduceRequest>() {
         pair.compare(label, version, &build);
     }
 }
@@ -55,7 +59,7 @@ fn batches(pair: &mut BrokerPair) {
     let cases = [framing_cases(), field_cases(), content_cases()].concat();
     for (index, (label, topic, bytes)) in cases.into_iter().enumerate() {
         let partition = if topic == "in" { FIRST_CASE_PARTITION + index as i32 } else { 0 };
-        every_version(pair, label, |side| produce_to(side, topic, partition, &bytes));
+        compare_batch_versions(pair, label, |side| produce_to(side, topic, partition, &bytes));
         pair.compare_latest(&format!("{label}, as it is stored"), |side| {
             super::fetch::fetch(side, topic, partition, 0)
         });
@@ -94,7 +98,7 @@ fn framing_cases() -> Vec<Case> {
 /// Batches with invalid header or record fields.
 fn field_cases() -> Vec<Case> {
     let start = *batch::START_MS;
-    let record_at = 61;
+    let first_record_position = 61;
     vec![
         ("codec 5", "in", with_patched_header(22, &[5])),
         ("codec 7", "in", with_patched_header(22, &[7])),
@@ -119,10 +123,10 @@ fn field_cases() -> Vec<Case> {
             "in",
             batch::patched(with_patched_header(23, &1_i32.to_be_bytes()), 57, &2_i32.to_be_bytes()),
         ),
-        ("a record that is longer than the batch", "in", with_patched_header(record_at, &[0x7e])),
-        ("a record of length 0", "in", with_patched_header(record_at, &[0])),
-        ("a record with attributes", "in", with_patched_header(record_at + 1, &[1])),
-        ("records out of order", "in", with_patched_header(record_at + 3, &[8])),
+        ("a record that is longer than the batch", "in", with_patched_header(first_record_position, &[0x7e])),
+        ("a record of length 0", "in", with_patched_header(first_record_position, &[0])),
+        ("a record with attributes", "in", with_patched_header(first_record_position + 1, &[1])),
+        ("records out of order", "in", with_patched_header(first_record_position + 3, &[8])),
         ("a wrong largest timestamp", "in", with_patched_header(35, &(start + 50).to_be_bytes())),
         ("a largest timestamp of -1", "in", with_patched_header(35, &(-1_i64).to_be_bytes())),
     ]
@@ -162,42 +166,42 @@ fn content_cases() -> Vec<Case> {
         ("lz4 that is none", "in", with_patched_header(22, &[3])),
         ("zstd that is none", "in", with_patched_header(22, &[4])),
         ("base sequence without a producer", "in", with_patched_header(53, &0_i32.to_be_bytes())),
-        ("a producer without a base sequence", "in", batch::sequenced(4000, 0, -1, 2)),
-        ("a producer epoch of -1", "in", batch::sequenced(4001, -1, 0, 2)),
+        ("a producer without a base sequence", "in", batch::idempotent(4000, 0, -1, 2)),
+        ("a producer epoch of -1", "in", batch::idempotent(4001, -1, 0, 2)),
         ("a transactional batch without a producer", "in", with_patched_header(22, &[0x10])),
     ]
 }
 
-fn requests(pair: &mut BrokerPair) {
+fn request_variants(pair: &mut BrokerPair) {
     let plain = batch::plain(1);
-    every_version(pair, "an unknown topic", |side| produce_to(side, "missing", 0, &plain));
-    every_version(pair, "an invalid topic", |side| produce_to(side, "a/b", 0, &plain));
-    every_version(pair, "an unknown partition", |side| produce_to(side, "in", PARTITIONS, &plain));
-    every_version(pair, "a negative partition", |side| produce_to(side, "in", -1, &plain));
+    compare_batch_versions(pair, "an unknown topic", |side| produce_to(side, "missing", 0, &plain));
+    compare_batch_versions(pair, "an invalid topic", |side| produce_to(side, "a/b", 0, &plain));
+    compare_batch_versions(pair, "an unknown partition", |side| produce_to(side, "in", PARTITIONS, &plain));
+    compare_batch_versions(pair, "a negative partition", |side| produce_to(side, "in", -1, &plain));
     // Null records are not tested, because Apache Kafka sends no response to them.
-    every_version(pair, "no topics", |_| ProduceRequest { acks: 1, timeout_ms: 100, ..Default::default() });
-    every_version(pair, "no partitions", |side| {
+    compare_batch_versions(pair, "no topics", |_| ProduceRequest { acks: 1, timeout_ms: 100, ..Default::default() });
+    compare_batch_versions(pair, "no partitions", |side| {
         let mut request = produce_to(side, "in", 0, &plain);
         request.topic_data[0].partition_data.clear();
         request
     });
-    every_version(pair, "a negative timeout", |side| ProduceRequest {
+    compare_batch_versions(pair, "a negative timeout", |side| ProduceRequest {
         timeout_ms: -1,
         ..produce_to(side, "in", 0, &plain)
     });
-    every_version(pair, "a transactional id without a transaction", |side| ProduceRequest {
+    compare_batch_versions(pair, "a transactional id without a transaction", |side| ProduceRequest {
         transactional_id: Some("t".into()),
         ..produce_to(side, "in", 0, &plain)
     });
-    every_version(pair, "a transaction without a transactional id", |side| {
+    compare_batch_versions(pair, "a transaction without a transactional id", |side| {
         let bytes = batch::records(BatchBuilder::new(0).producer(4002, 0, 0).transactional(), 0..1);
         produce_to(side, "in", 0, &bytes)
     });
-    every_version(pair, "good and bad partitions", |side| {
+    compare_batch_versions(pair, "good and bad partitions", |side| {
         multi_partition_request(side, &[("in", 0), ("in", -7), ("missing", 0)])
     });
-    every_version(pair, "one partition twice", |side| multi_partition_request(side, &[("in", 5), ("in", 5)]));
-    every_version(pair, "one topic in two parts", |side| {
+    compare_batch_versions(pair, "one partition twice", |side| multi_partition_request(side, &[("in", 5), ("in", 5)]));
+    compare_batch_versions(pair, "one topic in two parts", |side| {
         let mut request = produce_to(side, "in", 6, &plain);
         request.topic_data.extend(produce_to(side, "in", 7, &plain).topic_data);
         request
@@ -222,12 +226,12 @@ fn multi_partition_request(side: &BrokerClient, partitions: &[(&str, i32)]) -> P
 
 fn acks_values(pair: &mut BrokerPair) {
     for acks in [1, 2, -2, i16::MAX] {
-        every_version(pair, &format!("acks {acks}"), |side| ProduceRequest {
+        compare_batch_versions(pair, &format!("acks {acks}"), |side| ProduceRequest {
             acks,
             ..produce_to(side, "in", 0, &batch::plain(1))
         });
     }
-    for version in FIRST_VERSION..=pair.latest::<ProduceRequest>() {
+    for version in FIRST_VERSION..=pair.latest_version::<ProduceRequest>() {
         let cases: &[(&str, &str, i32, Bytes)] = &[
             ("acks 0", "in", 0, batch::plain(1)),
             ("acks 0, an unknown topic", "missing", 0, batch::plain(1)),
@@ -285,12 +289,12 @@ fn sequences(pair: &mut BrokerPair) {
                 -1 => 5000 + i64::from(producer.as_bytes()[0]),
                 id => id,
             };
-            produce_to(side, "in.sequence", 0, &batch::sequenced(id, *epoch, *sequence, *count))
+            produce_to(side, "in.sequence", 0, &batch::idempotent(id, *epoch, *sequence, *count))
         });
     }
     pair.compare_latest("two producers in one request", |side| {
-        let mut request = produce_to(side, "in", 0, &batch::sequenced(6000, 0, 0, 1));
-        let other = produce_to(side, "in", 1, &batch::sequenced(6001, 0, 0, 1));
+        let mut request = produce_to(side, "in", 0, &batch::idempotent(6000, 0, 0, 1));
+        let other = produce_to(side, "in", 1, &batch::idempotent(6001, 0, 0, 1));
         request.topic_data[0].partition_data.extend(other.topic_data[0].partition_data.clone());
         request
     });

@@ -14,12 +14,12 @@ const ANY: i8 = 2;
 type Entity = &'static [(&'static str, Option<&'static str>)];
 
 const CLIENT: Entity = &[("client-id", Some("c"))];
-const CLIENTS: Entity = &[("client-id", None)];
+const DEFAULT_CLIENT: Entity = &[("client-id", None)];
 const USER: Entity = &[("user", Some("u"))];
-const BOTH: Entity = &[("client-id", Some("c")), ("user", Some("u"))];
-const BOTH_DEFAULTS: Entity = &[("client-id", None), ("user", None)];
-const ADDRESS: Entity = &[("ip", Some("192.0.2.1"))];
-const ADDRESSES: Entity = &[("ip", None)];
+const USER_AND_CLIENT: Entity = &[("client-id", Some("c")), ("user", Some("u"))];
+const DEFAULT_USER_AND_CLIENT: Entity = &[("client-id", None), ("user", None)];
+const IP: Entity = &[("ip", Some("192.0.2.1"))];
+const DEFAULT_IP: Entity = &[("ip", None)];
 
 pub(crate) fn run(pair: &mut BrokerPair) {
     invalid_quotas(pair);
@@ -59,14 +59,14 @@ fn invalid_quotas(pair: &mut BrokerPair) {
         ("of an empty name", &[("user", Some(""))], "producer_byte_rate", 1.0),
         ("of an address and a user", &[("ip", Some("192.0.2.1")), ("user", None)], "connection_creation_rate", 1.0),
         ("of no address", &[("ip", Some("a b"))], "connection_creation_rate", 1.0),
-        ("of bytes for an address", ADDRESS, "producer_byte_rate", 1.0),
+        ("of bytes for an address", IP, "producer_byte_rate", 1.0),
         ("of connections for a client", CLIENT, "connection_creation_rate", 1.0),
         ("by a key nobody knows", USER, "no_such_rate", 1.0),
         ("of nothing", CLIENT, "producer_byte_rate", 0.0),
         ("below nothing", CLIENT, "request_percentage", -1.0),
         ("of half a byte", CLIENT, "consumer_byte_rate", 1.5),
         ("of too many bytes", CLIENT, "consumer_byte_rate", 1e19),
-        ("of too many connections", ADDRESS, "connection_creation_rate", 3e9),
+        ("of too many connections", IP, "connection_creation_rate", 3e9),
     ];
     for (label, entity, key, value) in cases {
         alter(pair, label, entity, &[(key, Some(*value))]);
@@ -86,7 +86,7 @@ fn duplicates(pair: &mut BrokerPair) {
     });
     pair.compare_all_versions("good and bad ones", |_| AlterClientQuotasRequest {
         entries: vec![
-            entry(CLIENTS, &[("producer_byte_rate", Some(5e9))]),
+            entry(DEFAULT_CLIENT, &[("producer_byte_rate", Some(5e9))]),
             entry(CLIENT, &[("no_such_rate", Some(1.0))]),
         ],
         validate_only: false,
@@ -96,10 +96,10 @@ fn duplicates(pair: &mut BrokerPair) {
 fn set(pair: &mut BrokerPair) {
     alter(pair, "of a client", CLIENT, &[("producer_byte_rate", Some(1e9)), ("request_percentage", Some(1e6))]);
     alter(pair, "of a user", USER, &[("consumer_byte_rate", Some(1e9)), ("controller_mutation_rate", Some(1e6))]);
-    alter(pair, "of both", BOTH, &[("producer_byte_rate", Some(1e12))]);
-    alter(pair, "of all others", BOTH_DEFAULTS, &[("consumer_byte_rate", Some(1e12))]);
-    alter(pair, "of an address", ADDRESS, &[("connection_creation_rate", Some(1e6))]);
-    alter(pair, "of all other addresses", ADDRESSES, &[("connection_creation_rate", Some(1e6))]);
+    alter(pair, "of both", USER_AND_CLIENT, &[("producer_byte_rate", Some(1e12))]);
+    alter(pair, "of all others", DEFAULT_USER_AND_CLIENT, &[("consumer_byte_rate", Some(1e12))]);
+    alter(pair, "of an address", IP, &[("connection_creation_rate", Some(1e6))]);
+    alter(pair, "of all other addresses", DEFAULT_IP, &[("connection_creation_rate", Some(1e6))]);
 }
 
 /// Entity type, match type and name.
@@ -149,12 +149,12 @@ fn describe(pair: &mut BrokerPair) {
 fn remove(pair: &mut BrokerPair) {
     let all: [(Entity, &[&str]); 7] = [
         (CLIENT, &["producer_byte_rate", "request_percentage"]),
-        (CLIENTS, &["producer_byte_rate"]),
+        (DEFAULT_CLIENT, &["producer_byte_rate"]),
         (USER, &["producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate"]),
-        (BOTH, &["producer_byte_rate"]),
-        (BOTH_DEFAULTS, &["consumer_byte_rate"]),
-        (ADDRESS, &["connection_creation_rate"]),
-        (ADDRESSES, &["connection_creation_rate"]),
+        (USER_AND_CLIENT, &["producer_byte_rate"]),
+        (DEFAULT_USER_AND_CLIENT, &["consumer_byte_rate"]),
+        (IP, &["connection_creation_rate"]),
+        (DEFAULT_IP, &["connection_creation_rate"]),
     ];
     for (entity, keys) in all {
         let ops: Vec<_> = keys.iter().map(|key| (*key, None)).collect();

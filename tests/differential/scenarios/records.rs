@@ -30,8 +30,8 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     create_topic(pair, "inside.plain", 1, &[("compression.type", "uncompressed"), ("max.message.bytes", "20000")]);
     let mut partition = 0;
     for codec in Codec::ALL {
-        let malformed_records = [malformed_records(codec), inconsistent_headers(codec)].concat();
-        for (label, bytes) in malformed_records.into_iter().chain(compressed_streams(codec)) {
+        let invalid_cases = [malformed_records(codec), inconsistent_headers(codec)].concat();
+        for (label, bytes) in invalid_cases.into_iter().chain(compressed_streams(codec)) {
             pair.compare_latest(&label, |side| produce_to(side, "inside", partition, &bytes));
             pair.compare_latest(&format!("{label}, as it is stored"), |side| {
                 super::fetch::fetch(side, "inside", partition, 0)
@@ -63,11 +63,11 @@ fn case(codec: Codec, label: &str, count: i32, records: &[u8]) -> Case {
 fn malformed_records(codec: Codec) -> Vec<Case> {
     let three = [raw_record(0), raw_record(1), raw_record(2)];
     let all = stream(&three);
-    let offsets = |deltas: [i64; 3]| {
+    let with_offsets = |deltas: [i64; 3]| {
         let record = |index: usize| RawRecord { offset_delta: deltas[index], ..three[index] };
         stream(&[record(0), record(1), record(2)])
     };
-    let second = |change: fn(&mut RawRecord)| {
+    let with_second_changed = |change: fn(&mut RawRecord)| {
         let mut records = three;
         change(&mut records[1]);
         stream(&records)
@@ -75,25 +75,37 @@ fn malformed_records(codec: Codec) -> Vec<Case> {
     let case = |label: &str, count: i32, records: &[u8]| case(codec, label, count, records);
     vec![
         case("three records", 3, &all),
-        case("all offsets 0", 3, &offsets([0, 0, 0])),
-        case("offsets in disorder", 3, &offsets([0, 2, 1])),
-        case("gaps between offsets", 3, &offsets([0, 5, 9])),
-        case("an offset before the first", 3, &offsets([-1, 0, 1])),
+        case("all offsets 0", 3, &with_offsets([0, 0, 0])),
+        case("offsets in disorder", 3, &with_offsets([0, 2, 1])),
+        case("gaps between offsets", 3, &with_offsets([0, 5, 9])),
+        case("an offset before the first", 3, &with_offsets([-1, 0, 1])),
         case("fewer than it says", 4, &all),
         case("more than it says", 2, &all),
         case("none at all", 1, &[]),
         case("a byte behind the last", 3, &[&all[..], &[0]].concat()),
         case("a byte missing", 3, &all[..all.len() - 1]),
-        case("attributes", 3, &second(|record| record.attributes = 0x7f)),
-        case("a length too small", 3, &second(|record| record.length_error = -1)),
-        case("a length too large", 3, &second(|record| record.length_error = 1)),
-        case("a negative length", 3, &second(|record| record.length_error = -100)),
-        case("a null header key", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 2, 1, 2, b'x'])),
-        case("a null header value", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 2, 2, b'x', 1])),
-        case("a negative header count", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 1])),
-        case("too many headers", 3, &second(|record| record.content = &[2, b'k', 2, b'v', 0x7e, 2, b'x', 1])),
-        case("a number that does not end", 3, &second(|record| record.content = &[0xff; 12])),
-        case("a key of length -2", 3, &second(|record| record.content = &[3, 2, b'v', 0])),
+        case("attributes", 3, &with_second_changed(|record| record.attributes = 0x7f)),
+        case("a length too small", 3, &with_second_changed(|record| record.length_error = -1)),
+        case("a length too large", 3, &with_second_changed(|record| record.length_error = 1)),
+        case("a negative length", 3, &with_second_changed(|record| record.length_error = -100)),
+        case(
+            "a null header key",
+            3,
+            &with_second_changed(|record| record.content = &[2, b'k', 2, b'v', 2, 1, 2, b'x']),
+        ),
+        case(
+            "a null header value",
+            3,
+            &with_second_changed(|record| record.content = &[2, b'k', 2, b'v', 2, 2, b'x', 1]),
+        ),
+        case("a negative header count", 3, &with_second_changed(|record| record.content = &[2, b'k', 2, b'v', 1])),
+        case(
+            "too many headers",
+            3,
+            &with_second_changed(|record| record.content = &[2, b'k', 2, b'v', 0x7e, 2, b'x', 1]),
+        ),
+        case("a number that does not end", 3, &with_second_changed(|record| record.content = &[0xff; 12])),
+        case("a key of length -2", 3, &with_second_changed(|record| record.content = &[3, 2, b'v', 0])),
     ]
 }
 

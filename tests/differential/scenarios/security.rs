@@ -65,7 +65,7 @@ fn invalid_acls(pair: &mut BrokerPair) {
     ];
     for (label, creation) in cases {
         // Version 1 can express all of these cases.
-        for version in 1..=pair.latest::<CreateAclsRequest>() {
+        for version in 1..=pair.latest_version::<CreateAclsRequest>() {
             pair.compare(&format!("create a rule {label}"), version, |_| CreateAclsRequest {
                 creations: vec![creation.clone()],
             });
@@ -99,14 +99,14 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
     for again in ["", " again"] {
         pair.compare_latest(&format!("create rules{again}"), |_| CreateAclsRequest { creations: creations.clone() });
     }
-    let (all, of_name) = (filter(ANY, None, ANY), filter(ANY, Some("rules.topic"), ANY));
-    let of_writes = DeleteAclsFilter { operation: WRITE, ..filter(ANY, None, ANY) };
+    let (all, name_filter) = (filter(ANY, None, ANY), filter(ANY, Some("rules.topic"), ANY));
+    let write_filter = DeleteAclsFilter { operation: WRITE, ..filter(ANY, None, ANY) };
     let filters = [
         ("all", all.clone()),
         ("those of topics", filter(TOPIC, None, ANY)),
         ("literal ones", filter(ANY, None, LITERAL)),
         ("prefixes", filter(TOPIC, None, PREFIXED)),
-        ("those of a name", of_name.clone()),
+        ("those of a name", name_filter.clone()),
         ("those that fit a name", filter(TOPIC, Some("rules.topic"), MATCH)),
         ("those that fit another name", filter(TOPIC, Some("rules.two"), MATCH)),
         ("those of all names", filter(TOPIC, Some("*"), LITERAL)),
@@ -115,12 +115,12 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
             DeleteAclsFilter { principal_filter: Some("User:CN=a b,O=c/d".into()), ..filter(ANY, None, ANY) },
         ),
         ("those of a host", DeleteAclsFilter { host_filter: Some("192.0.2.1".into()), ..filter(ANY, None, ANY) }),
-        ("those of an operation", of_writes.clone()),
+        ("those of an operation", write_filter.clone()),
         ("those that say all", DeleteAclsFilter { operation: ALL, ..filter(ANY, None, ANY) }),
         ("denials", DeleteAclsFilter { permission_type: DENY, ..filter(ANY, None, ANY) }),
     ];
     for (label, filter) in &filters {
-        for version in 1..=pair.latest::<DescribeAclsRequest>() {
+        for version in 1..=pair.latest_version::<DescribeAclsRequest>() {
             pair.compare(&format!("describe {label}"), version, |_| DescribeAclsRequest {
                 resource_type_filter: filter.resource_type_filter,
                 resource_name_filter: filter.resource_name_filter.clone(),
@@ -133,8 +133,8 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
         }
     }
     let deletions = [
-        ("what two filters mean", vec![of_writes.clone(), of_name]),
-        ("what is gone", vec![of_writes]),
+        ("what two filters mean", vec![write_filter.clone(), name_filter]),
+        ("what is gone", vec![write_filter]),
         ("the others", vec![all]),
     ];
     for (label, filters) in deletions {

@@ -43,7 +43,7 @@ pub(crate) fn await_leaders(pair: &mut BrokerPair, name: &str, partitions: i32) 
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let (id, leaders) = describe(side, name);
+            let (id, leaders) = topic_id_and_leader_count(side, name);
             if leaders == partitions as usize && is_leader(side, name, partitions) {
                 side.set_topic_id(name, id);
                 break;
@@ -71,14 +71,14 @@ fn is_leader(side: &mut BrokerClient, name: &str, partitions: i32) -> bool {
 pub(crate) fn await_deleted(pair: &mut BrokerPair, name: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + TIMEOUT;
-        while !describe(side, name).0.is_zero() {
+        while !topic_id_and_leader_count(side, name).0.is_zero() {
             assert!(Instant::now() < deadline, "{name} was not deleted");
             sleep(Duration::from_millis(10));
         }
     }
 }
 
-fn describe(side: &mut BrokerClient, name: &str) -> (Uuid, usize) {
+fn topic_id_and_leader_count(side: &mut BrokerClient, name: &str) -> (Uuid, usize) {
     let topic = MetadataRequestTopic { name: Some(name.to_string()), ..Default::default() };
     let request = MetadataRequest { topics: Some(vec![topic]), allow_auto_topic_creation: false, ..Default::default() };
     side.send(0, 12, &request);

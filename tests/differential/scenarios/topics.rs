@@ -22,7 +22,7 @@ fn topic(name: &str, num_partitions: i32, replication_factor: i16) -> CreatableT
     CreatableTopic { name: name.into(), num_partitions, replication_factor, ..Default::default() }
 }
 
-fn assigned(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
+fn assigned_topic(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
     let assignment = |(partition_index, brokers): &(i32, &[i32])| CreatableReplicaAssignment {
         partition_index: *partition_index,
         broker_ids: brokers.to_vec(),
@@ -30,7 +30,7 @@ fn assigned(name: &str, assignments: &[(i32, &[i32])]) -> CreatableTopic {
     CreatableTopic { assignments: assignments.iter().map(assignment).collect(), ..topic(name, -1, -1) }
 }
 
-fn configured(name: &str, configs: &[(&str, Option<&str>)]) -> CreatableTopic {
+fn configured_topic(name: &str, configs: &[(&str, Option<&str>)]) -> CreatableTopic {
     let config = |(name, value): &(&str, Option<&str>)| CreatableTopicConfig {
         name: name.to_string(),
         value: value.map(Into::into),
@@ -57,33 +57,39 @@ fn rejected_creations(pair: &mut BrokerPair) {
         ("a name that exists but for its punctuation", vec![topic("a.b", 1, 1), topic("a_b", 1, 1)]),
         ("one name twice", vec![topic("twice", 1, 1), topic("twice", 1, 1)]),
         ("one name twice and another", vec![topic("twice", 1, 1), topic("twice", 2, 1), topic("single", 0, 1)]),
-        ("an assignment to nobody", vec![assigned("assigned", &[(0, &[])])]),
-        ("an assignment to an unknown broker", vec![assigned("assigned", &[(0, &[77])])]),
-        ("an assignment to one broker twice", vec![assigned("assigned", &[(0, &[1, 1])])]),
-        ("an assignment of other partitions", vec![assigned("assigned", &[(1, &[1])])]),
-        ("an assignment with a hole", vec![assigned("assigned", &[(0, &[1]), (2, &[1])])]),
-        ("an assignment of one partition twice", vec![assigned("assigned", &[(0, &[1]), (0, &[1])])]),
-        ("an assignment of a negative partition", vec![assigned("assigned", &[(-1, &[1])])]),
-        ("an assignment to a negative broker", vec![assigned("assigned", &[(0, &[-1])])]),
-        ("an assignment and a count", vec![CreatableTopic { num_partitions: 1, ..assigned("both", &[(0, &[1])]) }]),
+        ("an assignment to nobody", vec![assigned_topic("assigned", &[(0, &[])])]),
+        ("an assignment to an unknown broker", vec![assigned_topic("assigned", &[(0, &[77])])]),
+        ("an assignment to one broker twice", vec![assigned_topic("assigned", &[(0, &[1, 1])])]),
+        ("an assignment of other partitions", vec![assigned_topic("assigned", &[(1, &[1])])]),
+        ("an assignment with a hole", vec![assigned_topic("assigned", &[(0, &[1]), (2, &[1])])]),
+        ("an assignment of one partition twice", vec![assigned_topic("assigned", &[(0, &[1]), (0, &[1])])]),
+        ("an assignment of a negative partition", vec![assigned_topic("assigned", &[(-1, &[1])])]),
+        ("an assignment to a negative broker", vec![assigned_topic("assigned", &[(0, &[-1])])]),
+        (
+            "an assignment and a count",
+            vec![CreatableTopic { num_partitions: 1, ..assigned_topic("both", &[(0, &[1])]) }],
+        ),
         (
             "an assignment and a factor",
-            vec![CreatableTopic { replication_factor: 1, ..assigned("both", &[(0, &[1])]) }],
+            vec![CreatableTopic { replication_factor: 1, ..assigned_topic("both", &[(0, &[1])]) }],
         ),
-        ("an unknown config", vec![configured("config", &[("no.such.config", Some("1"))])]),
-        ("a config without a value", vec![configured("config", &[("retention.ms", None)])]),
-        ("a config that is no number", vec![configured("config", &[("retention.ms", Some("soon"))])]),
-        ("a config that is empty", vec![configured("config", &[("retention.ms", Some(""))])]),
-        ("a config out of range", vec![configured("config", &[("retention.ms", Some("-2"))])]),
-        ("a ratio out of range", vec![configured("config", &[("min.cleanable.dirty.ratio", Some("1.5"))])]),
-        ("an unknown policy", vec![configured("config", &[("cleanup.policy", Some("burn"))])]),
-        ("an unknown codec", vec![configured("config", &[("compression.type", Some("rar"))])]),
-        ("a flag that is none", vec![configured("config", &[("unclean.leader.election.enable", Some("maybe"))])]),
-        ("small segments", vec![configured("config", &[("segment.bytes", Some("13"))])]),
-        ("no replicas in sync", vec![configured("config", &[("min.insync.replicas", Some("0"))])]),
+        ("an unknown config", vec![configured_topic("config", &[("no.such.config", Some("1"))])]),
+        ("a config without a value", vec![configured_topic("config", &[("retention.ms", None)])]),
+        ("a config that is no number", vec![configured_topic("config", &[("retention.ms", Some("soon"))])]),
+        ("a config that is empty", vec![configured_topic("config", &[("retention.ms", Some(""))])]),
+        ("a config out of range", vec![configured_topic("config", &[("retention.ms", Some("-2"))])]),
+        ("a ratio out of range", vec![configured_topic("config", &[("min.cleanable.dirty.ratio", Some("1.5"))])]),
+        ("an unknown policy", vec![configured_topic("config", &[("cleanup.policy", Some("burn"))])]),
+        ("an unknown codec", vec![configured_topic("config", &[("compression.type", Some("rar"))])]),
+        ("a flag that is none", vec![configured_topic("config", &[("unclean.leader.election.enable", Some("maybe"))])]),
+        ("small segments", vec![configured_topic("config", &[("segment.bytes", Some("13"))])]),
+        ("no replicas in sync", vec![configured_topic("config", &[("min.insync.replicas", Some("0"))])]),
         (
             "lags the wrong way around",
-            vec![configured("config", &[("min.compaction.lag.ms", Some("9")), ("max.compaction.lag.ms", Some("5"))])],
+            vec![configured_topic(
+                "config",
+                &[("min.compaction.lag.ms", Some("9")), ("max.compaction.lag.ms", Some("5"))],
+            )],
         ),
         ("a good one and a bad one", vec![topic("here", 1, 1), topic("bad name", 1, 1)]),
     ];
@@ -107,26 +113,26 @@ fn rejected_creations(pair: &mut BrokerPair) {
 }
 
 fn accepted_creations(pair: &mut BrokerPair) {
-    let shapes: Vec<(&str, CreatableTopic)> = vec![
+    let templates: Vec<(&str, CreatableTopic)> = vec![
         ("plain", topic("", 2, 1)),
         ("defaults", topic("", -1, -1)),
-        ("assigned", assigned("", &[(0, &[1]), (1, &[1])])),
+        ("assigned", assigned_topic("", &[(0, &[1]), (1, &[1])])),
         (
             "configured",
-            configured("", &[("cleanup.policy", Some("compact,delete")), ("retention.ms", Some("86400000"))]),
+            configured_topic("", &[("cleanup.policy", Some("compact,delete")), ("retention.ms", Some("86400000"))]),
         ),
-        ("configured with spaces", configured("", &[("cleanup.policy", Some("compact, delete"))])),
-        ("configured with a number in spaces", configured("", &[("retention.ms", Some(" 5000 "))])),
-        ("configured with capitals", configured("", &[("preallocate", Some("TRUE"))])),
+        ("configured with spaces", configured_topic("", &[("cleanup.policy", Some("compact, delete"))])),
+        ("configured with a number in spaces", configured_topic("", &[("retention.ms", Some(" 5000 "))])),
+        ("configured with capitals", configured_topic("", &[("preallocate", Some("TRUE"))])),
         ("of a long name", topic(&"n".repeat(230), 1, 1)),
     ];
     for version in pair.versions::<CreateTopicsRequest>() {
-        for (label, shape) in &shapes {
+        for (label, template) in &templates {
             if version < 4 && (*label == "defaults" || *label == "assigned") {
                 continue;
             }
-            let name = format!("{}.{}.{version}", shape.name, label.replace(' ', "-"));
-            let created = CreatableTopic { name: name.clone(), ..shape.clone() };
+            let name = format!("{}.{}.{version}", template.name, label.replace(' ', "-"));
+            let created = CreatableTopic { name: name.clone(), ..template.clone() };
             for validate_only in [true, false] {
                 if validate_only && version == 0 {
                     continue;
@@ -149,27 +155,27 @@ fn accepted_creations(pair: &mut BrokerPair) {
 }
 
 fn partitions(pair: &mut BrokerPair) {
-    let more = |name: &str, count: i32, assignments: Option<&[&[i32]]>| CreatePartitionsTopic {
+    let grow_to = |name: &str, count: i32, assignments: Option<&[&[i32]]>| CreatePartitionsTopic {
         name: name.into(),
         count,
         assignments: assignments
             .map(|all| all.iter().map(|brokers| CreatePartitionsAssignment { broker_ids: brokers.to_vec() }).collect()),
     };
     let cases: Vec<(&str, Vec<CreatePartitionsTopic>)> = vec![
-        ("an unknown topic", vec![more("missing", 3, None)]),
-        ("an invalid name", vec![more("a/b", 3, None)]),
-        ("no name", vec![more("", 3, None)]),
-        ("as many", vec![more("here", 2, None)]),
-        ("fewer", vec![more("here", 1, None)]),
-        ("none", vec![more("here", 0, None)]),
-        ("less than none", vec![more("here", -1, None)]),
-        ("too few assignments", vec![more("here", 4, Some(&[&[1]]))]),
-        ("too many assignments", vec![more("here", 3, Some(&[&[1], &[1]]))]),
-        ("no assignments", vec![more("here", 3, Some(&[]))]),
-        ("an unknown broker", vec![more("here", 3, Some(&[&[9]]))]),
-        ("one broker twice", vec![more("here", 3, Some(&[&[1, 1]]))]),
-        ("nobody", vec![more("here", 3, Some(&[&[]]))]),
-        ("one topic twice", vec![more("here", 3, None), more("here", 4, None)]),
+        ("an unknown topic", vec![grow_to("missing", 3, None)]),
+        ("an invalid name", vec![grow_to("a/b", 3, None)]),
+        ("no name", vec![grow_to("", 3, None)]),
+        ("as many", vec![grow_to("here", 2, None)]),
+        ("fewer", vec![grow_to("here", 1, None)]),
+        ("none", vec![grow_to("here", 0, None)]),
+        ("less than none", vec![grow_to("here", -1, None)]),
+        ("too few assignments", vec![grow_to("here", 4, Some(&[&[1]]))]),
+        ("too many assignments", vec![grow_to("here", 3, Some(&[&[1], &[1]]))]),
+        ("no assignments", vec![grow_to("here", 3, Some(&[]))]),
+        ("an unknown broker", vec![grow_to("here", 3, Some(&[&[9]]))]),
+        ("one broker twice", vec![grow_to("here", 3, Some(&[&[1, 1]]))]),
+        ("nobody", vec![grow_to("here", 3, Some(&[&[]]))]),
+        ("one topic twice", vec![grow_to("here", 3, None), grow_to("here", 4, None)]),
     ];
     for (label, topics) in cases {
         for validate_only in [true, false] {
@@ -181,13 +187,13 @@ fn partitions(pair: &mut BrokerPair) {
         let name = format!("grows.{version}");
         create_topic(pair, &name, 1, &[]);
         for (validate_only, count) in [(true, 3), (false, 3)] {
-            let topic = more(&name, count, None);
+            let topic = grow_to(&name, count, None);
             pair.compare(&format!("more partitions, validation only {validate_only}"), version, |_| {
                 CreatePartitionsRequest { topics: vec![topic.clone()], timeout_ms: 5000, validate_only }
             });
         }
         await_leaders(pair, &name, 3);
-        let topic = more(&name, 4, Some(&[&[1]]));
+        let topic = grow_to(&name, 4, Some(&[&[1]]));
         pair.compare("more partitions where they are put", version, |_| CreatePartitionsRequest {
             topics: vec![topic.clone()],
             timeout_ms: 5000,

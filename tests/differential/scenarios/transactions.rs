@@ -27,22 +27,22 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     super::setup::wait_for_producer_ids(pair);
     super::wait_for_coordinator(pair);
     coordinators(pair);
-    init(pair, "first", "first");
-    producers(pair);
+    init_producer(pair, "first", "first");
+    init_producer_id_cases(pair);
     add_partitions_and_offsets(pair);
     invalid_end_txn(pair);
-    for (partition, produce, end) in [(0, 11, 4), (1, 12, 5)] {
-        commit_and_abort(pair, partition, produce, end);
+    for (partition, produce_version, end_version) in [(0, 11, 4), (1, 12, 5)] {
+        commit_and_abort(pair, partition, produce_version, end_version);
     }
-    offsets(pair, "older", 4, 4);
-    offsets(pair, "newer", 5, 5);
-    super::consumer_protocol::in_transactions(pair);
+    transactional_offset_commits(pair, "older", 4, 4);
+    transactional_offset_commits(pair, "newer", 5, 5);
+    super::consumer_protocol::transactional_commits(pair);
     admin_apis(pair);
 }
 
 fn coordinators(pair: &mut BrokerPair) {
     // Apache Kafka creates the topic asynchronously.
-    init(pair, "transactional", "transactional");
+    init_producer(pair, "transactional", "transactional");
     pair.compare_all_versions("coordinator of a transaction", |_| FindCoordinatorRequest {
         key: "transactional".into(),
         key_type: 1,
@@ -56,7 +56,7 @@ fn coordinators(pair: &mut BrokerPair) {
 }
 
 /// Initializes a producer for `id` and stores its producer ID and epoch under `alias`.
-pub(crate) fn init(pair: &mut BrokerPair, id: &str, alias: &str) {
+pub(crate) fn init_producer(pair: &mut BrokerPair, id: &str, alias: &str) {
     for side in [&mut pair.kafka, &mut pair.ottla] {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -103,7 +103,7 @@ fn await_markers(pair: &mut BrokerPair, id: &str) {
     }
 }
 
-fn producers(pair: &mut BrokerPair) {
+fn init_producer_id_cases(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, i32, i64, i16)] = &[
         ("no time", "timed", 0, -1, -1),
         ("less than no time", "timed", -1, -1, -1),
@@ -119,14 +119,14 @@ fn producers(pair: &mut BrokerPair) {
             init_request(id, *timeout_ms, *producer_id, *producer_epoch)
         });
     }
-    init(pair, "first", "first");
+    init_producer(pair, "first", "first");
     pair.compare_latest("init: goes on with what it has", |side| {
         init_request("first", 60_000, side.number("first"), epoch(side, "first"))
     });
-    init(pair, "first", "first");
+    init_producer(pair, "first", "first");
 }
 
-fn add(
+fn add_partitions_request(
     side: &BrokerClient,
     id: &str,
     alias: &str,
@@ -155,7 +155,7 @@ fn add(
 }
 
 fn add_partitions_and_offsets(pair: &mut BrokerPair) {
-    init(pair, "added", "added");
+    init_producer(pair, "added", "added");
     type Case = (&'static str, &'static str, &'static str, i16, &'static [(&'static str, &'static [i32])]);
     let cases: &[Case] = &[
         ("an unknown topic", "added", "added", 0, &[(TOPIC, &[0]), ("no.such", &[0])]),
@@ -169,11 +169,13 @@ fn add_partitions_and_offsets(pair: &mut BrokerPair) {
         ("again", "added", "added", 0, &[(TOPIC, &[1])]),
     ];
     for (label, id, alias, epoch_delta, topics) in cases {
-        pair.compare_all_versions(&format!("add: {label}"), |side| add(side, id, alias, *epoch_delta, topics));
+        pair.compare_all_versions(&format!("add: {label}"), |side| {
+            add_partitions_request(side, id, alias, *epoch_delta, topics)
+        });
     }
     for verified in [0, 2] {
         pair.compare(&format!("verify: partition {verified}"), 4, |side| {
-            let mut request = add(side, "added", "added", 0, &[(TOPIC, &[verified])]);
+            let mut request = add_partitions_request(side, "added", "added", 0, &[(TOPIC, &[verified])]);
             request.transactions[0].verify_only = true;
             request
         });
@@ -190,7 +192,7 @@ fn add_partitions_and_offsets(pair: &mut BrokerPair) {
     }
 }
 
-fn end(side: &BrokerClient, id: &str, alias: &str, epoch_delta: i16, committed: bool) -> EndTxnRequest {
+fn end_txn_request(side: &BrokerClient, id: &str, alias: &str, epoch_delta: i16, committed: bool) -> EndTxnRequest {
     EndTxnRequest {
         transactional_id: id.into(),
         producer_id: side.number(alias),
@@ -200,7 +202,7 @@ fn end(side: &BrokerClient, id: &str, alias: &str, epoch_delta: i16, committed: 
 }
 
 fn invalid_end_txn(pair: &mut BrokerPair) {
-    init(pair, "ended", "ended");
+    init_producer(pair, "ended", "ended");
     let cases = [
         ("an unknown id", "nobody", 0, true),
         ("no id", "", 0, true),
@@ -208,45 +210,55 @@ fn invalid_end_txn(pair: &mut BrokerPair) {
         ("nothing to commit", "ended", 0, true),
     ];
     for (label, id, epoch_delta, committed) in cases {
-        pair.compare_all_versions(&format!("end: {label}"), |side| end(side, id, "ended", epoch_delta, committed));
+        pair.compare_all_versions(&format!("end: {label}"), |side| {
+            end_txn_request(side, id, "ended", epoch_delta, committed)
+        });
     }
     for version in 0..=4 {
-        pair.compare("end: nothing to abort", version, |side| end(side, "ended", "ended", 0, false));
+        pair.compare("end: nothing to abort", version, |side| end_txn_request(side, "ended", "ended", 0, false));
     }
 }
 
-fn transactional(side: &BrokerClient, alias: &str, partition: i32, sequence: i32, produce: i16) -> ProduceRequest {
+fn transactional_produce(
+    side: &BrokerClient,
+    alias: &str,
+    partition: i32,
+    sequence: i32,
+    produce_version: i16,
+) -> ProduceRequest {
     let builder = BatchBuilder::new(0).producer(side.number(alias), epoch(side, alias), sequence).transactional();
     let mut request = produce_to(side, TOPIC, partition, &batch::records(builder, 0..2));
     request.transactional_id = Some(alias.into());
-    assert!(produce < 13, "v13 needs topic ids");
+    assert!(produce_version < 13, "v13 needs topic ids");
     request
 }
 
 /// A commit and an abort, with reads before and after each.
-fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce: i16, end_version: i16) {
-    let id = format!("whole-{produce}");
-    init(pair, &id, &id);
-    let label = |text: &str| format!("v{produce}: {text}");
+fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce_version: i16, end_version: i16) {
+    let id = format!("whole-{produce_version}");
+    init_producer(pair, &id, &id);
+    let label = |text: &str| format!("v{produce_version}: {text}");
     pair.compare(&label("records of a transaction that nobody began"), 11, |side| {
-        transactional(side, &id, partition, 0, 11)
+        transactional_produce(side, &id, partition, 0, 11)
     });
     for committed in [true, false] {
-        if produce < 12 {
-            pair.compare(&label("add"), 3, |side| add(side, &id, &id, 0, &[(TOPIC, &[partition])]));
+        if produce_version < 12 {
+            pair.compare(&label("add"), 3, |side| add_partitions_request(side, &id, &id, 0, &[(TOPIC, &[partition])]));
         }
         // Sequence numbers continue if the epoch is not bumped.
-        let sequence = if produce < 12 && !committed { 2 } else { 0 };
-        pair.compare(&label("records"), produce, |side| transactional(side, &id, partition, sequence, produce));
-        pair.compare(&label("the same records"), produce, |side| {
-            transactional(side, &id, partition, sequence, produce)
+        let sequence = if produce_version < 12 && !committed { 2 } else { 0 };
+        pair.compare(&label("records"), produce_version, |side| {
+            transactional_produce(side, &id, partition, sequence, produce_version)
         });
-        reads(pair, &label("while it is open"), partition);
-        let both = pair.compare(&label("end"), end_version, |side| end(side, &id, &id, 0, committed));
+        pair.compare(&label("the same records"), produce_version, |side| {
+            transactional_produce(side, &id, partition, sequence, produce_version)
+        });
+        compare_reads(pair, &label("while it is open"), partition);
+        let both = pair.compare(&label("end"), end_version, |side| end_txn_request(side, &id, &id, 0, committed));
         await_markers(pair, &id);
-        pair.compare(&label("end again"), end_version, |side| end(side, &id, &id, 0, committed));
-        pair.compare(&label("end otherwise"), end_version, |side| end(side, &id, &id, 0, !committed));
-        reads(pair, &label("when it has ended"), partition);
+        pair.compare(&label("end again"), end_version, |side| end_txn_request(side, &id, &id, 0, committed));
+        pair.compare(&label("end otherwise"), end_version, |side| end_txn_request(side, &id, &id, 0, !committed));
+        compare_reads(pair, &label("when it has ended"), partition);
         if end_version >= 5 {
             for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
                 let response = response.expect("both brokers end it");
@@ -257,7 +269,7 @@ fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce: i16, end_ver
     }
 }
 
-fn reads(pair: &mut BrokerPair, label: &str, partition: i32) {
+fn compare_reads(pair: &mut BrokerPair, label: &str, partition: i32) {
     for isolation_level in [0, 1] {
         pair.compare_latest(&format!("{label}: offsets, isolation {isolation_level}"), |_| ListOffsetsRequest {
             replica_id: -1,
@@ -282,8 +294,8 @@ fn reads(pair: &mut BrokerPair, label: &str, partition: i32) {
 }
 
 /// Transactional offset commits and their visibility to OffsetFetch.
-fn offsets(pair: &mut BrokerPair, id: &str, commit_version: i16, end_version: i16) {
-    init(pair, id, id);
+fn transactional_offset_commits(pair: &mut BrokerPair, id: &str, commit_version: i16, end_version: i16) {
+    init_producer(pair, id, id);
     let label = |text: &str| format!("offsets v{commit_version}: {text}");
     let commit = |side: &BrokerClient, topic: &str, epoch_delta: i16| TxnOffsetCommitRequest {
         transactional_id: id.into(),
@@ -328,7 +340,7 @@ fn offsets(pair: &mut BrokerPair, id: &str, commit_version: i16, end_version: i1
     for require_stable in [true, false] {
         pair.compare(&label(&format!("pending, stable {require_stable}")), 8, |_| fetch(require_stable));
     }
-    pair.compare(&label("end"), end_version, |side| end(side, id, id, 0, true));
+    pair.compare(&label("end"), end_version, |side| end_txn_request(side, id, id, 0, true));
     await_markers(pair, id);
     pair.compare(&label("committed"), 8, |_| fetch(true));
 }

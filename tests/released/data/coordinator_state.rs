@@ -14,7 +14,7 @@ use protocol::messages::list_groups::ListGroupsRequest;
 use protocol::messages::list_transactions::ListTransactionsRequest;
 use test_support::broker_process::DEADLINE;
 
-use super::state_listing::{leader_connection, text};
+use super::state_listing::{format_bytes, leader_connection};
 
 const BROKER: i8 = 4;
 const BROKER_LOGGERS: i8 = 8;
@@ -77,7 +77,8 @@ async fn classic_members(connection: &Connection, id: &str) -> Vec<String> {
     let request = DescribeGroupsRequest { groups: vec![id.to_owned()], ..Default::default() };
     let group = connection.send(&request).await.unwrap().groups.remove(0);
     let members = group.members.iter().map(|member| {
-        let (metadata, assignment) = (text(Some(&member.member_metadata)), text(Some(&member.member_assignment)));
+        let (metadata, assignment) =
+            (format_bytes(Some(&member.member_metadata)), format_bytes(Some(&member.member_assignment)));
         let (member_id, instance, client) = (&member.member_id, &member.group_instance_id, &member.client_id);
         format!("member {id} {member_id} instance={instance:?} client={client} {metadata} has={assignment}")
     });

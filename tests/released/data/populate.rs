@@ -30,9 +30,9 @@ const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4,
 
 /// The acknowledged records, formatted as a consumer must find them.
 #[derive(Default)]
-pub(super) struct Ledger(pub(super) Vec<String>);
+pub(super) struct AcknowledgedRecords(pub(super) Vec<String>);
 
-impl Ledger {
+impl AcknowledgedRecords {
     fn add_acknowledged(&mut self, topic: &str, partition: i32, written: ProduceAck, records: &[OutgoingRecord]) {
         let timestamp_type = match written.log_append_time_ms {
             -1 => TimestampType::CreateTime,
@@ -70,50 +70,50 @@ fn record(key: Option<&str>, value: Option<String>, after_ms: i64) -> OutgoingRe
 }
 
 /// Fills an empty broker and returns the records that consumers must find.
-pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Ledger {
-    let mut ledger = Ledger::default();
-    write_all_formats(cluster, &mut ledger).await;
-    write_segments(cluster, &mut ledger).await;
-    write_compacted(broker, cluster, &mut ledger).await;
-    write_idempotent(cluster, &mut ledger).await;
+pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> AcknowledgedRecords {
+    let mut acknowledged = AcknowledgedRecords::default();
+    write_all_formats(cluster, &mut acknowledged).await;
+    write_segments(cluster, &mut acknowledged).await;
+    write_compacted(broker, cluster, &mut acknowledged).await;
+    write_idempotent(cluster, &mut acknowledged).await;
     grow_and_delete_topics(cluster).await;
     settings::fill(cluster).await;
     super::groups::fill(cluster).await;
-    write_transactions(cluster, &mut ledger).await;
-    ledger
+    write_transactions(cluster, &mut acknowledged).await;
+    acknowledged
 }
 
 /// Like `fill` for a cluster, omitting cases that concern only a single replica's files.
-pub(super) async fn fill_cluster(nodes: &mut Supervisor) -> Ledger {
-    let mut ledger = Ledger::default();
-    write_segments(&nodes.client().await, &mut ledger).await;
+pub(super) async fn fill_cluster(nodes: &mut Supervisor) -> AcknowledgedRecords {
+    let mut acknowledged = AcknowledgedRecords::default();
+    write_segments(&nodes.client().await, &mut acknowledged).await;
     // A follower checkpoints the log start offset late, or when it stops. Without these restarts, the start of a log in a
     // killed sample would depend on which replica leads.
     for id in 1..=3 {
         nodes.node(id).stop();
         nodes.node(id).start();
-        nodes.until_healthy().await;
+        nodes.wait_until_healthy().await;
     }
     let cluster = &nodes.client().await;
-    write_idempotent(cluster, &mut ledger).await;
+    write_idempotent(cluster, &mut acknowledged).await;
     grow_and_delete_topics(cluster).await;
     settings::fill(cluster).await;
     super::groups::fill(cluster).await;
-    write_ended_transactions(cluster, &mut ledger).await;
+    write_ended_transactions(cluster, &mut acknowledged).await;
     let mut open =
         TransactionalProducer::new(cluster, Codec::None, OPEN_TRANSACTION_ID, Duration::from_secs(900)).await.unwrap();
     let records = [OPEN_TRANSACTION_ID, "more"].map(|value| record(None, Some(value.into()), 0));
-    ledger.add_acknowledged(
+    acknowledged.add_acknowledged(
         TRANSACTIONAL_TOPIC,
         0,
         open.send(TRANSACTIONAL_TOPIC, 0, &records).await.unwrap(),
         &records,
     );
-    write_after_open_transaction(cluster, &mut ledger).await;
-    ledger
+    write_after_open_transaction(cluster, &mut acknowledged).await;
+    acknowledged
 }
 
-async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
+async fn create_topic(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str, &str)]) {
     let configs = configs
         .iter()
         .map(|(name, value)| CreatableTopicConfig { name: (*name).to_owned(), value: Some((*value).to_owned()) });
@@ -130,9 +130,9 @@ async fn create(cluster: &Cluster, name: &str, partitions: i32, configs: &[(&str
 }
 
 /// Writes every codec, in record batches and legacy message sets, and records with and without optional fields.
-async fn write_all_formats(cluster: &Cluster, ledger: &mut Ledger) {
-    create(cluster, "formats", 1, &[]).await;
-    create(cluster, "stamped", 1, &[("message.timestamp.type", "LogAppendTime")]).await;
+async fn write_all_formats(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
+    create_topic(cluster, "formats", 1, &[]).await;
+    create_topic(cluster, "stamped", 1, &[("message.timestamp.type", "LogAppendTime")]).await;
     for (i, codec) in (0..).zip(CODECS) {
         let full = OutgoingRecord {
             headers: vec![("trace".into(), Some(Bytes::from_static(b"\x00\xff"))), ("empty".into(), None)],
@@ -141,19 +141,19 @@ async fn write_all_formats(cluster: &Cluster, ledger: &mut Ledger) {
         let records = [full, record(None, Some("x".repeat(500)), i + 1), record(Some(""), None, i)];
         for topic in ["formats", "stamped"] {
             let written = Producer::new(cluster, Acks::All, codec).send(topic, 0, &records).await.unwrap();
-            ledger.add_acknowledged(topic, 0, written, &records);
+            acknowledged.add_acknowledged(topic, 0, written, &records);
         }
     }
     for (format, version) in [(MessageFormat::V0, 1), (MessageFormat::V1, 2)] {
         for codec in &CODECS[..4] {
-            write_legacy_format(cluster, ledger, format, version, *codec).await;
+            write_legacy_format(cluster, acknowledged, format, version, *codec).await;
         }
     }
 }
 
 async fn write_legacy_format(
     cluster: &Cluster,
-    ledger: &mut Ledger,
+    acknowledged: &mut AcknowledgedRecords,
     format: MessageFormat,
     version: i16,
     codec: Codec,
@@ -178,7 +178,7 @@ async fn write_legacy_format(
     if format == MessageFormat::V0 {
         records.iter_mut().for_each(|record| record.timestamp_ms = -1);
     }
-    ledger.add_acknowledged(
+    acknowledged.add_acknowledged(
         "formats",
         0,
         ProduceAck { base_offset: response.base_offset, log_append_time_ms: -1 },
@@ -187,16 +187,16 @@ async fn write_legacy_format(
 }
 
 /// Writes many densely indexed segments and deletes the first records.
-async fn write_segments(cluster: &Cluster, ledger: &mut Ledger) {
+async fn write_segments(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
     let (day, first) = (DAY_MS.to_string(), 7);
-    create(cluster, "segments", 1, &[("segment.ms", &day), ("index.interval.bytes", "0")]).await;
+    create_topic(cluster, "segments", 1, &[("segment.ms", &day), ("index.interval.bytes", "0")]).await;
     let mut producer = Producer::new(cluster, Acks::All, Codec::None);
     for i in 0..15 {
         // Three batches per segment.
         let records = [record(None, Some(format!("{i}")), i * DAY_MS / 2), record(None, None, i * DAY_MS / 2)];
         let written = producer.send("segments", 0, &records).await.unwrap();
         if written.base_offset >= first - 1 {
-            ledger.add_acknowledged("segments", 0, written, &records);
+            acknowledged.add_acknowledged("segments", 0, written, &records);
         }
     }
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: first }];
@@ -207,10 +207,10 @@ async fn write_segments(cluster: &Cluster, ledger: &mut Ledger) {
 }
 
 /// Overwrites keys repeatedly and deletes some. All but the tail of the log gets compacted.
-async fn write_compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut Ledger) {
+async fn write_compacted(broker: &BrokerProcess, cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
     let day = DAY_MS.to_string();
     let ratio = "min.cleanable.dirty.ratio";
-    create(cluster, "compacted", 1, &[("cleanup.policy", "compact"), ("segment.ms", &day), (ratio, "1.0")]).await;
+    create_topic(cluster, "compacted", 1, &[("cleanup.policy", "compact"), ("segment.ms", &day), (ratio, "1.0")]).await;
     let mut producer = Producer::new(cluster, Acks::All, Codec::Lz4);
     for i in 0..12 {
         let value = |key: &str| (key != "gone" || i < 6).then(|| format!("{key} {i}"));
@@ -219,10 +219,10 @@ async fn write_compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut
         let written = producer.send("compacted", 0, &records).await.unwrap();
         // Expect only the latest value of each key.
         match i {
-            11 => ledger.add_acknowledged("compacted", 0, written, &records),
+            11 => acknowledged.add_acknowledged("compacted", 0, written, &records),
             9 | 10 => {
                 let written = ProduceAck { base_offset: written.base_offset + 1, ..written };
-                ledger.add_acknowledged("compacted", 0, written, &records[1..]);
+                acknowledged.add_acknowledged("compacted", 0, written, &records[1..]);
             }
             _ => {}
         }
@@ -232,20 +232,20 @@ async fn write_compacted(broker: &BrokerProcess, cluster: &Cluster, ledger: &mut
 }
 
 /// An idempotent producer.
-async fn write_idempotent(cluster: &Cluster, ledger: &mut Ledger) {
-    create(cluster, IDEMPOTENT_TOPIC, 1, &[]).await;
+async fn write_idempotent(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
+    create_topic(cluster, IDEMPOTENT_TOPIC, 1, &[]).await;
     let mut producer = Producer::idempotent(cluster, Codec::None).await.unwrap();
     for i in 0..IDEMPOTENT_BATCHES {
         let records = [record(None, Some(format!("{i}")), i), record(None, Some(format!("{i} too")), i)];
         let written = producer.send(IDEMPOTENT_TOPIC, 0, &records).await.unwrap();
-        ledger.add_acknowledged(IDEMPOTENT_TOPIC, 0, written, &records);
+        acknowledged.add_acknowledged(IDEMPOTENT_TOPIC, 0, written, &records);
     }
 }
 
 async fn grow_and_delete_topics(cluster: &Cluster) {
     let connection = cluster.any().await.unwrap();
     for name in ["grown", "deleted"] {
-        create(cluster, name, 2, &[]).await;
+        create_topic(cluster, name, 2, &[]).await;
         let mut producer = Producer::new(cluster, Acks::All, Codec::None);
         producer.send(name, 1, &[record(None, Some(name.into()), 0)]).await.unwrap();
     }
@@ -259,8 +259,8 @@ async fn grow_and_delete_topics(cluster: &Cluster) {
 }
 
 /// Writes committed and aborted transactions.
-async fn write_ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
-    create(cluster, TRANSACTIONAL_TOPIC, 2, &[]).await;
+async fn write_ended_transactions(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
+    create_topic(cluster, TRANSACTIONAL_TOPIC, 2, &[]).await;
     for id in ["first", "second"] {
         let minute = Duration::from_secs(60);
         let mut producer = TransactionalProducer::new(cluster, Codec::Snappy, id, minute).await.unwrap();
@@ -268,7 +268,7 @@ async fn write_ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
             for partition in [0, 1] {
                 let records = [record(None, Some(format!("{id} {committed}")), 0)];
                 let written = producer.send(TRANSACTIONAL_TOPIC, partition, &records).await.unwrap();
-                ledger.add_acknowledged(TRANSACTIONAL_TOPIC, partition, written, &records);
+                acknowledged.add_acknowledged(TRANSACTIONAL_TOPIC, partition, written, &records);
             }
             producer.end(committed).await.unwrap();
         }
@@ -276,11 +276,11 @@ async fn write_ended_transactions(cluster: &Cluster, ledger: &mut Ledger) {
 }
 
 /// Writes completed transactions in both protocol versions, and leaves one open.
-async fn write_transactions(cluster: &Cluster, ledger: &mut Ledger) {
-    write_ended_transactions(cluster, ledger).await;
-    for (id, understanding) in [("old", TransactionProtocol::V1), (OPEN_TRANSACTION_ID, TransactionProtocol::V2)] {
+async fn write_transactions(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
+    write_ended_transactions(cluster, acknowledged).await;
+    for (id, txn_protocol) in [("old", TransactionProtocol::V1), (OPEN_TRANSACTION_ID, TransactionProtocol::V2)] {
         // The longest timeout that is allowed: the open transaction must outlast the writing of the sample.
-        let mut producer = RawTransactionalProducer::init(cluster, id, understanding, 900_000).await;
+        let mut producer = RawTransactionalProducer::init(cluster, id, txn_protocol, 900_000).await;
         for partition in [0, 1] {
             assert!(!producer.send(TRANSACTIONAL_TOPIC, partition, &[id, "more"]).await.is_error());
         }
@@ -289,12 +289,12 @@ async fn write_transactions(cluster: &Cluster, ledger: &mut Ledger) {
             assert!(!producer.end(true).await.is_error());
         }
     }
-    write_after_open_transaction(cluster, ledger).await;
+    write_after_open_transaction(cluster, acknowledged).await;
 }
 
-async fn write_after_open_transaction(cluster: &Cluster, ledger: &mut Ledger) {
+async fn write_after_open_transaction(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
     let records = [record(None, Some("behind what is open".into()), 0)];
     let written = Producer::new(cluster, Acks::All, Codec::None).send(TRANSACTIONAL_TOPIC, 0, &records).await.unwrap();
-    ledger.add_acknowledged(TRANSACTIONAL_TOPIC, 0, written, &records);
+    acknowledged.add_acknowledged(TRANSACTIONAL_TOPIC, 0, written, &records);
     await_transaction_markers(cluster).await;
 }

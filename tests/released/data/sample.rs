@@ -11,7 +11,9 @@ use protocol::records::{Codec, compress, decompress};
 use test_support::broker_process::BrokerProcess;
 
 use super::state_listing::{self, list_state};
-use super::{IDEMPOTENT_TOPIC, KILLED, STOPPED, compare, populate, settings, three_nodes, with_lenient_settings};
+use super::{
+    IDEMPOTENT_TOPIC, KILLED, STOPPED, assert_same_state, populate, settings, three_nodes, with_lenient_settings,
+};
 
 /// The highest zstd level that is reasonably fast.
 const ZSTD_LEVEL: i32 = 19;
@@ -41,13 +43,13 @@ async fn create_release_samples() {
     let version = std::env::var("OTTLA_SAMPLE").expect("OTTLA_SAMPLE is set to the release's version");
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/samples").join(version);
     fs::create_dir(&release).unwrap_or_else(|error| panic!("{}: {error}", release.display()));
-    for ending in [STOPPED, KILLED] {
-        create_sample(&program, &release, ending).await;
+    for shutdown_kind in [STOPPED, KILLED] {
+        create_sample(&program, &release, shutdown_kind).await;
     }
     three_nodes::create_samples(&program, &release).await;
 }
 
-async fn create_sample(program: &Path, release: &Path, ending: &str) {
+async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     let clock = build_clock_shim(directory.path());
     let mut command = Command::new(program);
@@ -55,15 +57,15 @@ async fn create_sample(program: &Path, release: &Path, ending: &str) {
     let mut broker = BrokerProcess::start_in_directory(with_lenient_settings(command), Arc::clone(&directory));
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let acknowledged = populate::fill(&broker, &cluster).await.0;
-    if ending == STOPPED {
+    if shutdown_kind == STOPPED {
         settings::force_metadata_snapshot(&cluster, "formats").await;
     }
     let stored = list_state(&cluster).await;
     let lost: Vec<_> = acknowledged.iter().filter(|line| stored.binary_search(line).is_err()).collect();
     assert!(lost.is_empty(), "acknowledged but missing: {lost:#?}");
 
-    let sample = release.join(ending);
-    if ending == STOPPED {
+    let sample = release.join(shutdown_kind);
+    if shutdown_kind == STOPPED {
         assert_eq!(broker.stop().code(), Some(0));
     } else {
         let topic_partition = TopicPartition::new(IDEMPOTENT_TOPIC, 0);
@@ -77,7 +79,7 @@ async fn create_sample(program: &Path, release: &Path, ending: &str) {
     // The release must be able to read its own sample.
     let broker = broker.restart();
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
-    compare(&stored, &list_state(&cluster).await, &sample);
+    assert_same_state(&stored, &list_state(&cluster).await, &sample);
 }
 
 pub(super) fn build_clock_shim(directory: &Path) -> PathBuf {

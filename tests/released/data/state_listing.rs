@@ -41,7 +41,7 @@ pub(super) async fn list_state(cluster: &Cluster) -> Vec<String> {
 async fn partition_lines(cluster: &Cluster, topic: &TopicMetadata, index: i32, lines: &mut Vec<String>) {
     let topic_partition = TopicPartition::new(Arc::clone(&topic.name), index);
     let connection = leader_connection(cluster, &topic_partition).await;
-    let start = offset_at(&connection, &topic_partition, EARLIEST).await;
+    let start = offset_for_timestamp(&connection, &topic_partition, EARLIEST).await;
     let PartitionData { high_watermark: end, last_stable_offset: stable, .. } =
         fetch(&connection, &topic_partition, start).await;
     lines.push(format!("partition {topic_partition} start={start} end={end} stable={stable}"));
@@ -54,12 +54,14 @@ async fn partition_lines(cluster: &Cluster, topic: &TopicMetadata, index: i32, l
         let (epoch, time) = (batch.partition_leader_epoch(), batch.max_timestamp());
         lines.push(format!(
             "epoch {topic_partition} {epoch} ends={}",
-            end_of_epoch(&connection, &topic_partition, epoch).await
+            epoch_end_offset(&connection, &topic_partition, epoch).await
         ));
-        lines
-            .push(format!("time {topic_partition} {time} is={}", offset_at(&connection, &topic_partition, time).await));
+        lines.push(format!(
+            "time {topic_partition} {time} is={}",
+            offset_for_timestamp(&connection, &topic_partition, time).await
+        ));
     }
-    lines.push(format!("committed {topic_partition}{}", committed_offsets(cluster, &topic_partition).await));
+    lines.push(format!("committed {topic_partition}{}", read_committed_offsets(cluster, &topic_partition).await));
 }
 
 /// A connection to the leader of a partition.
@@ -120,17 +122,17 @@ pub(super) fn record_line(
     let (offset, time) = (record.offset, record.timestamp);
     let mut line = format!(
         "record {topic_partition}@{offset:04} time={time}{timestamp_type} {}={}",
-        text(record.key),
-        text(record.value)
+        format_bytes(record.key),
+        format_bytes(record.value)
     );
     for header in record.headers.iter() {
         // Writing to a string cannot fail.
-        let _ = write!(line, " {}:{}", text(Some(header.key)), text(header.value));
+        let _ = write!(line, " {}:{}", format_bytes(Some(header.key)), format_bytes(header.value));
     }
     line
 }
 
-pub(super) fn text(bytes: Option<&[u8]>) -> String {
+pub(super) fn format_bytes(bytes: Option<&[u8]>) -> String {
     match bytes {
         None => "null".to_owned(),
         Some(bytes) if bytes.len() > TEXT_BYTES_MAX => {
@@ -140,7 +142,7 @@ pub(super) fn text(bytes: Option<&[u8]>) -> String {
     }
 }
 
-async fn end_of_epoch(connection: &Connection, topic_partition: &TopicPartition, leader_epoch: i32) -> i64 {
+async fn epoch_end_offset(connection: &Connection, topic_partition: &TopicPartition, leader_epoch: i32) -> i64 {
     let partition =
         OffsetForLeaderPartition { partition: topic_partition.partition, leader_epoch, ..Default::default() };
     let topic = OffsetForLeaderTopic { topic: topic_partition.topic.to_string(), partitions: vec![partition] };
@@ -148,7 +150,7 @@ async fn end_of_epoch(connection: &Connection, topic_partition: &TopicPartition,
     connection.send(&request).await.unwrap().topics[0].partitions[0].end_offset
 }
 
-async fn offset_at(connection: &Connection, topic_partition: &TopicPartition, timestamp: i64) -> i64 {
+async fn offset_for_timestamp(connection: &Connection, topic_partition: &TopicPartition, timestamp: i64) -> i64 {
     let partition =
         ListOffsetsPartition { partition_index: topic_partition.partition, timestamp, ..Default::default() };
     let topic = ListOffsetsTopic { name: topic_partition.topic.to_string(), partitions: vec![partition] };
@@ -157,7 +159,7 @@ async fn offset_at(connection: &Connection, topic_partition: &TopicPartition, ti
 }
 
 /// The offsets that a `read_committed` consumer sees.
-async fn committed_offsets(cluster: &Cluster, topic_partition: &TopicPartition) -> String {
+async fn read_committed_offsets(cluster: &Cluster, topic_partition: &TopicPartition) -> String {
     let mut consumer = Consumer::new(cluster).isolation(Isolation::ReadCommitted);
     consumer.assign(std::slice::from_ref(topic_partition), StartOffset::Earliest).await.unwrap();
     let mut offsets = String::new();

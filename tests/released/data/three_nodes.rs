@@ -15,7 +15,8 @@ use test_support::supervisor::{Node, Supervisor};
 
 use super::state_listing::{self, leader_connection, list_state};
 use super::{
-    IDEMPOTENT_TOPIC, LENIENT_SETTINGS, assert_clients_continue, compare, populate, releases, sample, settings,
+    IDEMPOTENT_TOPIC, LENIENT_SETTINGS, assert_clients_continue, assert_same_state, populate, releases, sample,
+    settings,
 };
 
 const STOPPED: &str = "three-nodes-stopped";
@@ -64,9 +65,9 @@ async fn assert_sample_loads(sample: &Path) {
     nodes.start_all();
     let expected = fs::read_to_string(sample.with_extension("txt")).unwrap();
     let expected: Vec<String> = expected.lines().map(str::to_owned).collect();
-    compare(&expected, &read_all(&mut nodes).await, sample);
+    assert_same_state(&expected, &read_all(&mut nodes).await, sample);
     for node in nodes.nodes.values() {
-        authenticate(node).await;
+        assert_user_can_authenticate(node).await;
     }
 
     assert_clients_continue(&nodes.client().await).await;
@@ -79,7 +80,7 @@ async fn assert_sample_loads(sample: &Path) {
         nodes.kill_all();
     }
     nodes.start_all();
-    compare(&changed, &read_all(&mut nodes).await, sample);
+    assert_same_state(&changed, &read_all(&mut nodes).await, sample);
 }
 
 fn configure(nodes: &mut Supervisor) {
@@ -124,13 +125,13 @@ pub(super) async fn create_samples(program: &Path, release: &Path) {
 
         // The release must be able to read its own sample.
         nodes.start_all();
-        compare(&stored, &read_all(&mut nodes).await, &sample);
+        assert_same_state(&stored, &read_all(&mut nodes).await, &sample);
     }
 }
 
 /// Returns the lines of the acknowledged records.
 async fn fill(nodes: &mut Supervisor) -> Vec<String> {
-    nodes.until_healthy().await;
+    nodes.wait_until_healthy().await;
     let acknowledged = populate::fill_cluster(nodes).await.0;
     let node = &nodes.nodes[&1];
     for arguments in [
@@ -161,8 +162,8 @@ fn register_schema(node: &Node, subject: &str, name: &str) -> usize {
 
 /// Everything that clients can read, once the cluster is healthy. Every node must report the same users, ACLs and schemas.
 async fn read_all(nodes: &mut Supervisor) -> Vec<String> {
-    nodes.until_healthy().await;
-    nodes.until("every leader serves its whole log", check_leaders).await;
+    nodes.wait_until_healthy().await;
+    nodes.wait_until("every leader serves its whole log", check_leaders).await;
     let cluster = nodes.client().await;
     let mut lines = list_state(&cluster).await;
     lines.extend(assignments(&cluster).await);
@@ -226,7 +227,7 @@ async fn node_lines(node: &Node) -> Vec<String> {
 }
 
 /// The stored SCRAM credential accepts its password, and the stored ACLs limit what the user sees.
-async fn authenticate(node: &Node) {
+async fn assert_user_can_authenticate(node: &Node) {
     let security = ClientSecurity::read(&|key| match key {
         "security.protocol" => Some("SASL_PLAINTEXT".to_owned()),
         "sasl.mechanism" => Some("SCRAM-SHA-512".to_owned()),

@@ -50,7 +50,7 @@ fn metrics(page: &str) -> Vec<String> {
         if let Some(family) = line.strip_prefix("# TYPE ") {
             families.push((family, BTreeSet::new()));
         } else if let Some((_, labels)) = families.last_mut().filter(|_| !line.starts_with('#')) {
-            labels.insert(labels_of(line));
+            labels.insert(label_names(line));
         }
     }
     let line = |(family, labels): (&str, BTreeSet<String>)| {
@@ -61,11 +61,11 @@ fn metrics(page: &str) -> Vec<String> {
 }
 
 /// Converts `name{a="1",b="2"} 3` to `labels=a,b`.
-fn labels_of(sample: &str) -> String {
+fn label_names(sample: &str) -> String {
     // Drop the quoted label values, none of which contains a quote.
-    let outside: String = sample.split('"').step_by(2).collect();
-    let inside = outside.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
-    inside.map_or_else(|| "no-labels".to_owned(), |(labels, _)| format!("labels={}", labels.replace('=', "")))
+    let unquoted: String = sample.split('"').step_by(2).collect();
+    let label_list = unquoted.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
+    label_list.map_or_else(|| "no-labels".to_owned(), |(labels, _)| format!("labels={}", labels.replace('=', "")))
 }
 
 /// Exercises the broker, because some series appear only after the event that they measure.
@@ -102,10 +102,10 @@ async fn client_metrics(cluster: &Cluster) -> Vec<String> {
     };
     let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
     let response = cluster.any().await.unwrap().send(&request).await.unwrap();
-    let of_key = |config: &protocol::messages::describe_configs::DescribeConfigsResourceResult| {
+    let config_line = |config: &protocol::messages::describe_configs::DescribeConfigsResourceResult| {
         let default = config.value.as_deref().unwrap_or_default();
         let kind = TYPES[usize::try_from(config.config_type).unwrap()];
         format!("setting client-metrics {}: {kind} default={default}", config.name)
     };
-    response.results[0].configs.iter().map(of_key).collect()
+    response.results[0].configs.iter().map(config_line).collect()
 }

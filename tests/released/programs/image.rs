@@ -13,7 +13,7 @@ pub(super) fn lines() -> Vec<String> {
     let links = layout::links().into_iter().filter(|(from, _)| !rootfs.join(from).is_file());
     let mut lines: Vec<String> = links.map(|(from, to)| format!("image /{from}: link={to}")).collect();
     for directory in layout::directories() {
-        let writable = if layout::WRITABLE.contains(&directory) { " writable" } else { "" };
+        let writable = if layout::WORLD_WRITABLE_DIRS.contains(&directory) { " writable" } else { "" };
         lines.push(format!("image /{directory}: directory{writable}"));
     }
     for path in files(&rootfs) {

@@ -1,28 +1,29 @@
 //! Lists configs, their environment variables and APIs, from the tables that generate the reference pages.
 
 use broker::config::ConfigInput;
-use broker::reference;
+use broker::reference_docs;
 
 /// A test value that is valid as both a port and a name.
 const VALUE: &str = "9095";
 const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
 
 pub(super) fn lines() -> Vec<String> {
-    let mut lines: Vec<String> = rows(&reference::apis()).map(|row| api(&row)).collect();
-    let configuration = reference::configuration();
-    let (of_brokers, of_topics) = configuration.split_once("## Topic settings").expect("the page has two parts");
-    for row in rows(of_brokers) {
-        let variable = variable_of(&row[0]).map(|variable| format!(" variable={variable}"));
+    let mut lines: Vec<String> = rows(&reference_docs::apis()).map(|row| api(&row)).collect();
+    let configuration = reference_docs::configuration();
+    let (broker_section, topic_section) =
+        configuration.split_once("## Topic settings").expect("the page has two parts");
+    for row in rows(broker_section) {
+        let variable = env_variable_for(&row[0]).map(|variable| format!(" variable={variable}"));
         lines.push(setting("broker", &row) + &variable.unwrap_or_default());
     }
-    lines.extend(rows(of_topics).map(|row| setting("topic", &row)));
-    for (name, values) in reference::ignored_names() {
-        let written = |value: &&str| if value.is_empty() { "''".to_owned() } else { value.replace(',', "+") };
-        let values: Vec<String> = values.iter().map(written).collect();
+    lines.extend(rows(topic_section).map(|row| setting("topic", &row)));
+    for (name, values) in reference_docs::ignored_names() {
+        let format_value = |value: &&str| if value.is_empty() { "''".to_owned() } else { value.replace(',', "+") };
+        let values: Vec<String> = values.iter().map(format_value).collect();
         let one_of = if values.is_empty() { String::new() } else { format!(" one-of={}", values.join(",")) };
         lines.push(format!("setting broker {name}:{one_of}"));
     }
-    for variable in reference::special_variables() {
+    for variable in reference_docs::special_variables() {
         // Some variables take effect only together with the advertised host name.
         let others = [HOST_NAME].into_iter().filter(|other| *other != variable);
         let before = settings_from_variables(others.clone());
@@ -73,21 +74,21 @@ fn limits(values: &str) -> Vec<String> {
 }
 
 /// The environment variable for a config key, in both spellings that images use.
-fn variable_of(key: &str) -> Option<String> {
-    let in_variable = |c: char| match c {
+fn env_variable_for(key: &str) -> Option<String> {
+    let escape_char = |c: char| match c {
         '.' => "_".to_owned(),
         '_' => "__".to_owned(),
         '-' => "___".to_owned(),
         c => c.to_ascii_uppercase().to_string(),
     };
-    let name: String = key.chars().map(in_variable).collect();
-    let sets_it =
+    let name: String = key.chars().map(escape_char).collect();
+    let sets_key =
         |variable: &String| settings_from_variables([variable.as_str()]) == [(key.to_owned(), VALUE.to_owned())];
     if name.starts_with("OTTLA_") {
-        return Some(name).filter(sets_it);
+        return Some(name).filter(sets_key);
     }
-    let also = format!("KAFKA_CFG_{name}");
-    Some(format!("KAFKA_{name}")).filter(|name| sets_it(name) && sets_it(&also))
+    let bitnami_name = format!("KAFKA_CFG_{name}");
+    Some(format!("KAFKA_{name}")).filter(|name| sets_key(name) && sets_key(&bitnami_name))
 }
 
 /// The config keys and values that the variables set.

@@ -8,7 +8,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::convert::identity;
 use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 
-/// Whose allocations a measurement includes.
+/// Which threads' allocations a measurement includes.
 #[derive(Clone, Copy)]
 pub enum Scope {
     /// Those of the calling thread, so that tests can run concurrently.

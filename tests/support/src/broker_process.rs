@@ -80,7 +80,7 @@ impl BrokerProcess {
             Err(error) => {
                 let _ = process.kill();
                 let cause = match error {
-                    RecvTimeoutError::Timeout => "[timeout] the broker does not say where it listens",
+                    RecvTimeoutError::Timeout => "[timeout] the broker did not log its listener address",
                     RecvTimeoutError::Disconnected => "the broker exited before it was ready",
                 };
                 let log = log.lock().expect("the lock is not poisoned").clone();
@@ -186,7 +186,7 @@ impl BrokerProcess {
     /// Sends SIGKILL and waits until the log has been read completely.
     pub fn crash(&mut self) {
         self.signal(Signal::KILL);
-        self.process.wait().expect("try_wait succeeds");
+        self.process.wait().expect("wait succeeds");
         self.finish_log();
     }
 
@@ -220,7 +220,7 @@ impl Drop for BrokerProcess {
             self.finish_log();
             assert!(!self.log().contains("panicked at"), "the broker panicked:\n{}", self.log());
         } else if self.log().contains("panicked at") {
-            // A second panic would abort the test binary. The line keeps a timeout that the broker caused from being retried.
+            // A second panic would abort the test binary. This line stops xtask from retrying a broker-caused timeout.
             eprintln!("the broker panicked:\n{}", self.log());
         }
     }

@@ -8,9 +8,9 @@ use protocol::records::{BatchBuilder, Codec, batches};
 use storage::{AppendOrigin, PartitionLog, Throttler};
 
 /// Unthrottled compaction.
-pub struct NoLimit;
+pub struct NoThrottle;
 
-impl Throttler for NoLimit {
+impl Throttler for NoThrottle {
     fn throttle(&self, _bytes: u64, is_cancelled: &dyn Fn() -> bool) -> bool {
         !is_cancelled()
     }
@@ -31,17 +31,17 @@ pub struct WrittenRecord {
 
 /// Every appended record by offset, and the changes that compaction may have made.
 #[derive(Clone, Debug, Default)]
-pub struct Model {
+pub struct CompactionModel {
     pub written: BTreeMap<i64, WrittenRecord>,
     /// For each tombstone, the time of the first pass that may have set its delete horizon.
     horizon_set_ms: BTreeMap<i64, i64>,
-    /// Tombstones that may be gone.
+    /// Tombstones that compaction may have removed.
     removable: BTreeMap<i64, bool>,
     /// All offsets below this one were compacted.
-    pub end: i64,
+    pub compacted_end: i64,
 }
 
-impl Model {
+impl CompactionModel {
     /// Appends random records under random keys; `producer` is id, epoch and first sequence.
     pub fn append(&mut self, rng: &mut Rng, log: &PartitionLog, keys: u32, producer: (i64, i16, i32), now_ms: i64) {
         let codec = Codec::ALL[rng.usize(..Codec::ALL.len())];
@@ -66,36 +66,36 @@ impl Model {
         assert_eq!((appended.base_offset, appended.last_offset, appended.duplicate), (base, base + count - 1, false));
     }
 
-    /// Records the start of a pass that may reach up to `end`.
-    pub fn may_compact(&mut self, end: i64, now_ms: i64, retention_ms: i64) {
+    /// Records the start of a pass that may reach up to `compacted_end`.
+    pub fn record_pass_start(&mut self, compacted_end: i64, now_ms: i64, retention_ms: i64) {
         for (offset, record) in &self.written {
-            if record.value.is_none() && *offset < end {
+            if record.value.is_none() && *offset < compacted_end {
                 match self.horizon_set_ms.get(offset) {
                     Some(horizon_set_ms) if horizon_set_ms + retention_ms <= now_ms => {
                         self.removable.insert(*offset, true);
                     }
                     Some(_) => {}
-                    None if record.batch_end < end => drop(self.horizon_set_ms.insert(*offset, now_ms)),
+                    None if record.batch_end < compacted_end => drop(self.horizon_set_ms.insert(*offset, now_ms)),
                     None => {}
                 }
             }
         }
     }
 
-    /// The end of the log was lost.
-    pub fn truncate(&mut self, end: i64) {
-        self.written.split_off(&end);
-        self.horizon_set_ms.split_off(&end);
-        self.removable.split_off(&end);
+    /// Truncates the model at `compacted_end`, after the log lost its tail.
+    pub fn truncate(&mut self, compacted_end: i64) {
+        self.written.split_off(&compacted_end);
+        self.horizon_set_ms.split_off(&compacted_end);
+        self.removable.split_off(&compacted_end);
     }
 
     /// Compares the log with the model. Set `is_exact` if every pass so far succeeded; superseded records must then be
     /// gone too.
     pub fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, WrittenRecord> {
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let (start, compacted_end) = (log.log_start_offset(), log.log_end_offset());
         assert_eq!(
             self.written.keys().next_back().map_or(start, |last| last + 1).max(start),
-            end,
+            compacted_end,
             "the log end offset changed"
         );
         let found = read(log);
@@ -107,14 +107,17 @@ impl Model {
         for (offset, record) in &self.written {
             if let Some(key) = &record.key {
                 latest_offsets.insert(key, *offset);
-                if *offset < self.end {
+                if *offset < self.compacted_end {
                     last_cleaned.insert(key, *offset);
                 }
             }
         }
         for (offset, record) in self.written.range(start..) {
             let Some(key) = &record.key else {
-                assert!(!is_exact || *offset >= self.end || !found.contains_key(offset), "{offset} has no key");
+                assert!(
+                    !is_exact || *offset >= self.compacted_end || !found.contains_key(offset),
+                    "{offset} has no key"
+                );
                 continue;
             };
             let is_last = latest_offsets[key.as_slice()] == *offset;
@@ -123,19 +126,22 @@ impl Model {
                 !is_last || removable || found.contains_key(offset),
                 "{offset}, the latest for its key, was removed"
             );
-            assert!(*offset < self.end || !is_exact || found.contains_key(offset), "{offset} was removed too early");
-            if is_exact && *offset < self.end {
-                let is_old = last_cleaned[key.as_slice()] != *offset;
-                assert!(!is_old || !found.contains_key(offset), "{offset} is superseded but was kept");
+            assert!(
+                *offset < self.compacted_end || !is_exact || found.contains_key(offset),
+                "{offset} was removed too early"
+            );
+            if is_exact && *offset < self.compacted_end {
+                let is_superseded = last_cleaned[key.as_slice()] != *offset;
+                assert!(!is_superseded || !found.contains_key(offset), "{offset} is superseded but was kept");
                 assert!(!removable || !found.contains_key(offset), "tombstone {offset} was not removed");
             }
         }
-        check_times(log, &found);
+        check_timestamp_lookups(log, &found);
         found
     }
 }
 
-fn check_times(log: &PartitionLog, found: &BTreeMap<i64, WrittenRecord>) {
+fn check_timestamp_lookups(log: &PartitionLog, found: &BTreeMap<i64, WrittenRecord>) {
     let offset_and_timestamp = |(offset, record): (&i64, &WrittenRecord)| (*offset, record.timestamp);
     let newest = found.values().map(|record| record.timestamp).max();
     let expected = found.iter().map(offset_and_timestamp).find(|(_, timestamp)| Some(*timestamp) == newest);

@@ -46,8 +46,8 @@ const REGISTRY_ROUTES: [&str; 33] = [
 /// Returns a line such as `http GET /api/topics:` for each route.
 pub fn lines(broker: &BrokerProcess) -> Vec<String> {
     let registry = broker.registry_address();
-    let of_console = console_routes().into_iter().map(|route| ("http", broker.http_address(), route));
-    let of_registry = REGISTRY_ROUTES.iter().map(|route| ("registry", registry.clone(), (*route).to_owned()));
+    let console_entries = console_routes().into_iter().map(|route| ("http", broker.http_address(), route));
+    let registry_entries = REGISTRY_ROUTES.iter().map(|route| ("registry", registry.clone(), (*route).to_owned()));
     let assert_exists = |(service, address, route): (&str, String, String)| {
         let response = call_route(&address, &route);
         // A missing resource has a different error code and message than a missing route.
@@ -57,7 +57,7 @@ pub fn lines(broker: &BrokerProcess) -> Vec<String> {
         assert!(!is_missing, "{service} {route}: {} {}", response.status, response.body);
         format!("{service} {route}:")
     };
-    of_console.chain(of_registry).map(assert_exists).collect()
+    console_entries.chain(registry_entries).map(assert_exists).collect()
 }
 
 /// Extracts routes from the manual, turning `GET /api/topics/NAME` into `GET /api/topics/*`.

@@ -49,7 +49,7 @@ impl Simulation {
             });
             let threads: Vec<_> = threads.collect();
             let joined = threads.into_iter().map(|thread| thread.join());
-            joined.flat_map(|ended| ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
+            joined.flat_map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
         })
     }
 

@@ -22,13 +22,13 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
-/// Not Kafka's ports, so these nodes cannot meet those of `TestCluster` in the same subnet.
+/// Not Kafka's ports, so these nodes cannot conflict with those of `TestCluster` in the same subnet.
 const CLIENT_PORT: u16 = 25392;
 const CONTROLLER_PORT: u16 = 25393;
 const HTTP_PORT: u16 = 25380;
 const REGISTRY_PORT: u16 = 25381;
-/// Timeout for a cluster to heal or a node to stop, on a machine that is busy with other tests.
-pub const HEAL_TIMEOUT: Duration = Duration::from_secs(90);
+/// Timeout for a cluster to become healthy or a node to stop, on a machine that is busy with other tests.
+pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The shortest time between two starts of a node that keeps exiting.
@@ -72,7 +72,7 @@ impl Node {
     /// Starts the process and returns without waiting for it.
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "node {} is already running", self.id);
-        let own = [
+        let node_settings = [
             format!("node.id={}", self.id),
             "process.roles=broker,controller".to_owned(),
             "controller.listener.names=CONTROLLER".to_owned(),
@@ -82,7 +82,7 @@ impl Node {
             format!("log.dirs={}", self.data_dir.display()),
         ];
         let mut command = Command::new(&self.program);
-        command.args(own.iter().chain(&self.settings).flat_map(|setting| ["--set", setting]));
+        command.args(node_settings.iter().chain(&self.settings).flat_map(|setting| ["--set", setting]));
         // The broker would read the test's own variables as settings.
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("OTTLA_")) {
             command.env_remove(name);
@@ -117,7 +117,7 @@ impl Node {
                 self.annotate_log(&format!("ended with {status}"));
                 return status;
             }
-            assert!(started.elapsed() < HEAL_TIMEOUT, "node {} did not stop", self.id);
+            assert!(started.elapsed() < RECOVERY_TIMEOUT, "node {} did not stop", self.id);
             std::thread::sleep(Duration::from_millis(5));
         }
     }
@@ -295,12 +295,18 @@ impl Supervisor {
     }
 
     /// Polls `check` until it succeeds, while restarting nodes that exit. Fails the test with its last error otherwise.
-    pub async fn until<T>(&mut self, goal: &str, mut check: impl AsyncFnMut(&Supervisor) -> Result<T, String>) -> T {
+    pub async fn wait_until<T>(
+        &mut self,
+        goal: &str,
+        mut check: impl AsyncFnMut(&Supervisor) -> Result<T, String>,
+    ) -> T {
         let started = Instant::now();
         loop {
             match check(self).await {
                 Ok(value) => return value,
-                Err(last_error) => assert!(started.elapsed() < HEAL_TIMEOUT, "expected that {goal}, but {last_error}"),
+                Err(last_error) => {
+                    assert!(started.elapsed() < RECOVERY_TIMEOUT, "expected that {goal}, but {last_error}")
+                }
             }
             self.run_for(POLL_INTERVAL).await;
         }
@@ -314,13 +320,13 @@ impl Supervisor {
         Ok(())
     }
 
-    pub async fn until_healthy(&mut self) {
-        self.until("the cluster becomes healthy", Supervisor::check_health).await;
+    pub async fn wait_until_healthy(&mut self) {
+        self.wait_until("the cluster becomes healthy", Supervisor::check_health).await;
     }
 
     /// The id of the active controller.
     pub async fn controller(&mut self) -> i32 {
-        self.until("there is a controller", async |cluster| Ok(cluster.nodes[&1].quorum().await?.leader_id)).await
+        self.wait_until("there is a controller", async |cluster| Ok(cluster.nodes[&1].quorum().await?.leader_id)).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! A broker for tests of the command-line tools, which runs those tools against itself.
+//! A broker for tests of the command-line tools, with methods that run a tool against it.
 
 use std::process::Command;
 use std::time::Duration;
@@ -15,29 +15,33 @@ pub const DEADLINE: Duration = Duration::from_secs(60);
 const SETTINGS: [&str; 3] = ["ottla.http.listener=none", "ottla.registry.listener=127.0.0.1:0", "num.partitions=1"];
 
 /// A broker with a Schema Registry, killed when the test ends.
-pub struct Broker {
+pub struct ToolBroker {
     process: BrokerProcess,
     pub address: String,
     /// The URL of its Schema Registry.
     pub registry: String,
 }
 
-impl Broker {
+impl ToolBroker {
     /// Starts a broker on an empty directory, with `args` as its first arguments.
-    pub fn start(args: &[&str]) -> Broker {
+    pub fn start(args: &[&str]) -> ToolBroker {
         let mut command = ottla();
         command.args(args);
-        Broker::new(BrokerProcess::start_with_command(command, &SETTINGS))
+        ToolBroker::new(BrokerProcess::start_with_command(command, &SETTINGS))
     }
 
-    fn new(process: BrokerProcess) -> Broker {
-        Broker { address: process.address.clone(), registry: format!("http://{}", process.registry_address()), process }
+    fn new(process: BrokerProcess) -> ToolBroker {
+        ToolBroker {
+            address: process.address.clone(),
+            registry: format!("http://{}", process.registry_address()),
+            process,
+        }
     }
 
     /// Stops the broker with SIGINT and restarts it with the same directory and port.
-    pub fn restart(mut self) -> Broker {
+    pub fn restart(mut self) -> ToolBroker {
         assert_eq!(self.process.stop_with(Signal::INT).code(), Some(0), "the broker shuts down cleanly");
-        Broker::new(self.process.restart_with(&[&format!("listeners=PLAINTEXT://{}", self.address)]))
+        ToolBroker::new(self.process.restart_with(&[&format!("listeners=PLAINTEXT://{}", self.address)]))
     }
 
     /// A command for a tool that connects to this broker.

@@ -233,7 +233,7 @@ async fn retry_while_concurrent(mut send: impl AsyncFnMut() -> ErrorCode) -> Err
 }
 
 /// Reads all values of a partition that are visible at the isolation level.
-pub async fn read(cluster: &Cluster, topic: &str, partition: i32, isolation: Isolation) -> Vec<String> {
+pub async fn read_visible_values(cluster: &Cluster, topic: &str, partition: i32, isolation: Isolation) -> Vec<String> {
     let mut consumer = Consumer::new(cluster).isolation(isolation);
     let topic_partition = TopicPartition { topic: topic.into(), partition };
     consumer.assign(&[topic_partition], StartOffset::Earliest).await.unwrap();
@@ -250,7 +250,7 @@ pub async fn read(cluster: &Cluster, topic: &str, partition: i32, isolation: Iso
 pub async fn await_committed_values(cluster: &Cluster, topic: &str, partition: i32, expected: &[&str]) {
     let started = Instant::now();
     loop {
-        let found = read(cluster, topic, partition, Isolation::ReadCommitted).await;
+        let found = read_visible_values(cluster, topic, partition, Isolation::ReadCommitted).await;
         if found == expected {
             return;
         }

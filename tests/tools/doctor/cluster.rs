@@ -7,49 +7,57 @@ use protocol::ErrorCode;
 use super::mock::{MockBroker, log_dir, tls_alert_server, topic, unused_address};
 use super::{TIMEOUT_MS, doctor};
 
-/// Serves one mock broker per entry of `disks`, with IDs from 1. Their metadata also lists the brokers in `other_brokers`.
-fn serve(cluster: &MockBroker, disks: Vec<MockBroker>, other_brokers: &[(i32, String)]) -> String {
-    let listeners: Vec<TcpListener> = disks.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    let own = (1..).zip(&listeners).map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
-    let brokers: Vec<(i32, String)> = own.chain(other_brokers.iter().cloned()).collect();
+/// Serves one mock broker per entry of `mocks`, with IDs from 1. Their metadata also lists the brokers in `other_brokers`.
+fn serve(cluster: &MockBroker, mocks: Vec<MockBroker>, other_brokers: &[(i32, String)]) -> String {
+    let listeners: Vec<TcpListener> = mocks.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    let own_brokers = (1..).zip(&listeners).map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));
+    let brokers: Vec<(i32, String)> = own_brokers.chain(other_brokers.iter().cloned()).collect();
     let mut addresses = Vec::new();
-    for (disk, listener) in disks.into_iter().zip(listeners) {
-        let broker = MockBroker { brokers: brokers.clone(), topics: cluster.topics.clone(), ..disk };
+    for (mock, listener) in mocks.into_iter().zip(listeners) {
+        let broker = MockBroker { brokers: brokers.clone(), topics: cluster.topics.clone(), ..mock };
         addresses.push(broker.serve_on(listener));
     }
     addresses.remove(0)
 }
 
-fn disk(free_gib: i64, error_code: ErrorCode) -> MockBroker {
+fn broker_with_disk(free_gib: i64, error_code: ErrorCode) -> MockBroker {
     MockBroker { log_dirs: vec![log_dir("/data", free_gib, error_code)], ..MockBroker::default() }
 }
 
-/// The report lines that begin with `start`.
-fn lines<'a>(printed: &'a str, start: &str) -> Vec<&'a str> {
-    printed.lines().filter(|line| line.starts_with(start)).collect()
+/// The report lines that begin with `prefix`.
+fn lines_starting_with<'a>(printed: &'a str, prefix: &str) -> Vec<&'a str> {
+    printed.lines().filter(|line| line.starts_with(prefix)).collect()
 }
 
 #[test]
 fn every_broker_in_metadata_is_checked() {
-    let two = || vec![disk(50, ErrorCode::NONE), disk(60, ErrorCode::NONE)];
-    let address = serve(&MockBroker::default(), two(), &[]);
+    let two_brokers = || vec![broker_with_disk(50, ErrorCode::NONE), broker_with_disk(60, ErrorCode::NONE)];
+    let address = serve(&MockBroker::default(), two_brokers(), &[]);
     let (code, printed, stderr) = doctor(&address, &["--read-only"]);
     assert_eq!((code, stderr.as_str()), (Some(0), ""), "{printed}");
     for broker in 1..=2 {
         assert_eq!(
-            lines(&printed, &format!("ok    advertised  broker {broker} is reachable at")).len(),
+            lines_starting_with(&printed, &format!("ok    advertised  broker {broker} is reachable at")).len(),
             1,
             "{printed}"
         );
-        assert_eq!(lines(&printed, &format!("ok    disk        broker {broker}: /data has")).len(), 1, "{printed}");
+        assert_eq!(
+            lines_starting_with(&printed, &format!("ok    disk        broker {broker}: /data has")).len(),
+            1,
+            "{printed}"
+        );
     }
 
     let other_brokers =
         [(3, unused_address()), (4, tls_alert_server()), (5, unresolvable_address()), (6, "0.0.0.0:9092".into())];
-    let address = serve(&MockBroker::default(), two(), &other_brokers);
+    let address = serve(&MockBroker::default(), two_brokers(), &other_brokers);
     let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
     assert_eq!(code, Some(1), "{printed}");
-    assert_eq!(lines(&printed, "ok    advertised").len(), 2, "healthy brokers are reported too: {printed}");
+    assert_eq!(
+        lines_starting_with(&printed, "ok    advertised").len(),
+        2,
+        "healthy brokers are reported too: {printed}"
+    );
     for (broker, fragment) in [
         (3, "Connection refused"),
         (4, "requires TLS, but the client is not configured for it"),
@@ -57,10 +65,10 @@ fn every_broker_in_metadata_is_checked() {
         (6, "which is a wildcard address"),
     ] {
         let start = format!("FAIL  advertised  broker {broker} advertises");
-        let found = lines(&printed, &start);
+        let found = lines_starting_with(&printed, &start);
         assert!(found.len() == 1 && found[0].contains(fragment) && found[0].contains("; fix: "), "{broker}: {printed}");
     }
-    let tls = lines(&printed, "FAIL  advertised  broker 4");
+    let tls = lines_starting_with(&printed, "FAIL  advertised  broker 4");
     assert!(tls[0].contains("authType: none") && tls[0].contains("KAFKA_ADVERTISED_LISTENERS"), "{}", tls[0]);
     // The round-trip and group checks need all brokers and are skipped.
     assert!(!printed.contains("roundtrip") && !printed.contains("groups"), "{printed}");
@@ -73,11 +81,11 @@ fn unresolvable_address() -> String {
 #[test]
 fn two_brokers_advertising_one_address_fail_the_check() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let own = listener.local_addr().unwrap().to_string();
-    let brokers = vec![(1, own.clone()), (2, own.clone())];
-    MockBroker { brokers, ..disk(50, ErrorCode::NONE) }.serve_on(listener);
-    let (code, printed, _) = doctor(&own, &["--timeout-ms", TIMEOUT_MS]);
-    let found = lines(&printed, "FAIL  advertised  broker 2");
+    let address = listener.local_addr().unwrap().to_string();
+    let brokers = vec![(1, address.clone()), (2, address.clone())];
+    MockBroker { brokers, ..broker_with_disk(50, ErrorCode::NONE) }.serve_on(listener);
+    let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
+    let found = lines_starting_with(&printed, "FAIL  advertised  broker 2");
     assert!(code == Some(1) && found[0].contains("another broker advertises the same address"), "{printed}");
 }
 
@@ -85,7 +93,7 @@ fn two_brokers_advertising_one_address_fail_the_check() {
 fn metadata_without_brokers_fails_the_check() {
     let address = MockBroker::default().serve();
     let (code, printed, _) = doctor(&address, &["--timeout-ms", TIMEOUT_MS]);
-    let found = lines(&printed, "FAIL  advertised");
+    let found = lines_starting_with(&printed, "FAIL  advertised");
     assert!(code == Some(1) && found[0].contains("lists no brokers"), "{printed}");
 }
 
@@ -93,10 +101,10 @@ fn metadata_without_brokers_fails_the_check() {
 fn disk_status_is_reported_per_broker() {
     let unauthorized = MockBroker { log_dirs_error: ErrorCode::CLUSTER_AUTHORIZATION_FAILED, ..MockBroker::default() };
     let disks = vec![
-        disk(50, ErrorCode::NONE),
-        disk(10, ErrorCode::NONE),
-        disk(1, ErrorCode::NONE),
-        disk(50, ErrorCode::KAFKA_STORAGE_ERROR),
+        broker_with_disk(50, ErrorCode::NONE),
+        broker_with_disk(10, ErrorCode::NONE),
+        broker_with_disk(1, ErrorCode::NONE),
+        broker_with_disk(50, ErrorCode::KAFKA_STORAGE_ERROR),
         unauthorized,
     ];
     let address = serve(&MockBroker::default(), disks, &[]);
@@ -109,7 +117,7 @@ fn disk_status_is_reported_per_broker() {
         ("FAIL  disk        broker 4: ", "offline (KAFKA_STORAGE_ERROR)"),
         ("warn  disk        broker 5: ", "CLUSTER_AUTHORIZATION_FAILED"),
     ] {
-        let found = lines(&printed, line);
+        let found = lines_starting_with(&printed, line);
         assert!(found.len() == 1 && found[0].contains(fragment), "{line}: {printed}");
         assert!(line.starts_with("ok") || found[0].contains("; fix: "), "{}", found[0]);
     }
@@ -117,14 +125,14 @@ fn disk_status_is_reported_per_broker() {
 
 #[test]
 fn partitions_out_of_sync_warn_and_those_without_a_leader_fail() {
-    let one = || vec![disk(50, ErrorCode::NONE)];
+    let one_broker = || vec![broker_with_disk(50, ErrorCode::NONE)];
     let under_replicated = MockBroker { topics: vec![topic("orders", &[(1, 3), (1, 2)])], ..MockBroker::default() };
-    let (code, printed, _) = doctor(&serve(&under_replicated, one(), &[]), &["--read-only"]);
-    let found = lines(&printed, "warn  partitions");
+    let (code, printed, _) = doctor(&serve(&under_replicated, one_broker(), &[]), &["--read-only"]);
+    let found = lines_starting_with(&printed, "warn  partitions");
     assert!(code == Some(0) && found.len() == 1 && found[0].contains("under-replicated: orders-1"), "{printed}");
 
     let leaderless = MockBroker { topics: vec![topic("orders", &[(1, 3), (-1, 1)])], ..MockBroker::default() };
-    let (code, printed, _) = doctor(&serve(&leaderless, one(), &[]), &["--read-only"]);
-    let found = lines(&printed, "FAIL  partitions");
+    let (code, printed, _) = doctor(&serve(&leaderless, one_broker(), &[]), &["--read-only"]);
+    let found = lines_starting_with(&printed, "FAIL  partitions");
     assert!(code == Some(1) && found.len() == 1 && found[0].contains("orders-1"), "{printed}");
 }

@@ -105,9 +105,13 @@ impl MockBroker {
             // Always respond in version 0, as a broker does for a version that it does not support (KIP-511).
             ApiVersionsRequest::KEY => {
                 let mut response = versions();
-                let more = [(DescribeClusterRequest::KEY, 0), (DescribeConfigsRequest::KEY, 1)];
-                let more = more.map(|(api_key, only)| ApiVersion { api_key, min_version: only, max_version: only });
-                response.api_keys.extend(more.into_iter().filter(|_| self.registry_listener.is_some()));
+                let extra_apis = [(DescribeClusterRequest::KEY, 0), (DescribeConfigsRequest::KEY, 1)];
+                let extra_apis = extra_apis.map(|(api_key, only_version)| ApiVersion {
+                    api_key,
+                    min_version: only_version,
+                    max_version: only_version,
+                });
+                response.api_keys.extend(extra_apis.into_iter().filter(|_| self.registry_listener.is_some()));
                 encode::<ApiVersionsRequest>(0, id, &response)
             }
             _ if self.requires_sasl => None,
@@ -168,8 +172,8 @@ fn read_request(stream: &mut TcpStream) -> Option<(i16, i16, i32)> {
     stream.read_exact(&mut size).ok()?;
     let mut body = vec![0; u32::from_be_bytes(size) as usize];
     stream.read_exact(&mut body).ok()?;
-    let short = |at: usize| i16::from_be_bytes([body[at], body[at + 1]]);
-    Some((short(0), short(2), i32::from_be_bytes([body[4], body[5], body[6], body[7]])))
+    let i16_at = |at: usize| i16::from_be_bytes([body[at], body[at + 1]]);
+    Some((i16_at(0), i16_at(2), i32::from_be_bytes([body[4], body[5], body[6], body[7]])))
 }
 
 /// A topic with three replicas and one partition per (leader, ISR size) pair.

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
 use test_support::command::ottla;
-use test_support::tool_broker::{Broker, DEADLINE};
+use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
 
@@ -47,7 +47,7 @@ fn failed_check(address: &str, check: &str) -> String {
 
 #[test]
 fn healthy_broker_passes_and_no_test_topic_remains() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let (code, printed, stderr) = doctor(&broker.address, &[]);
     assert_eq!((code, stderr.as_str()), (Some(0), ""), "{printed}");
     for check in
@@ -70,7 +70,7 @@ fn healthy_broker_passes_and_no_test_topic_remains() {
 
 #[test]
 fn lagging_group_without_members_gives_a_warning() {
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let tool = |args: &[&str], input: &str| {
         let mut process = ottla()
             .args(args)
@@ -133,11 +133,11 @@ fn non_kafka_server_is_identified_with_remedy() {
     for web in [web, waits_for_headers] {
         assert!(failed_check(&web, "protocol").contains("is an HTTP server"));
     }
-    let shell = mock_server(|mut stream| {
+    let ssh_server = mock_server(|mut stream| {
         let _ = stream.write_all(b"SSH-2.0-OpenSSH_9.2\r\nFAIL  fake\r\n");
         let _ = stream.read_to_end(&mut Vec::new());
     });
-    assert!(failed_check(&shell, "protocol").contains("\"SSH-2.0-"));
+    assert!(failed_check(&ssh_server, "protocol").contains("\"SSH-2.0-"));
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn unreachable_bootstrap_address_is_reported_with_remedy() {
     assert!(failed_check("kafka-0.kafka-headless.default.svc:9092", "name").contains("Kubernetes"));
     assert!(failed_check("localhost", "name").contains("localhost:9092"));
     assert!(failed_check("SSL://localhost:9093", "name").contains("host and port: localhost:9093"));
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let both = format!("{},{}", unused_address(), broker.address);
     let (code, printed, _) = doctor(&both, &["--timeout-ms", TIMEOUT_MS]);
     assert!(code == Some(1) && printed.contains("ok    advertised"), "the remaining checks still run: {printed}");
@@ -155,9 +155,9 @@ fn unreachable_bootstrap_address_is_reported_with_remedy() {
 
 #[test]
 fn unusable_advertised_address_is_reported_with_remedy() {
-    let dead = unused_address().rsplit_once(':').unwrap().1.parse().unwrap();
+    let closed_port = unused_address().rsplit_once(':').unwrap().1.parse().unwrap();
     for (host, port, fragment) in [
-        ("127.0.0.1", dead, "KAFKA_ADVERTISED_LISTENERS"),
+        ("127.0.0.1", closed_port, "KAFKA_ADVERTISED_LISTENERS"),
         ("kafka-0.kafka-headless.ns.svc", 9092, "only inside a Kubernetes cluster"),
         ("0.0.0.0", 9092, "wildcard address"),
     ] {
@@ -169,7 +169,7 @@ fn unusable_advertised_address_is_reported_with_remedy() {
     failed_check(&broker_advertising("127.0.0.1", port), "advertised");
     assert!(started.elapsed() < Duration::from_secs(20), "{:?}", started.elapsed());
 
-    let broker = Broker::start(&["broker"]);
+    let broker = ToolBroker::start(&["broker"]);
     let port = broker.address.rsplit_once(':').unwrap().1.parse().unwrap();
     let line = failed_check(&broker_advertising("127.0.0.1", port), "advertised");
     assert!(line.contains("belongs to another cluster"), "{line}");
@@ -189,7 +189,7 @@ fn hanging_port() -> (u16, (OwnedFd, TcpStream)) {
 
 #[test]
 fn failed_round_trip_reports_its_reason() {
-    let broker = Broker::start(&["broker", "--set", "message.max.bytes=50"]);
+    let broker = ToolBroker::start(&["broker", "--set", "message.max.bytes=50"]);
     let line = failed_check(&broker.address, "roundtrip");
     assert!(line.contains("MESSAGE_TOO_LARGE"), "{line}");
     let listed = ottla().args(["topic", "list", "--internal", "-b", &broker.address]).output().unwrap();

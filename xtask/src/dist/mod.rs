@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 
 use crate::image::{self, Target};
 use crate::paths;
-use stage::Stage;
+use stage::StagingDir;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const UNIT: &str = include_str!("files/ottla.service");
@@ -54,8 +54,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 
 /// The archive has one directory, laid out like `/usr/local`.
 fn tarball(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
-    let name = format!("ottla-{VERSION}-linux-{}", binary.target.debian());
-    let prefix = Stage::new(staging.join(&name));
+    let name = format!("ottla-{VERSION}-linux-{}", binary.target.debian_arch());
+    let prefix = StagingDir::new(staging.join(&name));
     install(binary, &prefix, "/usr/local")?;
     prefix.write("share/doc/ottla/server.properties", PROPERTIES, 0o644)?;
     let path = out.join(format!("{name}.tar.gz"));
@@ -66,8 +66,8 @@ fn tarball(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, Strin
 }
 
 fn deb(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
-    let (directory, architecture) = (staging.join("deb"), binary.target.debian());
-    install(binary, &Stage::new(directory.join("usr")), "/usr")?;
+    let (directory, architecture) = (staging.join("deb"), binary.target.debian_arch());
+    install(binary, &StagingDir::new(directory.join("usr")), "/usr")?;
     let size_kib = fs::metadata(&binary.path).map_err(|error| error.to_string())?.len().div_ceil(1024);
     let control = format!(
         "Package: ottla\nVersion: {VERSION}\nArchitecture: {architecture}\nMaintainer: Ottla maintainers\n\
@@ -75,7 +75,7 @@ fn deb(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
          Description: Kafka-compatible broker in one small binary\n \
          It includes a Schema Registry, a web console and Kafka's command-line tools.\n"
     );
-    let root = Stage::new(directory.clone());
+    let root = StagingDir::new(directory.clone());
     root.write("etc/ottla/server.properties", PROPERTIES, 0o644)?;
     root.write("etc/default/ottla", include_str!("files/environment"), 0o600)?;
     root.write("DEBIAN/control", control, 0o644)?;
@@ -90,7 +90,7 @@ fn deb(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
 }
 
 /// Stages the files that both packages share. `prefix` is where they will be installed.
-fn install(binary: &Binary, stage: &Stage, prefix: &str) -> Result<(), String> {
+fn install(binary: &Binary, stage: &StagingDir, prefix: &str) -> Result<(), String> {
     let read = |path: &Path| fs::read(path).map_err(|error| format!("{}: {error}", path.display()));
     stage.write("bin/ottla", read(&binary.path)?, 0o755)?;
     for tool in binary.output(&["--list-faces"])?.lines().filter(|name| name.starts_with("kafka-")) {

@@ -5,13 +5,13 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
-pub(super) struct Stage {
+pub(super) struct StagingDir {
     root: PathBuf,
 }
 
-impl Stage {
-    pub(super) fn new(root: PathBuf) -> Stage {
-        Stage { root }
+impl StagingDir {
+    pub(super) fn new(root: PathBuf) -> StagingDir {
+        StagingDir { root }
     }
 
     pub(super) fn write(&self, path: &str, content: impl AsRef<[u8]>, mode: u32) -> Result<(), String> {

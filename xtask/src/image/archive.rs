@@ -3,7 +3,7 @@
 
 use super::layer::{GID, UID};
 use super::sha256;
-use super::tar::{Access, Kind, Tar};
+use super::tar::{Access, EntryKind, TarWriter};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::Write;
@@ -44,19 +44,23 @@ pub(crate) fn build(layer: &[u8], metadata: &ImageMetadata) -> Result<Vec<u8>, S
     );
     let manifest_digest = sha256::hex(manifest.as_bytes());
 
-    let mut tar = Tar::new(metadata.mtime_s);
+    let mut tar = TarWriter::new(metadata.mtime_s);
     let file = Access { mode: 0o644, uid: 0, gid: 0 };
     let directory = Access { mode: 0o755, uid: 0, gid: 0 };
     // Write the format markers first, so that a streaming loader can detect the format.
-    tar.add("oci-layout", file, &Kind::File(b"{\"imageLayoutVersion\":\"1.0.0\"}"))?;
-    tar.add("index.json", file, &Kind::File(index(metadata, &manifest_digest, manifest.len()).as_bytes()))?;
-    tar.add("manifest.json", file, &Kind::File(docker_manifest(metadata, &config_digest, &layer_digest).as_bytes()))?;
-    tar.add("blobs", directory, &Kind::Directory)?;
-    tar.add("blobs/sha256", directory, &Kind::Directory)?;
+    tar.add("oci-layout", file, &EntryKind::File(b"{\"imageLayoutVersion\":\"1.0.0\"}"))?;
+    tar.add("index.json", file, &EntryKind::File(index(metadata, &manifest_digest, manifest.len()).as_bytes()))?;
+    tar.add(
+        "manifest.json",
+        file,
+        &EntryKind::File(docker_manifest(metadata, &config_digest, &layer_digest).as_bytes()),
+    )?;
+    tar.add("blobs", directory, &EntryKind::Directory)?;
+    tar.add("blobs/sha256", directory, &EntryKind::Directory)?;
     for (digest, content) in
         [(&config_digest, config.as_bytes()), (&manifest_digest, manifest.as_bytes()), (&layer_digest, layer)]
     {
-        tar.add(&format!("blobs/sha256/{digest}"), file, &Kind::File(content))?;
+        tar.add(&format!("blobs/sha256/{digest}"), file, &EntryKind::File(content))?;
     }
     Ok(tar.finish())
 }
@@ -125,7 +129,7 @@ mod tests {
     use std::io::Read;
 
     #[test]
-    fn the_layer_is_compressed_reproducibly_and_named_by_both_digests() {
+    fn layer_is_compressed_reproducibly_and_referenced_by_both_digests() {
         let metadata = ImageMetadata {
             architecture: "amd64",
             version: "1.2.3".to_owned(),

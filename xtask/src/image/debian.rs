@@ -46,13 +46,13 @@ pub(crate) struct PackagedFile {
 ///
 /// # Errors
 /// A download failed. The message explains where to put the package manually.
-pub(super) fn gather(target: Target) -> Result<Vec<PackagedFile>, String> {
+pub(super) fn packaged_files(target: Target) -> Result<Vec<PackagedFile>, String> {
     PACKAGES.iter().map(|package| extract_program(package, target)).chain([ca_bundle(target)]).collect()
 }
 
 /// Concatenates the CA certificates into the standard bundle, which Debian normally generates at install time.
 fn ca_bundle(target: Target) -> Result<PackagedFile, String> {
-    let (tree, version) = unpacked(CA_PACKAGE, CA_PACKAGE, target)?;
+    let (tree, version) = unpack_package(CA_PACKAGE, CA_PACKAGE, target)?;
     let directory = tree.join("usr/share/ca-certificates/mozilla");
     let files = fs::read_dir(&directory).map_err(|e| format!("{}: {e}", directory.display()))?;
     let mut paths: Vec<PathBuf> = files.flatten().map(|file| file.path()).collect();
@@ -68,7 +68,7 @@ fn ca_bundle(target: Target) -> Result<PackagedFile, String> {
 }
 
 fn extract_program(package: &Package, target: Target) -> Result<PackagedFile, String> {
-    let (tree, version) = unpacked(package.name, &format!("{}:{}", package.name, target.debian()), target)?;
+    let (tree, version) = unpack_package(package.name, &format!("{}:{}", package.name, target.debian_arch()), target)?;
     let path = tree.join(package.path);
     let bytes = read(&path)?;
     elf::check(&bytes, target).map_err(|problem| format!("{} {problem}", path.display()))?;
@@ -80,9 +80,9 @@ fn extract_program(package: &Package, target: Target) -> Result<PackagedFile, St
     Ok(PackagedFile { package: package.name, version, name: package.program, path, bytes, copyright })
 }
 
-/// Returns the unpacked package's directory and version. `wanted` is the name passed to apt-get.
-fn unpacked(package: &str, wanted: &str, target: Target) -> Result<(PathBuf, String), String> {
-    let cache = paths::target().join("image").join(target.debian()).join(package);
+/// Returns the unpacked package's directory and version. `apt_name` is the name passed to apt-get.
+fn unpack_package(package: &str, apt_name: &str, target: Target) -> Result<(PathBuf, String), String> {
+    let cache = paths::target().join("image").join(target.debian_arch()).join(package);
     let (tree, version_file) = (cache.join("tree"), cache.join("version"));
     if let Ok(version) = fs::read_to_string(&version_file) {
         return Ok((tree, version.trim().to_owned()));
@@ -91,7 +91,7 @@ fn unpacked(package: &str, wanted: &str, target: Target) -> Result<(PathBuf, Str
     let archive = match archive(&cache) {
         Some(cached) => cached,
         None => {
-            download(wanted, target, &cache)?;
+            download(apt_name, target, &cache)?;
             archive(&cache).ok_or("apt-get downloaded nothing")?
         }
     };
@@ -111,7 +111,7 @@ fn archive(cache: &Path) -> Option<PathBuf> {
 fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     let apt = |options: &[String], args: &[&str]| {
         // apt-get rejects architectures that are not configured, so add this one for this invocation.
-        let foreign = format!("APT::Architectures::={}", target.debian());
+        let foreign = format!("APT::Architectures::={}", target.debian_arch());
         let mut apt = Command::new("apt-get");
         apt.args(["--quiet", "-o", &foreign, "-o", "APT::Sandbox::User=root"]).args(options).args(args);
         output(apt.current_dir(cache)).map(|_| ())
@@ -119,7 +119,7 @@ fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     if apt(&[], &["download", package]).is_ok() {
         return Ok(());
     }
-    let lists = paths::target().join("image").join(target.debian()).join("lists");
+    let lists = paths::target().join("image").join(target.debian_arch()).join("lists");
     fs::create_dir_all(lists.join("partial")).map_err(|e| format!("{}: {e}", lists.display()))?;
     let private_lists = [
         format!("Dir::State::Lists={}", lists.display()),

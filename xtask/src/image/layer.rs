@@ -2,8 +2,8 @@
 //! and the links and directories from `layout.rs`.
 
 use super::debian::PackagedFile;
-use super::layout::{self, OWNED, WRITABLE};
-use super::tar::{Access, Kind, Tar};
+use super::layout::{self, USER_OWNED_DIRS, WORLD_WRITABLE_DIRS};
+use super::tar::{Access, EntryKind, TarWriter};
 use crate::paths;
 use std::collections::BTreeMap;
 use std::fs;
@@ -74,12 +74,12 @@ fn add_parent_directories(entries: &mut BTreeMap<String, Entry>) {
 }
 
 fn write(entries: &BTreeMap<String, Entry>, mtime_s: u64) -> Result<Vec<u8>, String> {
-    let mut tar = Tar::new(mtime_s);
+    let mut tar = TarWriter::new(mtime_s);
     for (path, entry) in entries {
         match entry {
-            Entry::Directory => tar.add(path, directory_access(path), &Kind::Directory)?,
-            Entry::File(content) => tar.add(path, file_access(path, content), &Kind::File(content))?,
-            Entry::Link(to) => tar.add(path, Access { mode: 0o777, uid: 0, gid: 0 }, &Kind::Link(to))?,
+            Entry::Directory => tar.add(path, directory_access(path), &EntryKind::Directory)?,
+            Entry::File(content) => tar.add(path, file_access(path, content), &EntryKind::File(content))?,
+            Entry::Link(to) => tar.add(path, Access { mode: 0o777, uid: 0, gid: 0 }, &EntryKind::Link(to))?,
         }
     }
     Ok(tar.finish())
@@ -88,8 +88,8 @@ fn write(entries: &BTreeMap<String, Entry>, mtime_s: u64) -> Result<Vec<u8>, Str
 fn directory_access(path: &str) -> Access {
     match path {
         "tmp" | "var/tmp" => Access { mode: 0o1777, uid: 0, gid: 0 },
-        path if WRITABLE.contains(&path) => Access { mode: 0o777, uid: UID, gid: GID },
-        path if OWNED.contains(&path) => Access { mode: 0o775, uid: UID, gid: GID },
+        path if WORLD_WRITABLE_DIRS.contains(&path) => Access { mode: 0o777, uid: UID, gid: GID },
+        path if USER_OWNED_DIRS.contains(&path) => Access { mode: 0o775, uid: UID, gid: GID },
         _ => Access { mode: 0o755, uid: 0, gid: 0 },
     }
 }
@@ -98,7 +98,9 @@ fn file_access(path: &str, content: &[u8]) -> Access {
     let is_executable = content.starts_with(b"#!") || content.starts_with(b"\x7fELF");
     let mode = if is_executable { 0o755 } else { 0o644 };
     match path.rsplit_once('/') {
-        Some((directory, _)) if OWNED.contains(&directory) => Access { mode: mode | 0o020, uid: UID, gid: GID },
+        Some((directory, _)) if USER_OWNED_DIRS.contains(&directory) => {
+            Access { mode: mode | 0o020, uid: UID, gid: GID }
+        }
         _ => Access { mode, uid: 0, gid: 0 },
     }
 }

@@ -73,7 +73,7 @@ const APPLETS: &str = "[ [[ ash awk base64 basename cat chgrp chmod chown clear 
 
 /// World-writable directories, so that the broker can run as any user. This is safe because the operator chooses the
 /// container's only users. A new volume inherits these permissions.
-pub(crate) const WRITABLE: [&str; 9] = [
+pub(crate) const WORLD_WRITABLE_DIRS: [&str; 9] = [
     "bitnami",
     "bitnami/kafka",
     "bitnami/kafka/data",
@@ -86,9 +86,9 @@ pub(crate) const WRITABLE: [&str; 9] = [
 ];
 /// Directories in which the broker's user may replace files. Third-party scripts write there through relative paths or
 /// `sed -i`.
-pub(crate) const OWNED: [&str; 4] = ["etc/confluent", "etc/confluent/docker", "opt/kafka", "opt/kafka/logs"];
+pub(crate) const USER_OWNED_DIRS: [&str; 4] = ["etc/confluent", "etc/confluent/docker", "opt/kafka", "opt/kafka/logs"];
 /// Mount points and standard directories.
-const EMPTY: [&str; 14] = [
+const EMPTY_DIRS: [&str; 14] = [
     "bitnami/kafka/config",
     "dev",
     "docker-entrypoint-initdb.d",
@@ -131,7 +131,7 @@ pub(crate) fn links() -> BTreeMap<String, String> {
 
 /// Returns the directories that must exist even if empty.
 pub(crate) fn directories() -> impl Iterator<Item = &'static str> {
-    WRITABLE.iter().chain(&OWNED).chain(&EMPTY).chain(&["tmp"]).copied()
+    WORLD_WRITABLE_DIRS.iter().chain(&USER_OWNED_DIRS).chain(&EMPTY_DIRS).chain(&["tmp"]).copied()
 }
 
 /// The applets that the layer links to; busybox must have them.

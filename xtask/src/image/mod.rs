@@ -65,7 +65,7 @@ impl Target {
     }
 
     /// The architecture's name in Debian and in container images.
-    pub(crate) fn debian(self) -> &'static str {
+    pub(crate) fn debian_arch(self) -> &'static str {
         match self {
             Target::X86_64 => "amd64",
             Target::Aarch64 => "arm64",
@@ -81,12 +81,12 @@ impl Target {
         }
     }
 
-    fn packages(self) -> &'static str {
+    fn toolchain_packages(self) -> &'static str {
         if self == Target::host() { "musl-tools" } else { "gcc-aarch64-linux-gnu (or its counterpart)" }
     }
 
     /// Environment variables that select the C compiler and linker for Cargo.
-    fn toolchain(self) -> Result<Vec<(String, String)>, String> {
+    fn toolchain_env(self) -> Result<Vec<(String, String)>, String> {
         let triple = self.triple().replace('-', "_");
         let compiler = format!("CC_{triple}");
         if std::env::var_os(&compiler).is_some() {
@@ -112,21 +112,21 @@ fn cross_toolchain(triple: &str, compiler: String, target: Target) -> Result<Vec
 
 /// Path of the shipped binary for this architecture, once built.
 pub(crate) fn program() -> PathBuf {
-    programs::directory(Target::host(), SHIPPED_PROFILE).join("ottla")
+    programs::output_dir(Target::host(), SHIPPED_PROFILE).join("ottla")
 }
 
 /// Builds the static binary that ships, and returns its path.
 pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
-    programs::ottla(target, SHIPPED_PROFILE)?;
-    Ok(programs::directory(target, SHIPPED_PROFILE).join("ottla"))
+    programs::build_ottla(target, SHIPPED_PROFILE)?;
+    Ok(programs::output_dir(target, SHIPPED_PROFILE).join("ottla"))
 }
 
 /// Builds `package` with the same settings as the image's binary, so that both share dependencies. Returns its path.
 pub(crate) fn build_with_image_settings(package: &str) -> Result<PathBuf, String> {
     let target = Target::host();
-    let args: Vec<&str> = programs::OTTLA.into_iter().chain(["-p", package, "--bin", package]).collect();
+    let args: Vec<&str> = programs::OTTLA_CARGO_ARGS.into_iter().chain(["-p", package, "--bin", package]).collect();
     programs::compile(target, SHIPPED_PROFILE, &args)?;
-    Ok(programs::directory(target, SHIPPED_PROFILE).join(package))
+    Ok(programs::output_dir(target, SHIPPED_PROFILE).join(package))
 }
 
 #[derive(Default)]
@@ -136,10 +136,10 @@ struct ImageOptions {
     layer: Option<PathBuf>,
     profile: Option<String>,
     /// Whether to build only the binary.
-    program: bool,
+    binary_only: bool,
     test: bool,
     /// Whether to build twice and check reproducibility.
-    twice: bool,
+    check_reproducible: bool,
     /// Duration of the load test, overriding its short default.
     load_s: Option<u64>,
 }
@@ -148,18 +148,19 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let options = parse(args)?;
     let target = options.target.unwrap_or(Target::host());
     let profile = options.profile.as_deref().unwrap_or(SHIPPED_PROFILE);
-    if options.twice {
+    if options.check_reproducible {
         if profile != SHIPPED_PROFILE {
             return Err("image: twice requires the release profile; other profiles are not reproducible".into());
         }
         reproducible::require_clean()?;
     }
-    if options.program {
-        programs::ottla(target, profile)?;
-        println!("{}", programs::directory(target, profile).join("ottla").display());
+    if options.binary_only {
+        programs::build_ottla(target, profile)?;
+        println!("{}", programs::output_dir(target, profile).join("ottla").display());
         return Ok(());
     }
-    let programs = Programs { ottla: programs::ottla(target, profile)?, packaged: debian::gather(target)? };
+    let programs =
+        Programs { ottla: programs::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
     let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
     let layer = layer::build(programs, metadata.mtime_s)?;
     if let Some(path) = &options.layer {
@@ -168,13 +169,13 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         return Ok(());
     }
     let image = archive::build(&layer, &metadata)?;
-    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", metadata.version, target.debian()));
+    let path = paths::target().join("image").join(format!("ottla-{}-{}.tar", metadata.version, target.debian_arch()));
     fs::write(&path, &image).map_err(|e| format!("{}: {e}", path.display()))?;
     println!("{} {} bytes sha256:{}", path.display(), image.len(), sha256::hex(&image));
     if profile == SHIPPED_PROFILE && image.len() > IMAGE_BYTES_MAX {
         return Err(format!("image: {} bytes exceeds the limit of {IMAGE_BYTES_MAX}", image.len()));
     }
-    if options.twice {
+    if options.check_reproducible {
         reproducible::compare(&path, target, profile)?;
     }
     if options.test { test(&path, &metadata, target, options.load_s) } else { Ok(()) }
@@ -186,9 +187,9 @@ fn parse(args: &[String]) -> Result<ImageOptions, String> {
     while let Some(arg) = args.next() {
         let mut value = || args.next().ok_or_else(|| format!("image: {arg} needs a value"));
         match arg.as_str() {
-            "program" => options.program = true,
+            "program" => options.binary_only = true,
             "test" => options.test = true,
-            "twice" => options.twice = true,
+            "twice" => options.check_reproducible = true,
             "--load-seconds" => {
                 let seconds = value()?;
                 let number = seconds.parse().map_err(|_| format!("image: --load-seconds {seconds} is not a number"))?;
@@ -212,7 +213,7 @@ fn metadata(target: Target, packaged: Vec<(&'static str, String)>) -> ImageMetad
     };
     let date = ["show", "-s", "--date=format-local:%Y-%m-%dT%H:%M:%SZ", "--format=%cd"];
     ImageMetadata {
-        architecture: target.debian(),
+        architecture: target.debian_arch(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         revision: git(&["rev-parse", "HEAD"]).unwrap_or_default(),
         packaged,
@@ -227,7 +228,7 @@ fn test(path: &std::path::Path, metadata: &ImageMetadata, target: Target, load_s
     let mut cargo = Command::new("cargo");
     // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
-    cargo.current_dir(paths::root()).envs(process::LINTED);
+    cargo.current_dir(paths::root()).envs(process::CLIPPY_ENV);
     match target.emulator() {
         None => cargo.env("OTTLA_IMAGE", path).env("OTTLA_IMAGE_NAME", format!("ottla:{}", metadata.version)),
         Some(emulator) => cargo.arg("foreign").env("OTTLA_IMAGE_FOREIGN", path).env("OTTLA_EMULATOR", emulator),

@@ -6,23 +6,23 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Cargo arguments that select the `ottla` binary.
-pub(super) const OTTLA: [&str; 4] = ["-p", "ottla", "--bin", "ottla"];
+/// Cargo arguments that select the `build_ottla` binary.
+pub(super) const OTTLA_CARGO_ARGS: [&str; 4] = ["-p", "ottla", "--bin", "ottla"];
 
 /// Builds the static binary for `target` and returns its contents.
 ///
 /// # Errors
 /// The message names any missing tool and how to install it.
-pub(super) fn ottla(target: Target, profile: &str) -> Result<Vec<u8>, String> {
-    compile(target, profile, &OTTLA)?;
-    let path = directory(target, profile).join("ottla");
+pub(super) fn build_ottla(target: Target, profile: &str) -> Result<Vec<u8>, String> {
+    compile(target, profile, &OTTLA_CARGO_ARGS)?;
+    let path = output_dir(target, profile).join("ottla");
     let program = fs::read(&path).map_err(|e| format!("{}: {e}", path.display()))?;
     elf::check(&program, target).map_err(|problem| format!("{} {problem}", path.display()))?;
     Ok(program)
 }
 
 /// Cargo's output directory for `target` and `profile`.
-pub(super) fn directory(target: Target, profile: &str) -> PathBuf {
+pub(super) fn output_dir(target: Target, profile: &str) -> PathBuf {
     paths::target().join(target.triple()).join(profile_directory(profile))
 }
 
@@ -37,14 +37,14 @@ pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Resul
     cargo.env(format!("CARGO_PROFILE_{}_STRIP", profile.replace('-', "_").to_uppercase()), "symbols");
     cargo.current_dir(paths::root());
     remap_paths(&mut cargo, target);
-    for (variable, value) in target.toolchain()? {
+    for (variable, value) in target.toolchain_env()? {
         cargo.env(variable, value);
     }
     let status = cargo.status().map_err(|e| format!("cargo: {e}"))?;
     if !status.success() {
         return Err(format!(
             "the build for {triple} failed; install the Rust target {triple} and the Debian package {}",
-            target.packages()
+            target.toolchain_packages()
         ));
     }
     Ok(())

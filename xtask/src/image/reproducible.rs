@@ -15,7 +15,7 @@ pub(super) fn compare(first: &Path, target: Target, profile: &str) -> Result<(),
     fs::create_dir_all(build.join("image")).map_err(|e| format!("{}: {e}", clone.display()))?;
     run(Command::new("git").args(["clone", "--quiet", "--shared"]).arg(paths::root()).arg(&tree))?;
     // Reuse the Debian packages, which are downloaded and not built.
-    let package = Path::new("image").join(target.debian());
+    let package = Path::new("image").join(target.debian_arch());
     run(Command::new("cp").arg("-a").arg(paths::target().join(&package)).arg(build.join(&package)))?;
     let mut rebuild = Command::new("cargo");
     rebuild.args(["xtask", "image", "--profile", profile, "--target", target.name()]).current_dir(&tree);

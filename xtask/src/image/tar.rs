@@ -5,7 +5,7 @@ use std::io;
 use ::tar::{Builder, EntryType, Header};
 
 /// The type and content of an entry.
-pub(crate) enum Kind<'a> {
+pub(crate) enum EntryKind<'a> {
     Directory,
     File(&'a [u8]),
     /// A symlink target, either absolute or relative to the link's directory.
@@ -21,31 +21,31 @@ pub(crate) struct Access {
 }
 
 /// An archive in memory; images are small.
-pub(crate) struct Tar {
+pub(crate) struct TarWriter {
     builder: Builder<Vec<u8>>,
     /// Modification time of all entries, in Unix seconds.
     mtime_s: u64,
 }
 
-impl Tar {
-    pub(crate) fn new(mtime_s: u64) -> Tar {
-        Tar { builder: Builder::new(Vec::new()), mtime_s }
+impl TarWriter {
+    pub(crate) fn new(mtime_s: u64) -> TarWriter {
+        TarWriter { builder: Builder::new(Vec::new()), mtime_s }
     }
 
     /// Adds an entry. `path` is relative, without a slash at its end.
     ///
     /// # Errors
     /// The path or the link's target does not fit into a ustar header.
-    pub(crate) fn add(&mut self, path: &str, access: Access, kind: &Kind<'_>) -> Result<(), String> {
+    pub(crate) fn add(&mut self, path: &str, access: Access, kind: &EntryKind<'_>) -> Result<(), String> {
         self.append(path, access, kind).map_err(|error| format!("{path}: {error}"))
     }
 
-    fn append(&mut self, path: &str, access: Access, kind: &Kind<'_>) -> io::Result<()> {
+    fn append(&mut self, path: &str, access: Access, kind: &EntryKind<'_>) -> io::Result<()> {
         let mut header = Header::new_ustar();
         let (entry_type, path, content): (_, _, &[u8]) = match kind {
-            Kind::Directory => (EntryType::Directory, format!("{path}/"), b""),
-            Kind::File(content) => (EntryType::Regular, path.to_owned(), content),
-            Kind::Link(target) => {
+            EntryKind::Directory => (EntryType::Directory, format!("{path}/"), b""),
+            EntryKind::File(content) => (EntryType::Regular, path.to_owned(), content),
+            EntryKind::Link(target) => {
                 header.set_link_name_literal(target)?;
                 (EntryType::Symlink, path.to_owned(), b"")
             }
@@ -73,15 +73,15 @@ mod tests {
     use std::process::{Command, Stdio};
 
     #[test]
-    fn tar_reads_what_was_written() {
+    fn system_tar_lists_the_written_entries() {
         let long = format!("{}/{}", "d".repeat(90), "f".repeat(90));
-        let mut tar = Tar::new(1_000_000_000);
+        let mut tar = TarWriter::new(1_000_000_000);
         let access = |mode| Access { mode, uid: 1001, gid: 0 };
-        tar.add("data", access(0o775), &Kind::Directory).expect("the entry is added");
-        tar.add("data/run", access(0o755), &Kind::File(b"#!/bin/sh\n")).expect("the entry is added");
-        tar.add("data/link", access(0o777), &Kind::Link("/data/run")).expect("the entry is added");
-        tar.add(&long, access(0o644), &Kind::File(&[7; 513])).expect("the entry is added");
-        assert!(tar.add(&"x".repeat(101), access(0), &Kind::Directory).is_err());
+        tar.add("data", access(0o775), &EntryKind::Directory).expect("the entry is added");
+        tar.add("data/run", access(0o755), &EntryKind::File(b"#!/bin/sh\n")).expect("the entry is added");
+        tar.add("data/link", access(0o777), &EntryKind::Link("/data/run")).expect("the entry is added");
+        tar.add(&long, access(0o644), &EntryKind::File(&[7; 513])).expect("the entry is added");
+        assert!(tar.add(&"x".repeat(101), access(0), &EntryKind::Directory).is_err());
         let mut child = Command::new("tar")
             .args(["-tv", "--numeric-owner", "--utc"])
             .stdin(Stdio::piped())

@@ -5,7 +5,7 @@
 //! failure mode that each mutant represents.
 
 mod catalog;
-mod seed;
+mod prebuilt_deps;
 mod tree;
 
 use crate::paths;
@@ -16,7 +16,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
-use tree::Tree;
+use tree::WorkTreeCopy;
 
 /// Allows for the first build, which compiles all dependencies.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
@@ -24,7 +24,7 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The packages at the top of the dependency graph, which account for half of the work.
-const UPPER: [&str; 2] = ["broker", "ottla"];
+const UPPER_PACKAGES: [&str; 2] = ["broker", "ottla"];
 
 /// A test binary: the package, and an integration test name or `lib`.
 type TestTarget = (&'static str, &'static str);
@@ -38,35 +38,40 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         return Err(format!("mutants: these no longer match the code:\n{}", stale.join("\n")));
     }
     let started = Instant::now();
-    let (upper, lower) = selected.into_iter().partition(|mutant| UPPER.contains(&mutant.package));
-    let rows = std::thread::scope(|scope| {
+    let (upper, lower) = selected.into_iter().partition(|mutant| UPPER_PACKAGES.contains(&mutant.package));
+    let results = std::thread::scope(|scope| {
         let upper = scope.spawn(|| test_all(&root, &scratch.join("upper"), times, upper));
         let lower = test_all(&root, &scratch.join("lower"), times, lower)?;
         let upper = upper.join().map_err(|_| "mutants: a thread panicked".to_owned())??;
-        Ok::<_, String>(upper.into_iter().chain(lower).collect::<Vec<Row>>())
+        Ok::<_, String>(upper.into_iter().chain(lower).collect::<Vec<MutantResult>>())
     })?;
-    print(&rows, started.elapsed())
+    print_report(&results, started.elapsed())
 }
 
 /// Tests mutants sequentially in one copy of the tree.
-fn test_all(root: &Path, scratch: &Path, times: u32, mutants: Vec<&'static Mutant>) -> Result<Vec<Row>, String> {
+fn test_all(
+    root: &Path,
+    scratch: &Path,
+    times: u32,
+    mutants: Vec<&'static Mutant>,
+) -> Result<Vec<MutantResult>, String> {
     if mutants.is_empty() {
         return Ok(Vec::new());
     }
-    let tree = Tree::copy(root, &scratch.join("tree"))?;
+    let tree = WorkTreeCopy::copy(root, &scratch.join("tree"))?;
     let workspace = Workspace { tree, build: scratch.join("build"), logs: scratch.join("logs"), times };
     fs::create_dir_all(&workspace.logs).map_err(|e| format!("{}: {e}", workspace.logs.display()))?;
-    seed::copy(&paths::target(), &workspace.build)?;
+    prebuilt_deps::copy(&paths::target(), &workspace.build)?;
     workspace.check_baseline(&mutants)?;
-    let mut rows = Vec::new();
+    let mut results = Vec::new();
     for (index, mutant) in mutants.iter().enumerate() {
         let since = Instant::now();
         let verdict = workspace.verdict(mutant)?;
-        let row = Row { mutant, verdict, elapsed: since.elapsed() };
-        println!("{:>3} of {:>3}  {}", index + 1, mutants.len(), row.line());
-        rows.push(row);
+        let result = MutantResult { mutant, verdict, elapsed: since.elapsed() };
+        println!("{:>3} of {:>3}  {}", index + 1, mutants.len(), result.line());
+        results.push(result);
     }
-    Ok(rows)
+    Ok(results)
 }
 
 /// Parses `--times N`, the number of runs that must catch each mutant. Also returns the remaining arguments.
@@ -128,28 +133,28 @@ enum Verdict {
     Uncompilable,
 }
 
-struct Row {
+struct MutantResult {
     mutant: &'static Mutant,
     verdict: Verdict,
     elapsed: Duration,
 }
 
-impl Row {
+impl MutantResult {
     fn line(&self) -> String {
         let Mutant { name, package, target, test, .. } = self.mutant;
-        let how = match self.verdict {
+        let verdict_text = match self.verdict {
             Verdict::Caught => "caught by",
             Verdict::Survived => "SURVIVED",
             Verdict::Hung => "HANGS",
             Verdict::Uncompilable => "DOES NOT COMPILE; not run:",
         };
-        format!("{name:<38} {:>6.1} s  {how} {package} {target} {test}", self.elapsed.as_secs_f64())
+        format!("{name:<38} {:>6.1} s  {verdict_text} {package} {target} {test}", self.elapsed.as_secs_f64())
     }
 }
 
 /// The workspace in which mutants are tested.
 struct Workspace {
-    tree: Tree,
+    tree: WorkTreeCopy,
     build: PathBuf,
     logs: PathBuf,
     /// Runs per mutant. Repeating exposes tests that catch a mutant only by chance.
@@ -170,10 +175,10 @@ impl Workspace {
             println!("baseline: {package} {target}, {} tests", names.len());
             let log = self.logs.join(format!("without-{package}-{target}.log"));
             self.build((package, target), &log)?;
-            let ended = self.test((package, target), names, &log)?;
+            let status = self.test((package, target), names, &log)?;
             let text = fs::read_to_string(&log).unwrap_or_default();
-            let all = format!("test result: ok. {} passed", names.len());
-            if !ended.is_some_and(|status| status.success()) || !text.contains(&all) {
+            let expected_summary = format!("test result: ok. {} passed", names.len());
+            if !status.is_some_and(|status| status.success()) || !text.contains(&expected_summary) {
                 return Err(format!(
                     "mutants: {package} {target} fails without mutants, or a test is missing: {}",
                     log.display()
@@ -238,22 +243,26 @@ impl Workspace {
     }
 }
 
-fn print(rows: &[Row], elapsed: Duration) -> Result<(), String> {
+fn print_report(results: &[MutantResult], elapsed: Duration) -> Result<(), String> {
     println!();
-    rows.iter().for_each(|row| println!("{}", row.line()));
-    println!("{} mutants in {:.1} s", rows.len(), elapsed.as_secs_f64());
-    let uncaught: Vec<&Row> = rows.iter().filter(|row| row.verdict != Verdict::Caught).collect();
-    for row in &uncaught {
+    results.iter().for_each(|result| println!("{}", result.line()));
+    println!("{} mutants in {:.1} s", results.len(), elapsed.as_secs_f64());
+    let uncaught: Vec<&MutantResult> = results.iter().filter(|result| result.verdict != Verdict::Caught).collect();
+    for result in &uncaught {
         println!(
             "\n{}: {}\nin {}: {}\nbecomes: {}",
-            row.mutant.name, row.mutant.consequence, row.mutant.file, row.mutant.find, row.mutant.replace
+            result.mutant.name,
+            result.mutant.consequence,
+            result.mutant.file,
+            result.mutant.find,
+            result.mutant.replace
         );
     }
-    println!("RESULT passed={} failed={} skipped=0", rows.len() - uncaught.len(), uncaught.len());
+    println!("RESULT passed={} failed={} skipped=0", results.len() - uncaught.len(), uncaught.len());
     if uncaught.is_empty() {
         Ok(())
     } else {
-        Err(format!("mutants: {} of {} are not caught", uncaught.len(), rows.len()))
+        Err(format!("mutants: {} of {} are not caught", uncaught.len(), results.len()))
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::paths;
 
-pub(super) struct Tree {
+pub(super) struct WorkTreeCopy {
     root: PathBuf,
 }
 
@@ -16,10 +16,10 @@ pub(super) struct Mutation {
     original: String,
 }
 
-impl Tree {
+impl WorkTreeCopy {
     /// Copies the tracked and non-ignored files of `from` to `to`. Unchanged files are not touched, so that Cargo
     /// rebuilds only what changed.
-    pub(super) fn copy(from: &Path, to: &Path) -> Result<Tree, String> {
+    pub(super) fn copy(from: &Path, to: &Path) -> Result<WorkTreeCopy, String> {
         let files: BTreeSet<String> =
             paths::source_files(from)?.into_iter().filter(|file| from.join(file).is_file()).collect();
         remove_stale_files(to, Path::new(""), &files)?;
@@ -34,7 +34,7 @@ impl Tree {
             }
             fs::copy(&source, &copy).map_err(|e| format!("{}: {e}", copy.display()))?;
         }
-        Ok(Tree { root: to.to_owned() })
+        Ok(WorkTreeCopy { root: to.to_owned() })
     }
 
     pub(super) fn root(&self) -> &Path {
@@ -84,7 +84,7 @@ mod tests {
         let root = std::env::temp_dir().join(format!("xtask-tree-{}", std::process::id()));
         fs::create_dir_all(&root).expect("a temporary directory");
         fs::write(root.join("a.rs"), "one two").expect("the file is written");
-        let tree = Tree { root: root.clone() };
+        let tree = WorkTreeCopy { root: root.clone() };
         let mutation = tree.mutate("a.rs", "two", "three").expect("the file exists");
         let text = || fs::read_to_string(root.join("a.rs")).expect("the file exists");
         assert_eq!(text(), "one three");

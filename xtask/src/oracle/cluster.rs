@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const CLUSTER_ID: &str = "AAAAAAAAQACAAAAAAAAAAQ";
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 struct ClusterOptions {
     port: u16,
@@ -29,8 +29,8 @@ impl ClusterOptions {
         while let Some(arg) = args.next() {
             let mut value = || args.next().ok_or_else(|| format!("{arg} needs a value"));
             match arg.as_str() {
-                "--port" => options.port = number(value()?)?,
-                "--nodes" => options.nodes = number(value()?)?,
+                "--port" => options.port = parse_u16(value()?)?,
+                "--nodes" => options.nodes = parse_u16(value()?)?,
                 "--heap" => options.heap = value()?.clone(),
                 pair if pair.contains('=') => options.extra.push(arg.clone()),
                 other => return Err(format!("oracle start: unknown argument {other}")),
@@ -80,7 +80,7 @@ impl ClusterOptions {
 
 pub(crate) fn start(dir: &Path, args: &[String]) -> Outcome<()> {
     let options = ClusterOptions::parse(args)?;
-    let jars = jars::fetch(&jars::wanted_version())?;
+    let jars = jars::fetch(&jars::selected_version())?;
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
     fs::create_dir_all(dir).map_err(failed)?;
     let dir = dir.canonicalize().map_err(failed)?;
@@ -108,7 +108,7 @@ pub(crate) fn stop(dir: &Path) -> Outcome<()> {
             if Instant::now() > deadline {
                 signal(pid, "KILL");
             }
-            sleep(POLL);
+            sleep(POLL_INTERVAL);
         }
     }
     for node in nodes(dir) {
@@ -130,18 +130,18 @@ pub(crate) fn restart(node: &Path, args: &[String]) -> Outcome<()> {
         [flag, heap] if flag == "--heap" => heap,
         _ => return Err(format!("oracle restart: unknown arguments {}", args.join(" "))),
     };
-    let jars = jars::fetch(&jars::wanted_version())?;
+    let jars = jars::fetch(&jars::selected_version())?;
     let node = node.canonicalize().map_err(|e| format!("{}: {e}", node.display()))?;
     let deadline = Instant::now() + STOP_TIMEOUT;
     while read_pid(&node).is_some_and(is_alive) {
         if Instant::now() > deadline {
             return Err(format!("the node in {} is still running", node.display()));
         }
-        sleep(POLL);
+        sleep(POLL_INTERVAL);
     }
     let properties = fs::read_to_string(node.join("server.properties")).unwrap_or_default();
     let listener = properties.lines().find_map(|line| line.strip_prefix("advertised.listeners=PLAINTEXT://127.0.0.1:"));
-    let port = number(listener.ok_or_else(|| format!("no node in {}", node.display()))?)?;
+    let port = parse_u16(listener.ok_or_else(|| format!("no node in {}", node.display()))?)?;
     launch(&jars, &node, heap)?;
     wait_until_ready(&node, port)?;
     println!("127.0.0.1:{port}");
@@ -187,7 +187,7 @@ fn wait_until_ready(node: &Path, port: u16) -> Outcome<()> {
         if !read_pid(node).is_some_and(is_alive) {
             break;
         }
-        sleep(POLL);
+        sleep(POLL_INTERVAL);
     }
     Err(format!("Kafka did not start, see {}", node.join("out.log").display()))
 }
@@ -209,8 +209,8 @@ fn responds(port: u16) -> bool {
 fn free_ports(count: u16) -> Outcome<u16> {
     const FIRST: u16 = 20_000;
     const LAST: u16 = 32_000;
-    let spread = u16::try_from(std::process::id() % 10_000).unwrap_or(0);
-    let mut candidate = FIRST + spread;
+    let pid_offset = u16::try_from(std::process::id() % 10_000).unwrap_or(0);
+    let mut candidate = FIRST + pid_offset;
     while candidate + count < LAST {
         let all_free =
             (candidate..candidate + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
@@ -248,6 +248,6 @@ fn signal(pid: u32, name: &str) {
     let _ = Command::new("kill").arg(format!("-{name}")).arg(pid.to_string()).stderr(Stdio::null()).status();
 }
 
-fn number(text: &str) -> Outcome<u16> {
+fn parse_u16(text: &str) -> Outcome<u16> {
     text.parse().map_err(|_| format!("{text} is not a number from 0 to 65535"))
 }

@@ -19,7 +19,7 @@ const ARTIFACTS: &[(&str, &str, &str)] = &[
     ("org.apache.logging.log4j", "log4j-core", "2.25.4"),
 ];
 
-const LOGGING: &str = "\
+const LOG4J_CONFIG: &str = "\
 rootLogger.level=${sys:oracle.log:-WARN}
 rootLogger.appenderRef.stderr.ref=stderr
 appender.stderr.type=Console
@@ -29,7 +29,7 @@ appender.stderr.layout.type=PatternLayout
 appender.stderr.layout.pattern=[%d] %p %m (%c)%n
 ";
 
-pub(crate) fn wanted_version() -> String {
+pub(crate) fn selected_version() -> String {
     std::env::var("KAFKA_VERSION").unwrap_or_else(|_| DEFAULT_VERSION.to_owned())
 }
 
@@ -41,23 +41,23 @@ pub(crate) fn fetch(version: &str) -> Outcome<PathBuf> {
     if complete.exists() {
         return Ok(dir);
     }
-    let work = paths::target().join("oracle").join(format!("pom-{version}-{}", std::process::id()));
-    for directory in [&dir, &work] {
+    let pom_dir = paths::target().join("oracle").join(format!("pom-{version}-{}", std::process::id()));
+    for directory in [&dir, &pom_dir] {
         fs::create_dir_all(directory).map_err(|e| format!("{}: {e}", directory.display()))?;
     }
-    write(&work.join("pom.xml"), &pom(version))?;
+    write(&pom_dir.join("pom.xml"), &pom(version))?;
     eprintln!("oracle: resolving Apache Kafka {version} from Maven Central");
     let mut maven = Command::new("mvn");
-    maven.args(["-q", "-B", "-ntp", "-f"]).arg(work.join("pom.xml")).arg("dependency:copy-dependencies");
+    maven.args(["-q", "-B", "-ntp", "-f"]).arg(pom_dir.join("pom.xml")).arg("dependency:copy-dependencies");
     maven.arg("-DincludeScope=runtime").arg(format!("-DoutputDirectory={}", dir.display()));
     // Keep Maven's output, including its color codes, off this command's stdout.
     maven.stdout(std::io::stderr());
     let status = maven.status().map_err(|e| format!("mvn: {e} (Maven and a JDK, 17 or newer, are needed)"))?;
-    let _ = fs::remove_dir_all(&work);
+    let _ = fs::remove_dir_all(&pom_dir);
     if !status.success() {
         return Err(format!("Maven could not resolve Apache Kafka {version}"));
     }
-    write(&dir.join("log4j2.properties"), LOGGING)?;
+    write(&dir.join("log4j2.properties"), LOG4J_CONFIG)?;
     write(&complete, "")?;
     Ok(dir)
 }

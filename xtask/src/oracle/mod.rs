@@ -40,7 +40,7 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
     };
     match command.as_str() {
         "fetch" => {
-            println!("{}", jars::fetch(&jars::wanted_version())?.display());
+            println!("{}", jars::fetch(&jars::selected_version())?.display());
             Ok(())
         }
         "schemas" => schemas::write(rest.first().map(PathBuf::from)),

@@ -54,7 +54,7 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
         found.map(|(_, class)| *class).ok_or_else(|| format!("oracle: no tool named {requested}"))?
     };
     let heap = std::env::var("ORACLE_HEAP").unwrap_or_else(|_| "256m".to_owned());
-    let jars = jars::fetch(&jars::wanted_version())?;
+    let jars = jars::fetch(&jars::selected_version())?;
     let status = jars::java(&jars, &heap).arg(class).args(rest).status().map_err(|e| format!("java: {e}"))?;
     std::process::exit(status.code().unwrap_or(1));
 }

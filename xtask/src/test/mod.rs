@@ -45,55 +45,56 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 
     let started = Instant::now();
     let in_lane = |lane: Lane| -> Vec<&Check> { checks.iter().filter(|check| check.lane == lane).collect() };
-    let mut finished = run_concurrently([in_lane(Lane::Compile), in_lane(Lane::Background)]);
-    finished.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
-    finished.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), &finished));
-    retry::run(&checks, &mut finished);
-    summary::print(&finished, started.elapsed())
+    let mut results = run_concurrently([in_lane(Lane::Compile), in_lane(Lane::Background)]);
+    results.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
+    results.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), &results));
+    retry::run(&checks, &mut results);
+    summary::print(&results, started.elapsed())
 }
 
 fn print_list(checks: &[Check]) {
     for check in checks {
-        match &check.reason {
+        match &check.long_only_reason {
             Some(reason) => println!("{:<28} --long: {reason}", check.name),
             None => println!("{}", check.name),
         }
     }
 }
 
-/// Runs the rows concurrently, and the checks within a row sequentially.
-fn run_concurrently<const N: usize>(rows: [Vec<&Check>; N]) -> Vec<CheckResult> {
+/// Runs the lanes concurrently, and the checks within a lane sequentially.
+fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult> {
     std::thread::scope(|scope| {
-        let rows = rows.map(|row| scope.spawn(|| row.into_iter().map(run_one).collect::<Vec<_>>()));
-        rows.into_iter().flat_map(|row| row.join().unwrap_or_default()).collect()
+        let lanes = lanes.map(|lane| scope.spawn(|| lane.into_iter().map(run_one).collect::<Vec<_>>()));
+        lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()).collect()
     })
 }
 
 /// Runs the shared checks in order alongside one client suite at a time, then two suites at a time. More concurrency
 /// causes timeouts on a small machine.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult]) -> Vec<CheckResult> {
-    let (mut finished, mut waiting) = (Vec::new(), VecDeque::from(clients));
-    if let Some(build) =
-        before.iter().find(|done| done.name == plan::BUILD && matches!(done.verdict, Verdict::Failed | Verdict::Killed))
+    let (mut results, mut waiting) = (Vec::new(), VecDeque::from(clients));
+    if let Some(build) = before
+        .iter()
+        .find(|result| result.name == plan::BUILD && matches!(result.verdict, Verdict::Failed | Verdict::Killed))
     {
         let reason = format!("{} failed", build.name);
-        finished.extend(waiting.drain(..).map(|check| CheckResult::skipped(&check.name, &reason)));
+        results.extend(waiting.drain(..).map(|check| CheckResult::skipped(&check.name, &reason)));
     }
     let queue = Mutex::new(waiting);
     let next = || queue.lock().ok().and_then(|mut queue| queue.pop_front());
-    let rest = || std::iter::from_fn(next).map(run_one);
+    let run_queued = || std::iter::from_fn(next).map(run_one);
     std::thread::scope(|scope| {
         let lanes = [
-            scope.spawn(|| shared.into_iter().map(run_one).chain(rest()).collect::<Vec<_>>()),
-            scope.spawn(|| rest().collect()),
+            scope.spawn(|| shared.into_iter().map(run_one).chain(run_queued()).collect::<Vec<_>>()),
+            scope.spawn(|| run_queued().collect()),
         ];
-        finished.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()));
+        results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()));
     });
-    finished
+    results
 }
 
 fn run_one(check: &Check) -> CheckResult {
-    let finished = runner::run(check);
-    summary::print_line(&finished);
-    finished
+    let result = runner::run(check);
+    summary::print_line(&result);
+    result
 }

@@ -1,7 +1,7 @@
 //! Defines the checks: a table of workspace checks, plus one for each script that declares its own requirements
 //! (`k8s/run` and the `run` scripts under `tests/clients` and `tests/schemas`).
 
-use crate::process::{LINTED, is_installed};
+use crate::process::{CLIPPY_ENV, is_installed};
 use crate::{image, paths};
 use std::fs;
 use std::path::Path;
@@ -52,7 +52,7 @@ pub(crate) struct Check {
     pub(crate) is_script: bool,
     pub(crate) lane: Lane,
     /// Why the check runs only with `--long`.
-    pub(crate) reason: Option<String>,
+    pub(crate) long_only_reason: Option<String>,
 }
 
 impl Check {
@@ -61,7 +61,7 @@ impl Check {
     }
 }
 
-struct Row {
+struct CheckSpec {
     name: &'static str,
     command: &'static [&'static str],
     needs: &'static [&'static str],
@@ -71,15 +71,15 @@ struct Row {
 }
 
 /// Timing-sensitive tests, which measure latency or progress between kills and run as a separate check.
-const STALLED: &str = "stalled_fsync_does_not_delay_reads_or_memory_only_requests";
-const KILLED: &str = "repeated_kills_lose_no_acknowledged_data";
-const KILLED_IN_TRANSACTIONS: &str = "exactly_once_holds_when_killed_in_every_transaction_phase";
+const STALLED_FSYNC_TEST: &str = "stalled_fsync_does_not_delay_reads_or_memory_only_requests";
+const REPEATED_KILLS_TEST: &str = "repeated_kills_lose_no_acknowledged_data";
+const TRANSACTION_KILLS_TEST: &str = "exactly_once_holds_when_killed_in_every_transaction_phase";
 
 /// A check is killed after this multiple of its budget.
-const TIMEOUT_BUDGETS: u32 = 4;
+const TIMEOUT_BUDGET_FACTOR: u32 = 4;
 
-const TABLE: &[Row] = &[
-    Row {
+const CHECKS: &[CheckSpec] = &[
+    CheckSpec {
         name: "fmt",
         command: &["cargo", "fmt", "--all", "--check"],
         needs: &["rustfmt"],
@@ -87,7 +87,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
-    Row {
+    CheckSpec {
         name: "tidy",
         command: &["cargo", "xtask", "tidy"],
         needs: &["git"],
@@ -95,7 +95,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
-    Row {
+    CheckSpec {
         name: "clippy",
         command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--all-targets", "--no-run"],
         needs: &["clippy-driver"],
@@ -103,7 +103,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
-    Row {
+    CheckSpec {
         name: "unit",
         command: &["cargo", "test", "--locked", "--workspace", "--no-fail-fast", "--lib", "--bins"],
         needs: &[],
@@ -111,7 +111,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Compile,
         schedule: Schedule::Quick,
     },
-    Row {
+    CheckSpec {
         name: "schemas",
         command: &["cargo", "xtask", "oracle", "schemas"],
         needs: &["mvn", "jar"],
@@ -119,7 +119,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Background,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "alerts",
         command: &["k8s/alerts/run"],
         needs: &["dpkg-deb"],
@@ -127,7 +127,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Background,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "deny",
         command: &["tests/dependencies/run"],
         needs: &["git"],
@@ -135,7 +135,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Background,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "integration",
         command: &[
             "cargo",
@@ -147,18 +147,18 @@ const TABLE: &[Row] = &[
             "*",
             "--",
             "--skip",
-            STALLED,
+            STALLED_FSYNC_TEST,
             "--skip",
-            KILLED,
+            REPEATED_KILLS_TEST,
             "--skip",
-            KILLED_IN_TRANSACTIONS,
+            TRANSACTION_KILLS_TEST,
         ],
         needs: &["java"],
         budget_s: 900,
         lane: Lane::Shared,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "undisturbed",
         command: &[
             "cargo",
@@ -171,16 +171,16 @@ const TABLE: &[Row] = &[
             "--test",
             "crash",
             "--",
-            STALLED,
-            KILLED,
-            KILLED_IN_TRANSACTIONS,
+            STALLED_FSYNC_TEST,
+            REPEATED_KILLS_TEST,
+            TRANSACTION_KILLS_TEST,
         ],
         needs: &[],
         budget_s: 120,
         lane: Lane::Exclusive,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "doc",
         command: &["cargo", "test", "--locked", "--workspace", "--doc"],
         needs: &[],
@@ -188,7 +188,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Shared,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "simulation",
         command: &["cargo", "xtask", "simulate"],
         needs: &[],
@@ -196,7 +196,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Compile,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "image",
         command: &["cargo", "xtask", "image", "test"],
         needs: &["musl-gcc", "apt-get", "podman", "runc"],
@@ -205,7 +205,7 @@ const TABLE: &[Row] = &[
         schedule: Schedule::Default,
     },
     // Checks relative per-request cost. Allocation counts are checked by the integration tests.
-    Row {
+    CheckSpec {
         name: "gate",
         command: &["cargo", "xtask", "gate"],
         needs: &[],
@@ -213,7 +213,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Default,
     },
-    Row {
+    CheckSpec {
         name: "mutants",
         command: &["cargo", "xtask", "mutants"],
         needs: &["git"],
@@ -221,7 +221,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("each mutant needs its own build, and the tests that they check seldom change"),
     },
-    Row {
+    CheckSpec {
         name: "image-arm",
         command: &["cargo", "xtask", "image", "test", "--target", "aarch64"],
         needs: &["aarch64-linux-gnu-gcc", "apt-get", "qemu-aarch64-static"],
@@ -229,7 +229,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("cross-compiles everything, and only the checksums have architecture-specific code"),
     },
-    Row {
+    CheckSpec {
         name: "image-twice",
         command: &["cargo", "xtask", "image", "twice"],
         needs: &["musl-gcc", "apt-get"],
@@ -237,7 +237,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("rebuilds everything in another directory and compares the images"),
     },
-    Row {
+    CheckSpec {
         name: "crash",
         command: &["cargo", "xtask", "crash", "2000"],
         needs: &[],
@@ -245,7 +245,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("ten times the kills of a default run"),
     },
-    Row {
+    CheckSpec {
         name: "simulation-long",
         command: &["cargo", "xtask", "simulate", "200"],
         needs: &[],
@@ -253,7 +253,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("twelve times the seeds of a default run"),
     },
-    Row {
+    CheckSpec {
         name: "storm",
         command: &["cargo", "xtask", "crash", "cluster", "150"],
         needs: &["strace"],
@@ -261,7 +261,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("ten times the cluster faults of a default run"),
     },
-    Row {
+    CheckSpec {
         name: "disk-faults",
         command: &["cargo", "xtask", "crash", "disks", "150"],
         needs: &["strace"],
@@ -269,7 +269,7 @@ const TABLE: &[Row] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Long("fifteen times the disk and operator faults of a default run"),
     },
-    Row {
+    CheckSpec {
         name: "upgrade",
         command: &["cargo", "xtask", "upgrade"],
         needs: &["git"],
@@ -300,13 +300,13 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
         Schedule::Long(_) => tier == Tier::Long || !wanted.is_empty(),
     };
     let broker = broker();
-    let mut checks: Vec<Check> = TABLE.iter().filter(|row| is_due(row.schedule)).map(from_row).collect();
+    let mut checks: Vec<Check> = CHECKS.iter().filter(|spec| is_due(spec.schedule)).map(from_spec).collect();
     if tier != Tier::Quick {
         checks.push(Check { lane: Lane::Background, ..from_script("k8s".to_owned(), &paths::root().join("k8s/run"))? });
         checks.extend(scripts("schemas")?);
         checks.push(broker.build.clone());
         let clients = clients(&broker)?;
-        let is_due = |check: &Check| check.reason.is_none() || tier == Tier::Long || !wanted.is_empty();
+        let is_due = |check: &Check| check.long_only_reason.is_none() || tier == Tier::Long || !wanted.is_empty();
         checks.extend(clients.into_iter().filter(is_due));
     }
     if !wanted.is_empty() {
@@ -318,42 +318,43 @@ pub(crate) fn checks(tier: Tier, wanted: &[String]) -> Result<Vec<Check>, String
 }
 
 /// The broker binary for the client suites, and the check that builds it.
-struct Broker {
+struct BrokerBinary {
     program: String,
     build: Check,
 }
 
 /// Uses the shipped image's binary to avoid an extra build. Falls back to `cargo build --release` without the musl
 /// toolchain.
-fn broker() -> Broker {
+fn broker() -> BrokerBinary {
     let (program, command) = if is_installed("musl-gcc") {
         (image::program(), &["cargo", "xtask", "image", "program"][..])
     } else {
         (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
     };
-    let row = Row { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, schedule: Schedule::Default };
-    Broker { program: program.display().to_string(), build: from_row(&row) }
+    let spec =
+        CheckSpec { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, schedule: Schedule::Default };
+    BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 
 fn matches_name(name: &str, word: &str) -> bool {
     name.starts_with(word) || name.rsplit('/').next().is_some_and(|last| last.starts_with(word))
 }
 
-fn from_row(row: &Row) -> Check {
+fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
-    let is_linted = row.command.starts_with(&["cargo", "test"]) || row.command.ends_with(&["simulate"]);
-    let linted = if is_linted { &LINTED[..] } else { &[] };
+    let is_linted = spec.command.starts_with(&["cargo", "test"]) || spec.command.ends_with(&["simulate"]);
+    let linted = if is_linted { &CLIPPY_ENV[..] } else { &[] };
     let env = [("OTTLA_SCHEMAS", schemas.as_str())].into_iter().chain(linted.iter().copied());
     Check {
-        name: row.name.to_owned(),
-        command: row.command.iter().map(|&word| word.to_owned()).collect(),
+        name: spec.name.to_owned(),
+        command: spec.command.iter().map(|&word| word.to_owned()).collect(),
         env: env.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
-        needs: row.needs.iter().map(|&program| program.to_owned()).collect(),
-        budget: Duration::from_secs(row.budget_s),
-        timeout: Duration::from_secs(row.budget_s) * TIMEOUT_BUDGETS,
+        needs: spec.needs.iter().map(|&program| program.to_owned()).collect(),
+        budget: Duration::from_secs(spec.budget_s),
+        timeout: Duration::from_secs(spec.budget_s) * TIMEOUT_BUDGET_FACTOR,
         is_script: false,
-        lane: row.lane,
-        reason: match row.schedule {
+        lane: spec.lane,
+        long_only_reason: match spec.schedule {
             Schedule::Long(reason) => Some(reason.to_owned()),
             Schedule::Quick | Schedule::Default => None,
         },
@@ -361,7 +362,7 @@ fn from_row(row: &Row) -> Check {
 }
 
 /// The client suites, which need the broker binary.
-fn clients(broker: &Broker) -> Result<Vec<Check>, String> {
+fn clients(broker: &BrokerBinary) -> Result<Vec<Check>, String> {
     let env = [("OTTLA_BIN".to_owned(), broker.program.clone())];
     let found = scripts("clients")?;
     Ok(found.into_iter().map(|check| Check { env: env.to_vec(), lane: Lane::Client, ..check }).collect())
@@ -372,7 +373,7 @@ fn scripts(group: &str) -> Result<Vec<Check>, String> {
     let dir = paths::root().join("tests").join(group);
     let failed = |e: std::io::Error| format!("{}: {e}", dir.display());
     // Use the same environment as earlier builds, so that a script that calls Cargo reuses their artifacts.
-    let env = LINTED.map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let env = CLIPPY_ENV.map(|(key, value)| (key.to_owned(), value.to_owned()));
     let mut found = Vec::new();
     for folder in fs::read_dir(&dir).map_err(failed)?.flatten() {
         let script = folder.path().join("run");
@@ -400,10 +401,10 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
         env: Vec::new(),
         needs,
         budget,
-        timeout: budget * TIMEOUT_BUDGETS,
+        timeout: budget * TIMEOUT_BUDGET_FACTOR,
         is_script: true,
         lane: Lane::Exclusive,
-        reason: header("long:").map(|reason| reason.trim().to_owned()),
+        long_only_reason: header("long:").map(|reason| reason.trim().to_owned()),
     })
 }
 
@@ -418,7 +419,7 @@ mod tests {
         let files = paths::source_files(&root).expect("the repository's files");
         let tests = files.iter().filter(|file| file.starts_with("tests/") && file.ends_with(".rs"));
         let source: String = tests.filter_map(|file| fs::read_to_string(root.join(file)).ok()).collect();
-        for name in [STALLED, KILLED, KILLED_IN_TRANSACTIONS] {
+        for name in [STALLED_FSYNC_TEST, REPEATED_KILLS_TEST, TRANSACTION_KILLS_TEST] {
             assert!(source.contains(&format!("fn {name}(")), "no test is called {name}");
         }
     }

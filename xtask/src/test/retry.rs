@@ -1,4 +1,4 @@
-//! One retry, alone on the machine, for failures that say nothing about correctness.
+//! Retries a failed check once, with nothing else running, if the failure cannot indicate a correctness bug.
 //!
 //! Only two kinds are retried: a Rust test in which every panic carries [`TIMEOUT_MARKER`], and a third-party suite that
 //! `flaky_suites.txt` lists with a reason. Any other failed assertion may be a race that an idle machine would hide, so it
@@ -7,7 +7,7 @@
 
 use super::plan::Check;
 use super::runner;
-use super::summary::{self, CheckResult, Counts, FIRST_LOG, Verdict};
+use super::summary::{self, CheckResult, Counts, FIRST_ATTEMPT_LOG_SUFFIX, Verdict};
 use std::fs;
 
 /// With more failed checks than this, nothing is retried.
@@ -25,19 +25,19 @@ const FLAKY_SUITES: &str = include_str!("flaky_suites.txt");
 
 /// Retries the failed checks that qualify.
 pub(super) fn run(checks: &[Check], finished: &mut [CheckResult]) {
-    let failed = finished.iter().filter(|done| done.is_failure()).count();
+    let failed = finished.iter().filter(|result| result.is_failure()).count();
     if failed > CHECKS_MAX {
         return;
     }
-    for done in finished.iter_mut().filter(|done| done.verdict == Verdict::Failed) {
-        let Some(check) = checks.iter().find(|check| check.name == done.name) else { continue };
-        let Some(log) = &done.log else { continue };
+    for result in finished.iter_mut().filter(|result| result.verdict == Verdict::Failed) {
+        let Some(check) = checks.iter().find(|check| check.name == result.name) else { continue };
+        let Some(log) = &result.log else { continue };
         let Ok(text) = fs::read(log) else { continue };
         if let Some(retry) = retry_check(check, &String::from_utf8_lossy(&text))
-            && fs::rename(log, log.with_extension(FIRST_LOG)).is_ok()
+            && fs::rename(log, log.with_extension(FIRST_ATTEMPT_LOG_SUFFIX)).is_ok()
         {
-            *done = merge_attempts(runner::run(&retry), done);
-            summary::print_line(done);
+            *result = merge_attempts(runner::run(&retry), result);
+            summary::print_line(result);
         }
     }
 }
@@ -155,13 +155,13 @@ mod tests {
     const TIMEOUT: &str = "thread 'a::b' (7) panicked at tests/a.rs:1:1:\n[timeout] the broker does not start";
 
     #[test]
-    fn a_test_that_timed_out_is_retried_alone() {
+    fn only_the_timed_out_test_is_retried() {
         let retry = retry_check(&check("integration"), &failure(TIMEOUT)).unwrap();
         assert!(retry.command.ends_with(&["--exact".to_owned(), "a::b".to_owned()]));
     }
 
     #[test]
-    fn a_failed_assertion_or_a_broker_panic_is_never_retried() {
+    fn failed_assertion_or_broker_panic_is_never_retried() {
         for output in [
             "thread 'a::b' (7) panicked at tests/a.rs:1:1:\n9 records were acknowledged, 6 are there".to_owned(),
             "Error: the test returned an error".to_owned(),
@@ -190,11 +190,11 @@ mod tests {
     }
 
     #[test]
-    fn a_retry_that_passes_is_counted_as_flaky() {
+    fn passing_retry_is_counted_as_flaky() {
         let finished = |verdict, counts| CheckResult { verdict, counts, ..CheckResult::skipped("integration", "") };
         let first = finished(Verdict::Failed, Counts { passed: 5, failed: 2, ..Counts::default() });
-        let settled = merge_attempts(finished(Verdict::Passed, Counts { passed: 2, ..Counts::default() }), &first);
-        assert_eq!(settled.verdict, Verdict::Flaky);
-        assert_eq!(settled.counts, Counts { passed: 5, flaky: 2, ..Counts::default() });
+        let merged = merge_attempts(finished(Verdict::Passed, Counts { passed: 2, ..Counts::default() }), &first);
+        assert_eq!(merged.verdict, Verdict::Flaky);
+        assert_eq!(merged.counts, Counts { passed: 5, flaky: 2, ..Counts::default() });
     }
 }

@@ -15,11 +15,11 @@ pub(super) fn run(check: &Check) -> CheckResult {
     }
     let log = paths::target().join("test-logs").join(format!("{}.log", check.name.replace('/', "-")));
     let started = Instant::now();
-    let ended = spawn(check, &log).and_then(|child| wait(child, check.timeout));
+    let exit_status = spawn(check, &log).and_then(|child| wait(child, check.timeout));
     let text = fs::read(&log).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).unwrap_or_default();
     let counts = counts(&text);
     let elapsed = started.elapsed();
-    let (verdict, remark) = match ended {
+    let (verdict, remark) = match exit_status {
         Ok(Some(status)) if status.success() && counts.failed == 0 => {
             (Verdict::Passed, over_budget(elapsed, check.budget))
         }
@@ -111,8 +111,8 @@ fn number_before(line: &str, word: &str) -> u64 {
 }
 
 fn number_after(line: &str, word: &str) -> u64 {
-    let mut args_with_program = line.split_whitespace();
-    args_with_program.find_map(|pair| pair.strip_prefix(word)).and_then(|number| number.parse().ok()).unwrap_or(0)
+    let mut fields = line.split_whitespace();
+    fields.find_map(|pair| pair.strip_prefix(word)).and_then(|number| number.parse().ok()).unwrap_or(0)
 }
 
 fn reproduce_command(check: &Check) -> String {
@@ -128,14 +128,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_are_summed_over_both_kinds_of_lines() {
+    fn counts_are_summed_over_cargo_and_suite_result_lines() {
         let text = "test result: ok. 12 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out\n\
                     noise\nRESULT passed=40 failed=2 skipped=1\n";
         assert_eq!(counts(text), Counts { passed: 52, flaky: 0, failed: 2, skipped: 4 });
     }
 
     #[test]
-    fn the_time_of_each_binary_is_read() {
+    fn duration_of_each_test_binary_is_parsed() {
         let text = "     Running unittests src/lib.rs (target/debug/deps/broker-0123)\n\
                     test result: ok. 1 passed; 0 filtered out; finished in 1.50s\n\
                     Running tests/cli.rs (target/debug/deps/cli-4567)\nerror: it crashed\n";

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// File name suffix for the log of the first attempt of a retried check.
-pub(super) const FIRST_LOG: &str = "first.log";
+pub(super) const FIRST_ATTEMPT_LOG_SUFFIX: &str = "first.log";
 
 /// Number of slowest items to list.
 const SLOWEST: usize = 10;
@@ -86,43 +86,46 @@ impl CheckResult {
     }
 }
 
-pub(crate) fn print_line(done: &CheckResult) {
-    let verdict = match done.verdict {
+pub(crate) fn print_line(result: &CheckResult) {
+    let verdict = match result.verdict {
         Verdict::Passed => "ok",
         Verdict::Flaky => "FLAKY",
         Verdict::Failed | Verdict::Killed => "FAILED",
         Verdict::Missing => "MISSING",
         Verdict::Skipped => "skipped",
     };
-    println!("{:<28} {verdict:<8} {:>7.1} s  {}", done.name, done.elapsed.as_secs_f64(), done.remark);
+    println!("{:<28} {verdict:<8} {:>7.1} s  {}", result.name, result.elapsed.as_secs_f64(), result.remark);
 }
 
 /// Prints the summary table and each failure. Returns an error if any check failed.
 pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String> {
     println!("\n{:<28} {:>8} {:>8} {:>8} {:>8} {:>9}", "check", "passed", "flaky", "failed", "skipped", "seconds");
-    for done in all {
-        let Counts { passed, flaky, failed, skipped } = done.counts;
-        let seconds = done.elapsed.as_secs_f64();
-        println!("{:<28} {passed:>8} {flaky:>8} {failed:>8} {skipped:>8} {seconds:>9.1}  {}", done.name, done.remark);
+    for result in all {
+        let Counts { passed, flaky, failed, skipped } = result.counts;
+        let seconds = result.elapsed.as_secs_f64();
+        println!(
+            "{:<28} {passed:>8} {flaky:>8} {failed:>8} {skipped:>8} {seconds:>9.1}  {}",
+            result.name, result.remark
+        );
     }
     println!("{:<28} {:>45.1}", "all", elapsed.as_secs_f64());
     println!("\nthe slowest:");
     for (name, elapsed) in slowest(all) {
         println!("{:>9.1}  {name}", elapsed.as_secs_f64());
     }
-    for done in all.iter().filter(|done| done.verdict == Verdict::Flaky) {
-        let first = done.log.as_ref().map(|log| log.with_extension(FIRST_LOG)).unwrap_or_default();
-        println!("\n==== {} is flaky; its first try ====\n{}\nlog: {}", done.name, tail(&first), first.display());
+    for result in all.iter().filter(|result| result.verdict == Verdict::Flaky) {
+        let first = result.log.as_ref().map(|log| log.with_extension(FIRST_ATTEMPT_LOG_SUFFIX)).unwrap_or_default();
+        println!("\n==== {} is flaky; its first try ====\n{}\nlog: {}", result.name, tail(&first), first.display());
     }
-    let failures: Vec<&CheckResult> = all.iter().filter(|done| done.is_failure()).collect();
-    for done in &failures {
-        println!("\n==== {} ====", done.name);
-        if let Some(log) = &done.log {
+    let failures: Vec<&CheckResult> = all.iter().filter(|result| result.is_failure()).collect();
+    for result in &failures {
+        println!("\n==== {} ====", result.name);
+        if let Some(log) = &result.log {
             println!("{}", tail(log));
             println!("log: {}", log.display());
-            println!("reproduce: {}", done.reproduce_command);
+            println!("reproduce: {}", result.reproduce_command);
         } else {
-            println!("{}", done.remark);
+            println!("{}", result.remark);
         }
     }
     if failures.is_empty() {
@@ -134,12 +137,15 @@ pub(crate) fn print(all: &[CheckResult], elapsed: Duration) -> Result<(), String
 /// Returns the slowest items: individual test binaries, and each check's remaining time, which is usually compilation.
 fn slowest(all: &[CheckResult]) -> Vec<(String, Duration)> {
     let mut found = Vec::new();
-    for done in all {
-        let in_tests: Duration = done.binary_times.iter().map(|(_, elapsed)| *elapsed).sum();
-        let rest =
-            if done.binary_times.is_empty() { done.name.clone() } else { format!("{}: build and setup", done.name) };
-        found.push((rest, done.elapsed.saturating_sub(in_tests)));
-        found.extend(done.binary_times.iter().map(|(part, elapsed)| (format!("{}: {part}", done.name), *elapsed)));
+    for result in all {
+        let in_tests: Duration = result.binary_times.iter().map(|(_, elapsed)| *elapsed).sum();
+        let label = if result.binary_times.is_empty() {
+            result.name.clone()
+        } else {
+            format!("{}: build and setup", result.name)
+        };
+        found.push((label, result.elapsed.saturating_sub(in_tests)));
+        found.extend(result.binary_times.iter().map(|(part, elapsed)| (format!("{}: {part}", result.name), *elapsed)));
     }
     found.sort_by_key(|(_, elapsed)| std::cmp::Reverse(*elapsed));
     found.truncate(SLOWEST);

@@ -4,7 +4,7 @@ use super::rust_source::RustSource;
 use std::fs;
 use std::path::Path;
 
-struct Row {
+struct CrateRules {
     name: &'static str,
     dir: &'static str,
     /// Workspace crates that the crate may depend on.
@@ -16,14 +16,14 @@ struct Row {
 const CLOCKS: [&str; 2] = ["Instant::now", "SystemTime"];
 
 /// One row per crate. Dev-dependencies are unrestricted, so that a test can drive a crate through higher layers.
-const TABLE: &[Row] = &[
-    Row {
+const CRATE_RULES: &[CrateRules] = &[
+    CrateRules {
         name: "protocol",
         dir: "protocol",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "state",
         dir: "state",
         may_import: &["protocol"],
@@ -39,73 +39,78 @@ const TABLE: &[Row] = &[
             CLOCKS[1],
         ],
     },
-    Row { name: "storage", dir: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
-    Row {
+    CrateRules { name: "storage", dir: "storage", may_import: &["protocol"], forbidden: &["tokio", "std::net"] },
+    CrateRules {
         name: "simdisk",
         dir: "storage/simdisk",
         may_import: &["storage"],
         forbidden: &["tokio", "std::net", "std::fs"],
     },
-    Row { name: "cpu-limiter", dir: "libs/cpu-limiter", may_import: &[], forbidden: &["std::fs", "std::net"] },
-    Row {
+    CrateRules { name: "cpu-limiter", dir: "libs/cpu-limiter", may_import: &[], forbidden: &["std::fs", "std::net"] },
+    CrateRules {
         name: "raft",
         dir: "raft",
         may_import: &["protocol", "storage", "state", "security", "cpu-limiter"],
         forbidden: &[],
     },
-    Row { name: "http-client", dir: "libs/http-client", may_import: &[], forbidden: &["tokio"] },
-    Row {
+    CrateRules { name: "http-client", dir: "libs/http-client", may_import: &[], forbidden: &["tokio"] },
+    CrateRules {
         name: "security",
         dir: "security",
         may_import: &["http-client"],
         forbidden: &["tokio", "std::net::Tcp", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
-    Row {
+    CrateRules { name: "client", dir: "client", may_import: &["protocol", "security"], forbidden: &[] },
+    CrateRules {
         name: "declared",
         dir: "libs/config-files",
         may_import: &[],
         forbidden: &["tokio", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "re2",
         dir: "libs/re2",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "readable",
         dir: "libs/record-view",
         may_import: &["protocol", "security"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "schemas",
         dir: "schema-registry/formats",
         may_import: &["re2"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "registry",
         dir: "schema-registry/api",
         may_import: &["schemas"],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "console",
         dir: "broker/console",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row {
+    CrateRules {
         name: "snippets",
         dir: "libs/client-snippets",
         may_import: &[],
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
-    Row { name: "load", dir: "libs/loadgen", may_import: &["protocol", "security", "client"], forbidden: &[] },
-    Row { name: "benches", dir: "benches", may_import: &["protocol", "security", "client", "load"], forbidden: &[] },
-    Row {
+    CrateRules { name: "load", dir: "libs/loadgen", may_import: &["protocol", "security", "client"], forbidden: &[] },
+    CrateRules {
+        name: "benches",
+        dir: "benches",
+        may_import: &["protocol", "security", "client", "load"],
+        forbidden: &[],
+    },
+    CrateRules {
         name: "broker",
         dir: "broker",
         may_import: &[
@@ -127,7 +132,7 @@ const TABLE: &[Row] = &[
         ],
         forbidden: &[],
     },
-    Row {
+    CrateRules {
         name: "cli",
         dir: "cli",
         may_import: &[
@@ -145,25 +150,25 @@ const TABLE: &[Row] = &[
         ],
         forbidden: &[],
     },
-    Row {
+    CrateRules {
         name: "test-support",
         dir: "tests/support",
         may_import: &["protocol", "storage", "security", "client", "schemas", "registry"],
         forbidden: &[],
     },
-    Row { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
+    CrateRules { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 
 /// Compares the manifests with the table.
 pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
     let mut violations = Vec::new();
-    for row in TABLE {
-        let manifest = root.join(row.dir).join("Cargo.toml");
+    for rules in CRATE_RULES {
+        let manifest = root.join(rules.dir).join("Cargo.toml");
         let text = fs::read_to_string(&manifest).map_err(|e| format!("{}: {e}", manifest.display()))?;
         for dependency in dependencies(&text) {
-            let is_workspace_crate = TABLE.iter().any(|other| other.name == dependency);
-            if is_workspace_crate && !row.may_import.contains(&dependency) || row.forbidden.contains(&dependency) {
-                violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", row.dir, row.name));
+            let is_workspace_crate = CRATE_RULES.iter().any(|other| other.name == dependency);
+            if is_workspace_crate && !rules.may_import.contains(&dependency) || rules.forbidden.contains(&dependency) {
+                violations.push(format!("{}/Cargo.toml: {} must not depend on {dependency}", rules.dir, rules.name));
             }
         }
     }
@@ -174,14 +179,14 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
 /// Checks one source file for its crate's forbidden strings.
 pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
     let Some((dir, _)) = file.split_once("/src/") else { return };
-    let Some(row) = TABLE.iter().find(|row| row.dir == dir) else { return };
+    let Some(rules) = CRATE_RULES.iter().find(|rules| rules.dir == dir) else { return };
     // xtask's own tables contain the forbidden strings.
-    if row.name == "xtask" {
+    if rules.name == "xtask" {
         return;
     }
     for (number, line) in source.code_lines() {
-        for word in row.forbidden.iter().filter(|word| line.contains(**word)) {
-            violations.push(format!("{file}:{number}: {} must not use {word}", row.name));
+        for word in rules.forbidden.iter().filter(|word| line.contains(**word)) {
+            violations.push(format!("{file}:{number}: {} must not use {word}", rules.name));
         }
     }
 }
@@ -205,7 +210,7 @@ fn unknown_members(root: &Path) -> Result<Vec<String>, String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).map_err(|e| format!("Cargo.toml: {e}"))?;
     let members = manifest.split_once("members = [").and_then(|(_, rest)| rest.split_once(']'));
     let (members, _) = members.ok_or("Cargo.toml: the workspace has no list of members")?;
-    let unknown = members.split('"').skip(1).step_by(2).filter(|dir| TABLE.iter().all(|row| row.dir != *dir));
+    let unknown = members.split('"').skip(1).step_by(2).filter(|dir| CRATE_RULES.iter().all(|rules| rules.dir != *dir));
     Ok(unknown.map(|dir| format!("{dir}: no row in the import table of xtask tidy")).collect())
 }
 

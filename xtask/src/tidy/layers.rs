@@ -56,13 +56,13 @@ pub(crate) fn check(root: &Path, files: &[String]) -> Vec<String> {
 
 fn check_file(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
     let name = file.trim_start_matches(SOURCE).split('/').next().unwrap_or_default().trim_end_matches(".rs");
-    let Some((layer, module)) = find(name) else {
+    let Some((layer, module)) = find_layer(name) else {
         violations.push(format!("{file}: {name} has no layer in xtask/src/tidy/layers.rs"));
         return;
     };
     for (number, referenced) in referenced_modules(source) {
         // Any other name is an item of `lib.rs`, which is above all layers.
-        let (referenced_layer, referenced) = find(&referenced).unwrap_or((LAYERS.len(), "lib"));
+        let (referenced_layer, referenced) = find_layer(&referenced).unwrap_or((LAYERS.len(), "lib"));
         if referenced != module && referenced_layer >= layer {
             violations
                 .push(format!("{file}:{number}: {module} must not import {referenced}, which is not in a lower layer"));
@@ -70,7 +70,7 @@ fn check_file(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>)
     }
 }
 
-fn find(name: &str) -> Option<(usize, &'static str)> {
+fn find_layer(name: &str) -> Option<(usize, &'static str)> {
     LAYERS
         .iter()
         .enumerate()

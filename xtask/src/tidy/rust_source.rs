@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn a_test_file_has_no_code() {
+    fn test_files_have_no_code_lines() {
         assert_eq!(RustSource::new("state/tests/groups.rs", "fn f() {}\n").code_lines().count(), 0);
     }
 }

@@ -13,29 +13,29 @@ impl BrokerConfig {
             Some(Value::Integer(number)) => *number,
             _ => 0,
         };
-        let mut found = Vec::new();
+        let mut conflicts = Vec::new();
         if number("retention.ms") == 0 {
             let names = ["log.retention.ms", "log.retention.minutes", "log.retention.hours"];
             let source = self.layers.source();
             let origin =
                 names.into_iter().find(|name| source.get(name).is_some()).map(|name| source.name_with_origin(name));
             let origin = origin.unwrap_or_else(|| names[0].to_owned());
-            found.push(format!("{origin} is 0, which would delete every record: {RETENTION_RANGE}"));
+            conflicts.push(format!("{origin} is 0, which would delete every record: {RETENTION_RANGE}"));
         }
         let (min_lag, max_lag) = (number("min.compaction.lag.ms"), number("max.compaction.lag.ms"));
         if min_lag > max_lag {
-            found.push(format!(
+            conflicts.push(format!(
                 "log.cleaner.min.compaction.lag.ms={min_lag} is larger than log.cleaner.max.compaction.lag.ms={max_lag}"
             ));
         }
         if self.max_connections_per_ip.blocks_all() {
             let message = "max.connections.per.ip can be 0 only if max.connections.per.ip.overrides allows at least one \
                  host to connect";
-            found.push(message.to_owned());
+            conflicts.push(message.to_owned());
         }
-        let unknown = self.max_connections_per_ip.unresolved_names();
+        let unresolved_hosts = self.max_connections_per_ip.unresolved_names();
         let unresolved_message = |name| format!("max.connections.per.ip.overrides: cannot resolve host {name}");
-        found.extend(unknown.iter().map(unresolved_message));
-        found
+        conflicts.extend(unresolved_hosts.iter().map(unresolved_message));
+        conflicts
     }
 }

@@ -40,14 +40,14 @@ impl BrokerConfig {
             setting.is_some_and(|setting| !["", "none", default].contains(&setting.value.trim()))
         };
         let protocols = self.protocols();
-        let has = |some: &[SecurityProtocol]| some.iter().any(|protocol| protocols.contains(protocol));
+        let uses_any = |candidates: &[SecurityProtocol]| candidates.iter().any(|protocol| protocols.contains(protocol));
         let is_for_http = |key: &str| KEYSTORE_KEYS.contains(&key) && self.https_listeners().next().is_some();
         for (keys, protocols, name) in [
             (&KEYSTORE_KEYS[..], [Ssl, SaslSsl], "SSL or SASL_SSL"),
             (&[CLIENT_AUTH_KEY], [Ssl, SaslSsl], "SSL or SASL_SSL"),
             (&["sasl.enabled.mechanisms", JAAS_KEY], [SaslPlaintext, SaslSsl], "SASL_SSL or SASL_PLAINTEXT"),
         ] {
-            for key in keys.iter().filter(|key| is_set(key) && !has(&protocols) && !is_for_http(key)) {
+            for key in keys.iter().filter(|key| is_set(key) && !uses_any(&protocols) && !is_for_http(key)) {
                 errors.push(format!(
                     "{} provides no protection: no listener uses {name}; configure one, such as \
                      listeners=SASL_SSL://:9092, or remove the setting",
@@ -58,13 +58,13 @@ impl BrokerConfig {
         for (listener, sasl) in
             self.listeners.iter().filter_map(|listener| Some((listener, listener.security.sasl.as_ref()?)))
         {
-            let own = ListenerSettings::new(layers, &listener.name);
+            let listener_settings = ListenerSettings::new(layers, &listener.name);
             if is_set(CLIENT_AUTH_KEY)
                 && listener.security.tls.is_some()
-                && own.get_prefixed(None, CLIENT_AUTH_KEY).is_none()
+                && listener_settings.get_prefixed(None, CLIENT_AUTH_KEY).is_none()
             {
                 let (origin, name) =
-                    (source.name_with_origin(CLIENT_AUTH_KEY), own.display_name(None, CLIENT_AUTH_KEY));
+                    (source.name_with_origin(CLIENT_AUTH_KEY), listener_settings.display_name(None, CLIENT_AUTH_KEY));
                 warnings.push(format!(
                     "{origin} does not apply to listener {}, which uses SASL: set {name} if clients must also present \
                      a certificate, otherwise remove it",
@@ -77,7 +77,7 @@ impl BrokerConfig {
             }
         }
         let has_no_sasl = self.listeners.iter().all(|listener| listener.security.sasl.is_none());
-        let expects_sasl = source.accounts.enables_secure_defaults || !has(&[SaslPlaintext, SaslSsl]);
+        let expects_sasl = source.accounts.enables_secure_defaults || !uses_any(&[SaslPlaintext, SaslSsl]);
         if source.accounts.has_any() && has_no_sasl && expects_sasl {
             let remedy = "remove listeners, or set it to SASL_SSL://:9092";
             errors.push(format!(
@@ -99,16 +99,16 @@ impl BrokerConfig {
     /// config of its own.
     fn unprefixed_jaas_message(&self, listener: &Listener, mechanisms: &[Mechanism]) -> (String, bool) {
         let resolver = SecurityResolver { layers: &self.layers, certificates: None };
-        let (own, origin) =
+        let (listener_settings, origin) =
             (ListenerSettings::new(&self.layers, &listener.name), self.layers.source().name_with_origin(JAAS_KEY));
-        let has_own = |mechanism: &Mechanism| matches!(resolver.jaas(&own, *mechanism), Ok(Some(_)));
+        let has_own = |mechanism: &Mechanism| matches!(resolver.jaas(&listener_settings, *mechanism), Ok(Some(_)));
         let Some(missing) = mechanisms.iter().find(|mechanism| !has_own(mechanism)) else {
             return (
                 format!("{origin} applies to no listener; {} has its own JAAS configuration", listener.name),
                 false,
             );
         };
-        let name = own.display_name(Some(*missing), JAAS_KEY);
+        let name = listener_settings.display_name(Some(*missing), JAAS_KEY);
         let text = format!("{origin} applies to no listener: set {name} instead, and likewise for each mechanism");
         (text, !mechanisms.iter().any(has_own))
     }
@@ -127,7 +127,7 @@ impl BrokerConfig {
         });
         let names = names.join(", ");
         let warning = |(name, setting): (&String, &Setting)| {
-            let reason = match self.cleartext_http_listener_of(name) {
+            let reason = match self.cleartext_http_listener_for(name) {
                 Some(http) => format!("{} is not an https:// address", http.service.key),
                 None => format!("no listener has that name; the listeners are {names}"),
             };
@@ -142,14 +142,14 @@ impl BrokerConfig {
             name.ends_with(CLIENT_AUTH_KEY) && setting.value.trim().eq_ignore_ascii_case("required")
         };
         let error = |(name, setting): (&String, &Setting)| {
-            let (key, origin) = (self.cleartext_http_listener_of(name)?.service.key, &setting.origin);
+            let (key, origin) = (self.cleartext_http_listener_for(name)?.service.key, &setting.origin);
             Some(format!("{name} ({origin}) requires TLS; set {key} to an https:// address, or remove it"))
         };
         self.layers.source().listener_settings.iter().filter(requires).filter_map(error).collect()
     }
 
     /// The HTTP listener without TLS that the setting `listener.name.<listener>.<key>` is meant for, if any.
-    fn cleartext_http_listener_of(&self, setting: &str) -> Option<&HttpListener> {
+    fn cleartext_http_listener_for(&self, setting: &str) -> Option<&HttpListener> {
         // A Kafka listener may have the same name.
         let is_kafka = |name: &&str| self.listeners.iter().any(|kafka| kafka.name.eq_ignore_ascii_case(name));
         let name = listener_name(setting).filter(|name| !is_kafka(name))?;
@@ -203,16 +203,17 @@ impl BrokerConfig {
                 listener.name
             ));
         }
-        let broker = match self.inter_broker.get("sasl.username") {
+        let broker_principal = match self.inter_broker_security.get("sasl.username") {
             Some(name) => Some(format!("User:{name}")),
-            None => self.inter_broker.client.is_empty().then(|| anonymous.to_owned()),
+            None => self.inter_broker_security.client_settings.is_empty().then(|| anonymous.to_owned()),
         };
-        if let (Some(authorizer), Some(_), Some(broker)) = (&self.authorizer, &self.membership, broker)
-            && !authorizer.super_users.contains(&broker)
+        if let (Some(authorizer), Some(_), Some(broker_principal)) =
+            (&self.authorizer, &self.membership, broker_principal)
+            && !authorizer.super_users.contains(&broker_principal)
             && self.roles() != Roles::Controller
         {
             messages.push(format!(
-                "the inter-broker principal {broker} is not in super.users, so replication will fail; add it, or \
+                "the inter-broker principal {broker_principal} is not in super.users, so replication will fail; add it, or \
                  grant it ClusterAction on the cluster"
             ));
         }

@@ -1,6 +1,6 @@
 //! Authentication between cluster nodes, and detection of settings that appear to secure it but do not.
 
-use raft::PeerCheck;
+use raft::PeerAuthn;
 use state::cluster::SecurityProtocol::{Plaintext, SaslSsl, Ssl};
 
 use crate::config::keys::ssl::{CLIENT_AUTH_KEY, KEYSTORE_KEYS, TRUSTSTORE_KEYS};
@@ -30,20 +30,20 @@ impl BrokerConfig {
     }
 
     /// How peers are authenticated apart from `ottla.cluster.secret`.
-    pub(crate) fn peer_check(&self) -> PeerCheck {
-        let Some(membership) = &self.membership else { return PeerCheck::None };
+    pub(crate) fn peer_check(&self) -> PeerAuthn {
+        let Some(membership) = &self.membership else { return PeerAuthn::None };
         let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());
         match &membership.password {
-            Some(password) => PeerCheck::Password(password.clone()),
-            None if !membership.authenticates_nodes() && (has_tls || self.restricts_clients()) => PeerCheck::Address,
-            None => PeerCheck::None,
+            Some(password) => PeerAuthn::Password(password.clone()),
+            None if !membership.authenticates_nodes() && (has_tls || self.restricts_clients()) => PeerAuthn::Address,
+            None => PeerAuthn::None,
         }
     }
 
     /// Returns the startup warnings about node authentication.
     pub(super) fn node_security_warnings(&self) -> Vec<String> {
         let (Some(membership), mut warnings) = (&self.membership, Vec::new()) else { return Vec::new() };
-        if self.peer_check() == PeerCheck::Address {
+        if self.peer_check() == PeerAuthn::Address {
             warnings.push(
                 "nodes authenticate each other only by address, so no node outside the list of controllers can join, and a host \
                  that takes over a node's address bypasses SASL and ACLs: set ottla.cluster.secret to the same value on every \
@@ -59,15 +59,15 @@ impl BrokerConfig {
             );
         }
         for listener in membership.listeners().iter().filter(|listener| listener.security.protocol == SaslSsl) {
-            let own = ListenerSettings::new(&self.layers, &listener.name);
-            if own.get_prefixed(None, CLIENT_AUTH_KEY).is_none()
-                && own.broker_wide(CLIENT_AUTH_KEY).is_some_and(|value| value != "none")
+            let listener_settings = ListenerSettings::new(&self.layers, &listener.name);
+            if listener_settings.get_prefixed(None, CLIENT_AUTH_KEY).is_none()
+                && listener_settings.broker_wide(CLIENT_AUTH_KEY).is_some_and(|value| value != "none")
             {
                 warnings.push(format!(
                     "{} does not apply to listener {}, which has SASL: set {} if nodes must present a certificate too",
                     self.layers.source().name_with_origin(CLIENT_AUTH_KEY),
                     listener.name,
-                    own.display_name(None, CLIENT_AUTH_KEY)
+                    listener_settings.display_name(None, CLIENT_AUTH_KEY)
                 ));
             }
         }
@@ -89,12 +89,12 @@ impl BrokerConfig {
 
     fn controller_tls_conflicts(&self, membership: &Membership) -> Vec<String> {
         let (listeners, mut conflicts) = (membership.listeners(), Vec::new());
-        let Some(used) = listeners.first() else { return conflicts };
-        if let Some(other) = listeners.iter().find(|other| other.security.tls != used.security.tls) {
+        let Some(first) = listeners.first() else { return conflicts };
+        if let Some(other) = listeners.iter().find(|other| other.security.tls != first.security.tls) {
             conflicts.push(format!(
                 "the controller listeners {} and {} have different TLS settings, and a node supports only one set: make them the \
                  same, or remove one listener",
-                used.name, other.name
+                first.name, other.name
             ));
         }
         let name = self
@@ -105,7 +105,7 @@ impl BrokerConfig {
             .map_or(DEFAULT_CONTROLLER_LISTENER.to_owned(), |name| name.to_uppercase());
         let protocols = network_config::protocols(&self.layers).unwrap_or_default();
         let mapped = protocols.get(&name).filter(|protocol| [Ssl.name(), SaslSsl.name()].contains(&protocol.as_str()));
-        if let Some(protocol) = mapped.filter(|_| used.security.tls.is_none() && !membership.has_listeners()) {
+        if let Some(protocol) = mapped.filter(|_| first.security.tls.is_none() && !membership.has_listeners()) {
             conflicts.push(format!(
                 "listener.security.protocol.map contains {name}:{protocol}, but listeners has no {name}, so nodes \
                  would connect without TLS: add {name}://:9093 to listeners on all nodes and restart them together, \
@@ -119,13 +119,13 @@ impl BrokerConfig {
 
     /// Returns an error for the first TLS setting of a listener that does not use TLS.
     fn unused_tls_setting(&self, name: &str) -> Option<String> {
-        let own = ListenerSettings::new(&self.layers, name);
-        let is_set = |key: &&str| own.get_prefixed(None, key).is_some_and(|value| value.trim() != "none");
+        let listener_settings = ListenerSettings::new(&self.layers, name);
+        let is_set = |key: &&str| listener_settings.get_prefixed(None, key).is_some_and(|value| value.trim() != "none");
         let key = KEYSTORE_KEYS.into_iter().chain(TRUSTSTORE_KEYS).chain(TLS_POLICY_KEYS).find(is_set)?;
         Some(format!(
             "{} has no effect, because nodes do not connect to listener {name} with TLS: remove it, or add {name} to \
              listeners and map it to SSL or SASL_SSL in listener.security.protocol.map",
-            own.display_name(None, key)
+            listener_settings.display_name(None, key)
         ))
     }
 }
@@ -155,27 +155,27 @@ mod tests {
     fn nodes_are_checked_by_address_where_only_clients_authenticate() {
         let controller = "process.roles=controller listeners=CONTROLLER://:9093";
         for (settings, expected) in [
-            (String::new(), PeerCheck::None),
-            (ACLS.to_owned(), PeerCheck::Address),
-            (SASL.to_owned(), PeerCheck::Address),
-            (format!("{SASL} {ACLS} ottla.cluster.secret=s"), PeerCheck::None),
-            (controller.to_owned(), PeerCheck::None),
-            (format!("{controller} {ACLS}"), PeerCheck::Address),
-            (format!("{TLS} {ACLS}"), PeerCheck::None),
-            (format!("{TLS} ssl.client.auth=required"), PeerCheck::None),
-            (format!("{TLS} ssl.client.auth=none"), PeerCheck::Address),
-            (format!("{TLS} listener.name.controller.ssl.client.auth=requested"), PeerCheck::Address),
-            (format!("{TLS} ssl.client.auth=none listener.name.controller.ssl.client.auth=required"), PeerCheck::None),
+            (String::new(), PeerAuthn::None),
+            (ACLS.to_owned(), PeerAuthn::Address),
+            (SASL.to_owned(), PeerAuthn::Address),
+            (format!("{SASL} {ACLS} ottla.cluster.secret=s"), PeerAuthn::None),
+            (controller.to_owned(), PeerAuthn::None),
+            (format!("{controller} {ACLS}"), PeerAuthn::Address),
+            (format!("{TLS} {ACLS}"), PeerAuthn::None),
+            (format!("{TLS} ssl.client.auth=required"), PeerAuthn::None),
+            (format!("{TLS} ssl.client.auth=none"), PeerAuthn::Address),
+            (format!("{TLS} listener.name.controller.ssl.client.auth=requested"), PeerAuthn::Address),
+            (format!("{TLS} ssl.client.auth=none listener.name.controller.ssl.client.auth=required"), PeerAuthn::None),
         ] {
             let config = load(&settings).unwrap();
             assert_eq!(config.peer_check(), expected, "{settings}");
             let warns = config.warnings().iter().any(|warning| warning.contains("only by address"));
-            assert_eq!(warns, expected == PeerCheck::Address, "{settings}");
+            assert_eq!(warns, expected == PeerAuthn::Address, "{settings}");
         }
     }
 
     #[test]
-    fn controller_credentials_stay_known_while_a_secret_is_added() {
+    fn controller_password_still_applies_after_adding_a_cluster_secret() {
         let mut set: Vec<String> = [
             "controller.quorum.bootstrap.servers=a,b,c",
             "listeners=PLAINTEXT://:9092,CONTROLLER://:9093",
@@ -190,7 +190,7 @@ mod tests {
         for secret in [None, Some(Secret::new("s"))] {
             let (source, _) = ConfigSource::load(&ConfigInput { set: set.clone(), ..Default::default() }).unwrap();
             let config = source.resolve(&Image::default(), -1).unwrap();
-            assert_eq!(config.peer_check(), PeerCheck::Password(Secret::new("node:p")));
+            assert_eq!(config.peer_check(), PeerAuthn::Password(Secret::new("node:p")));
             assert_eq!(config.membership.as_ref().unwrap().cluster_secret(), secret);
             set.push("ottla.cluster.secret=s".to_owned());
         }
@@ -198,10 +198,10 @@ mod tests {
 
     #[test]
     fn ineffective_inter_node_tls_settings_are_rejected() {
-        let two = "controller.listener.names=CONTROLLER,OTHER listeners=PLAINTEXT://:9092,CONTROLLER://:9093,OTHER://:9094 \
+        let two_controller_listeners = "controller.listener.names=CONTROLLER,OTHER listeners=PLAINTEXT://:9092,CONTROLLER://:9093,OTHER://:9094 \
                    listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL,OTHER:PLAINTEXT";
         for (settings, expected) in [
-            (format!("{TLS} {two}"), "CONTROLLER and OTHER have different TLS settings"),
+            (format!("{TLS} {two_controller_listeners}"), "CONTROLLER and OTHER have different TLS settings"),
             (
                 "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SSL".to_owned(),
                 "listeners has no CONTROLLER",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use state::cluster::SecurityProtocol::SaslPlaintext;
 
-use crate::config::resolved::broker_config::{BrokerConfig, RACK_AWARE_SELECTOR, SELECTOR_KEY};
+use crate::config::resolved::broker_config::{BrokerConfig, RACK_AWARE_SELECTOR, REPLICA_SELECTOR_KEY};
 use crate::config::security::http_listener::HttpListener;
 use crate::config::values::listeners::Listener;
 
@@ -22,9 +22,9 @@ impl BrokerConfig {
     /// Returns one warning for each setting that is valid but probably unintended.
     pub(crate) fn suspicious_settings(&self) -> Vec<String> {
         let mut suspicious_settings = Vec::new();
-        let selector = self.layers.value(SELECTOR_KEY).map(|value| value.to_string()).unwrap_or_default();
+        let selector = self.layers.value(REPLICA_SELECTOR_KEY).map(|value| value.to_string()).unwrap_or_default();
         if !selector.is_empty() && !self.selects_by_rack {
-            let origin = self.layers.source().name_with_origin(SELECTOR_KEY);
+            let origin = self.layers.source().name_with_origin(REPLICA_SELECTOR_KEY);
             suspicious_settings.push(format!(
                 "{origin} has no effect: Java plug-ins cannot be loaded, so consumers fetch from the leader; to fetch \
                  from followers, use {RACK_AWARE_SELECTOR}"
@@ -37,7 +37,7 @@ impl BrokerConfig {
             .membership
             .as_deref()
             .zip(inter_broker)
-            .and_then(|(members, listener)| members.loopback_warning(listener));
+            .and_then(|(membership, listener)| membership.loopback_warning(listener));
         let is_already_reported = |listener: &Arc<Listener>| {
             loopback_warning.is_some() && inter_broker.is_some_and(|reported| Arc::ptr_eq(reported, listener))
         };
@@ -71,7 +71,7 @@ impl BrokerConfig {
         suspicious_settings
     }
 
-    /// One warning per HTTP listener that takes passwords unencrypted from the network although Kafka clients use TLS.
+    /// One warning per HTTP listener that accepts cleartext passwords from the network although Kafka clients use TLS.
     fn cleartext_password_warnings(&self) -> Vec<String> {
         let has_tls = self.listeners.iter().any(|listener| listener.security.tls.is_some());
         let is_exposed = |http: &&HttpListener| {

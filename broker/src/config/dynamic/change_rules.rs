@@ -31,23 +31,24 @@ const UNLIMITED: i64 = -1;
 
 /// Returns one message for each of Kafka's rules that changing from `before` to `after` violates.
 pub(super) fn violations(before: &Layers, after: &BrokerConfig) -> Vec<String> {
-    let (mut found, layers) = (Vec::new(), &after.layers);
-    found.extend(
+    let (mut violations, layers) = (Vec::new(), &after.layers);
+    violations.extend(
         THREAD_COUNT_KEYS
             .iter()
             .filter_map(|name| check_thread_count(name, number(before, name), number(layers, name))),
     );
     let listener_keys =
         layers.listener_setting_names().into_iter().filter(|name| listener_key(name) == Some(NETWORK_THREADS));
-    found.extend(listener_keys.filter_map(|name| {
+    violations.extend(listener_keys.filter_map(|name| {
         let listener_threads = |layers: &Layers| {
             let own = layers.listener_values(name).into_iter().next().and_then(|(text, _)| text.trim().parse().ok());
             own.unwrap_or_else(|| number(layers, NETWORK_THREADS))
         };
         check_thread_count(name, listener_threads(before), listener_threads(layers))
     }));
-    found.extend(check_cleaner_threads(number(before, "log.cleaner.threads"), number(layers, "log.cleaner.threads")));
-    found.extend(LOCAL_RETENTION_KEYS.iter().filter_map(|(local, total, topic_key)| {
+    violations
+        .extend(check_cleaner_threads(number(before, "log.cleaner.threads"), number(layers, "log.cleaner.threads")));
+    violations.extend(LOCAL_RETENTION_KEYS.iter().filter_map(|(local, total, topic_key)| {
         let total_value = match after.topic_values.get(topic_key) {
             Some(Value::Integer(number)) => *number,
             _ => UNLIMITED,
@@ -63,7 +64,7 @@ pub(super) fn violations(before: &Layers, after: &BrokerConfig) -> Vec<String> {
         };
         Some(format!("Invalid value {} for configuration {local}: {reason}", number(layers, local)))
     }));
-    found
+    violations
 }
 
 fn number(layers: &Layers, name: &'static str) -> i64 {
@@ -74,28 +75,34 @@ fn number(layers: &Layers, name: &'static str) -> i64 {
 }
 
 fn check_thread_count(name: &str, before: i64, after: i64) -> Option<String> {
-    let none = "value should be at least 1".to_owned();
-    let few = format!("value should be at least half the current value {before}");
-    let many = format!("value should not be greater than double the current value {before}");
-    let reason = check_step_size(before, after, [none, few, many])?;
+    let below_one_message = "value should be at least 1".to_owned();
+    let below_half_message = format!("value should be at least half the current value {before}");
+    let above_double_message = format!("value should not be greater than double the current value {before}");
+    let reason = check_step_size(before, after, [below_one_message, below_half_message, above_double_message])?;
     Some(format!("Dynamic thread count update validation failed for {name}={after}, {reason}"))
 }
 
 fn check_cleaner_threads(before: i64, after: i64) -> Option<String> {
-    let none = "Log cleaner threads should be at least 1".to_owned();
-    let few = format!("Log cleaner threads cannot be reduced to less than half the current value {before}");
-    let many = format!("Log cleaner threads cannot be increased to more than double the current value {before}");
-    check_step_size(before, after, [none, few, many])
+    let below_one_message = "Log cleaner threads should be at least 1".to_owned();
+    let below_half_message =
+        format!("Log cleaner threads cannot be reduced to less than half the current value {before}");
+    let above_double_message =
+        format!("Log cleaner threads cannot be increased to more than double the current value {before}");
+    check_step_size(before, after, [below_one_message, below_half_message, above_double_message])
 }
 
-/// Returns `none` if the new count is below 1, `few` if it is less than half the old count, and `many` if it is more
+/// Returns the matching message if the new count is below 1, less than half the old count, or more
 /// than double.
-fn check_step_size(before: i64, after: i64, [none, few, many]: [String; 3]) -> Option<String> {
+fn check_step_size(
+    before: i64,
+    after: i64,
+    [below_one_message, below_half_message, above_double_message]: [String; 3],
+) -> Option<String> {
     match after {
         _ if after == before => None,
-        _ if after < 1 => Some(none),
-        _ if after < before / 2 => Some(few),
-        _ if after > before * 2 => Some(many),
+        _ if after < 1 => Some(below_one_message),
+        _ if after < before / 2 => Some(below_half_message),
+        _ if after > before * 2 => Some(above_double_message),
         _ => None,
     }
 }
@@ -174,8 +181,9 @@ mod tests {
     /// Earlier releases accepted `max.connections=0`, which then could not be reverted.
     #[test]
     fn stored_max_connections_of_zero_is_ignored() {
-        let closed = overrides("max.connections", "0");
-        let layers = Layers::static_config(&ConfigSource::default()).with_dynamic(&ConfigResource::Broker(1), &closed);
+        let zero_connections = overrides("max.connections", "0");
+        let layers =
+            Layers::static_config(&ConfigSource::default()).with_dynamic(&ConfigResource::Broker(1), &zero_connections);
         assert!(BrokerConfig::build(layers).unwrap().max_connections > 0);
     }
 }

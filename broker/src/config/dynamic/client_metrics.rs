@@ -98,8 +98,8 @@ fn checked_interval(interval_ms: i64) -> Result<u32, ApiError> {
 /// Describes all keys of a subscription with these settings.
 pub(crate) fn describe_client_metrics(configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
-        let own = configs.get(key.name).and_then(|text| parse(key, text).ok());
-        describe::dynamic_only_row(key, own, ValueSource::DynamicClientMetrics)
+        let override_value = configs.get(key.name).and_then(|text| parse(key, text).ok());
+        describe::dynamic_only_row(key, override_value, ValueSource::DynamicClientMetrics)
     };
     KEYS.iter().map(describe).collect()
 }

@@ -70,23 +70,23 @@ fn topic_row(
     overrides: &BTreeMap<String, String>,
     inherited: Vec<ConfigSynonym>,
 ) -> DescribedConfig {
-    let own = overrides.get(key.name).and_then(|text| key.parse_supported(text).ok());
+    let override_value = overrides.get(key.name).and_then(|text| key.parse_supported(text).ok());
     let mut synonyms = Vec::with_capacity(inherited.len() + 1);
-    synonyms.extend(own.iter().map(|value| synonym(key.name, value, ValueSource::DynamicTopic)));
+    synonyms.extend(override_value.iter().map(|value| synonym(key.name, value, ValueSource::DynamicTopic)));
     synonyms.extend(inherited);
-    row(key, own.or_else(|| broker.topic_values.get(key.name).cloned()), synonyms, false)
+    row(key, override_value.or_else(|| broker.topic_values.get(key.name).cloned()), synonyms, false)
 }
 
 /// Returns a key's synonyms in Kafka's order: by source, then by the precedence of their names. Entries before the
 /// key's own name are dropped, so `log.retention.hours` is not listed for `log.retention.ms` although it takes effect.
 fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
-    let relatives = key_table::synonyms(key.name).flat_map(|relative| {
-        layers.values(relative).into_iter().map(|(value, source)| synonym(relative.name, &value, source))
+    let entries = key_table::synonyms(key.name).flat_map(|synonym_key| {
+        layers.values(synonym_key).into_iter().map(|(value, source)| synonym(synonym_key.name, &value, source))
     });
-    let mut synonyms: Vec<_> = relatives.collect();
+    let mut synonyms: Vec<_> = entries.collect();
     synonyms.sort_by_key(|synonym| synonym.source);
-    let own = synonyms.iter().position(|synonym| synonym.name == key.name).unwrap_or(synonyms.len());
-    synonyms.split_off(own)
+    let own_name_index = synonyms.iter().position(|synonym| synonym.name == key.name).unwrap_or(synonyms.len());
+    synonyms.split_off(own_name_index)
 }
 
 /// Describes all keys of broker `node_id`, including per-listener settings.
@@ -101,11 +101,11 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
     let is_optional = |key: &ConfigKey| {
         (key.no_effect.is_some() || key.name.ends_with(".replication.throttled.rate")) && key.default.is_none()
     };
-    let is_shown = |key: &&'static ConfigKey| !is_optional(key) || !layers.values(key).is_empty();
+    let is_listed = |key: &&'static ConfigKey| !is_optional(key) || !layers.values(key).is_empty();
     let unknown_rows = unknown_key_rows(&layers.names());
     let derived = source.checks_node_addresses.then(node_authentication_row).into_iter().chain(user_names_row(source));
     key_table::broker_keys()
-        .filter(is_shown)
+        .filter(is_listed)
         .map(describe)
         .chain(listener_rows)
         .chain(unknown_rows)
@@ -113,7 +113,7 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
         .collect()
 }
 
-/// Not a setting: `ottla acl check` and `ottla user` read it, because the value of `ottla.users` is secret.
+/// A synthetic entry for `ottla acl check` and `ottla user`, which cannot read the secret value of `ottla.users`.
 fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     let names: Vec<&str> = source.accounts.users.keys().map(String::as_str).collect();
     source.accounts.enables_secure_defaults.then(|| DescribedConfig {
@@ -124,7 +124,7 @@ fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     })
 }
 
-/// Not a setting: `ottla doctor` reads it.
+/// A synthetic entry that `ottla doctor` reads.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {
         name: client::health::NODE_AUTHENTICATION_KEY.into(),
@@ -142,12 +142,12 @@ fn node_authentication_row() -> DescribedConfig {
 /// Describes a listener-prefixed key. The unprefixed key's values are synonyms of lower precedence.
 fn listener_row(name: &str, layers: &Layers) -> Option<DescribedConfig> {
     let key = key_table::broker_key(listener_key(name)?)?;
-    let own = layers.listener_values(name).into_iter().map(|(text, source)| ConfigSynonym {
+    let prefixed = layers.listener_values(name).into_iter().map(|(text, source)| ConfigSynonym {
         name: name.to_owned().into(),
         value: Some(text),
         source,
     });
-    let mut synonyms: Vec<_> = own.collect();
+    let mut synonyms: Vec<_> = prefixed.collect();
     let value = synonyms.first()?.value.clone().filter(|_| key.kind != ConfigType::Password);
     synonyms.extend(layers.values(key).into_iter().map(|(value, source)| synonym(key.name, &value, source)));
     synonyms.sort_by_key(|synonym| synonym.source);
@@ -173,12 +173,16 @@ pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     configs.iter().filter_map(describe).chain(unknown_rows).collect()
 }
 
-/// Describes a key that is set only dynamically on its own resource, here to `own`. The default is not listed as a
+/// Describes a key that is set only dynamically on its own resource, here to `override_value`. The default is not listed as a
 /// synonym.
-pub(super) fn dynamic_only_row(key: &'static ConfigKey, own: Option<Value>, dynamic: ValueSource) -> DescribedConfig {
-    match own {
+pub(super) fn dynamic_only_row(
+    key: &'static ConfigKey,
+    override_value: Option<Value>,
+    dynamic_source: ValueSource,
+) -> DescribedConfig {
+    match override_value {
         Some(value) => {
-            let synonyms = vec![synonym(key.name, &value, dynamic)];
+            let synonyms = vec![synonym(key.name, &value, dynamic_source)];
             row(key, Some(value), synonyms, false)
         }
         None => {
@@ -259,7 +263,7 @@ mod tests {
 
     type SynonymTuple = (String, Option<String>, ValueSource);
 
-    fn shown(rows: &[DescribedConfig], name: &str) -> (Option<String>, ValueSource, Vec<SynonymTuple>) {
+    fn summary(rows: &[DescribedConfig], name: &str) -> (Option<String>, ValueSource, Vec<SynonymTuple>) {
         let row = rows.iter().find(|row| row.name == name).unwrap();
         assert_eq!(row.is_default, row.source == ValueSource::Default, "{name}");
         let synonyms = row.synonyms.iter().map(|s| (s.name.to_string(), s.value.clone(), s.source));
@@ -284,15 +288,15 @@ mod tests {
         let (topic, new, broker) =
             described(&["log.retention.hours=2", "log.roll.hours=3", "log.flush.scheduler.interval.ms=4"]);
         for (key, value) in [("retention.ms", "7200000"), ("segment.ms", "10800000"), ("flush.ms", "4")] {
-            assert_eq!(shown(&topic, key), (Some(value.into()), ValueSource::Default, vec![]), "{key}");
-            assert_eq!(shown(&new, key), (Some(value.into()), ValueSource::StaticBroker, vec![]), "{key}");
+            assert_eq!(summary(&topic, key), (Some(value.into()), ValueSource::Default, vec![]), "{key}");
+            assert_eq!(summary(&new, key), (Some(value.into()), ValueSource::StaticBroker, vec![]), "{key}");
         }
-        assert_eq!(shown(&broker, "log.retention.ms"), (None, ValueSource::Default, vec![]));
+        assert_eq!(summary(&broker, "log.retention.ms"), (None, ValueSource::Default, vec![]));
         let hours = vec![
             set("log.retention.hours", "2", ValueSource::StaticBroker),
             set("log.retention.hours", "168", ValueSource::Default),
         ];
-        assert_eq!(shown(&broker, "log.retention.hours"), (Some("2".into()), ValueSource::StaticBroker, hours));
+        assert_eq!(summary(&broker, "log.retention.hours"), (Some("2".into()), ValueSource::StaticBroker, hours));
 
         let (topic, _, broker) = described(&["log.retention.ms=5", "log.retention.hours=2"]);
         let all = vec![
@@ -300,10 +304,10 @@ mod tests {
             set("log.retention.hours", "2", ValueSource::StaticBroker),
             set("log.retention.hours", "168", ValueSource::Default),
         ];
-        assert_eq!(shown(&topic, "retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
-        assert_eq!(shown(&broker, "log.retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
+        assert_eq!(summary(&topic, "retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
+        assert_eq!(summary(&broker, "log.retention.ms"), (Some("5".into()), ValueSource::StaticBroker, all.clone()));
         assert_eq!(
-            shown(&broker, "log.retention.hours"),
+            summary(&broker, "log.retention.hours"),
             (Some("2".into()), ValueSource::StaticBroker, all[1..].to_vec())
         );
     }
@@ -312,15 +316,15 @@ mod tests {
     fn topic_override_lists_inherited_values_as_synonyms() {
         let broker = BrokerConfig::build(Layers::static_config(&source(&["log.retention.ms=7"]))).unwrap();
         let overrides = BTreeMap::from([("retention.ms".to_string(), "5".to_string())]);
-        let hidden = vec![
+        let synonyms = vec![
             set("retention.ms", "5", ValueSource::DynamicTopic),
             set("log.retention.ms", "7", ValueSource::StaticBroker),
             set("log.retention.hours", "168", ValueSource::Default),
         ];
         let rows = describe_topic(&broker, &overrides);
-        assert_eq!(shown(&rows, "retention.ms"), (Some("5".into()), ValueSource::DynamicTopic, hidden));
+        assert_eq!(summary(&rows, "retention.ms"), (Some("5".into()), ValueSource::DynamicTopic, synonyms));
         let rows = describe_new_topic(&broker, &overrides);
-        assert_eq!(shown(&rows, "retention.ms").1, ValueSource::DynamicTopic);
+        assert_eq!(summary(&rows, "retention.ms").1, ValueSource::DynamicTopic);
     }
 
     #[test]
@@ -330,11 +334,11 @@ mod tests {
             set("num.io.threads", "16", ValueSource::StaticBroker),
             set("num.io.threads", "8", ValueSource::Default),
         ];
-        assert_eq!(shown(&broker, "num.io.threads"), (Some("16".into()), ValueSource::StaticBroker, threads));
+        assert_eq!(summary(&broker, "num.io.threads"), (Some("16".into()), ValueSource::StaticBroker, threads));
         let name = "listener.name.internal.num.network.threads";
         let threads =
             vec![set(name, "5", ValueSource::StaticBroker), set("num.network.threads", "3", ValueSource::Default)];
-        assert_eq!(shown(&broker, name), (Some("5".into()), ValueSource::StaticBroker, threads));
+        assert_eq!(summary(&broker, name), (Some("5".into()), ValueSource::StaticBroker, threads));
     }
 
     /// The expected values come from Apache Kafka.
@@ -347,10 +351,10 @@ mod tests {
         let hidden = |name: &str, source| (name.to_owned(), None, source);
         assert_eq!(rows.iter().map(|row| &*row.name).collect::<Vec<_>>(), ["my.file", "my.key"]);
         let synonyms = vec![hidden("my.key", ValueSource::DynamicBroker), hidden("my.key", ValueSource::StaticBroker)];
-        assert_eq!(shown(&rows, "my.key"), (None, ValueSource::DynamicBroker, synonyms));
+        assert_eq!(summary(&rows, "my.key"), (None, ValueSource::DynamicBroker, synonyms));
         assert!(rows.iter().all(|row| row.is_sensitive && row.read_only && row.config_type.is_none()));
         let (_, _, broker) = described(&["my.file=2"]);
-        assert_eq!(shown(&broker, "my.file").1, ValueSource::StaticBroker);
+        assert_eq!(summary(&broker, "my.file").1, ValueSource::StaticBroker);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use super::describe::{self, ConfigSynonym, DescribedConfig};
 use crate::config::keys::key::ConfigType::{Boolean, Int, String as Text};
 use crate::config::keys::key::{Check, ConfigKey as Key, ConfigType, Value};
 use crate::config::keys::key_table;
-use crate::config::keys::reasons::{IMMEDIATE_ASSIGNMENT, SHARE, STREAMS};
+use crate::config::keys::no_effect_reasons::{IMMEDIATE_ASSIGNMENT, SHARE, STREAMS};
 use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::sources::layers::ValueSource;
 
@@ -90,7 +90,7 @@ impl GroupIntervals {
 pub(crate) fn group_intervals(image: &Image, group_id: &str) -> GroupIntervals {
     image
         .configs(&ConfigResource::Group(group_id.to_owned()))
-        .map(|set| GroupIntervals::from_configs(set))
+        .map(|configs| GroupIntervals::from_configs(configs))
         .unwrap_or_default()
 }
 
@@ -107,9 +107,9 @@ pub(crate) fn validate_group_configs(
         let key = key(name).ok_or_else(|| invalid(format!("Unknown group config name: {name}")))?;
         key.parse(text).map_err(invalid)?;
     }
-    let own = GroupIntervals::from_configs(configs);
-    let heartbeat_ms = own.heartbeat_interval_ms.unwrap_or(broker.group.consumer_heartbeat_interval_ms);
-    let session_ms = own.session_timeout_ms.unwrap_or(broker.group.consumer_session_timeout_ms);
+    let overrides = GroupIntervals::from_configs(configs);
+    let heartbeat_ms = overrides.heartbeat_interval_ms.unwrap_or(broker.group.consumer_heartbeat_interval_ms);
+    let session_ms = overrides.session_timeout_ms.unwrap_or(broker.group.consumer_session_timeout_ms);
     if heartbeat_ms >= session_ms {
         let message =
             format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} must be less than {SESSION_TIMEOUT_MS}={session_ms}");
@@ -121,8 +121,8 @@ pub(crate) fn validate_group_configs(
 /// Describes all keys of a group with these settings.
 pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static Key| {
-        let own = configs.get(key.name).and_then(|text| key.parse(text).ok());
-        let row = describe::dynamic_only_row(key, own, ValueSource::DynamicGroup);
+        let override_value = configs.get(key.name).and_then(|text| key.parse(text).ok());
+        let row = describe::dynamic_only_row(key, override_value, ValueSource::DynamicGroup);
         let mut synonyms = inherited(key, broker);
         let effective = synonyms.first().map(|synonym| (synonym.value.clone(), synonym.source));
         let (value, source) = match (row.source, effective) {
@@ -142,13 +142,13 @@ fn inherited(key: &'static Key, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
         false => format!("group.{}", key.name),
     };
     let synonym = |value, source| ConfigSynonym { name: name.clone().into(), value: Some(value), source };
-    let set: Vec<_> = match key_table::broker_key(&name) {
+    let broker_values: Vec<_> = match key_table::broker_key(&name) {
         Some(broker_key) => broker.layers.values(broker_key),
         None => Vec::new(),
     };
-    match set.is_empty() {
+    match broker_values.is_empty() {
         true => key.default.map(|default| synonym(default.to_owned(), ValueSource::Default)).into_iter().collect(),
-        false => set.into_iter().map(|(value, source)| synonym(value.to_string(), source)).collect(),
+        false => broker_values.into_iter().map(|(value, source)| synonym(value.to_string(), source)).collect(),
     }
 }
 

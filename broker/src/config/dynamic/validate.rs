@@ -65,7 +65,7 @@ pub(crate) struct BrokerConfigChange<'a> {
 const CLUSTER_WIDE_LISTENER_KEYS: &[&str] = &["max.connections", "max.connection.creation.rate", "num.network.threads"];
 
 /// The reason that passwords and private keys cannot be set dynamically.
-const NO_SECRETS: &str = "\
+const DYNAMIC_SECRET_REJECTION: &str = "\
     secrets are not stored in the cluster metadata. Set it at startup; a store that is renewed with the same \
     password is reloaded automatically";
 
@@ -108,7 +108,9 @@ impl BrokerConfigChange<'_> {
 
     fn check(&self, name: &str, text: &str) -> Result<(), ApiError> {
         if is_secret(name) {
-            return Err(invalid_request(format!("Cannot update these configs dynamically: {name}; {NO_SECRETS}")));
+            return Err(invalid_request(format!(
+                "Cannot update these configs dynamically: {name}; {DYNAMIC_SECRET_REJECTION}"
+            )));
         }
         let base = listener_key(name).unwrap_or(name);
         let Some(key) = key_table::broker_key(base) else { return check_unknown_key(name, text) };
@@ -142,8 +144,9 @@ impl BrokerConfigChange<'_> {
 /// mechanism or another program.
 fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
-    let is_named = |key: &str| name.strip_suffix(key).is_some_and(|before| before.is_empty() || before.ends_with('.'));
-    key_table::broker_keys().any(|key| key.kind == ConfigType::Password && !key.is_dynamic() && is_named(key.name))
+    let ends_with_key =
+        |key: &str| name.strip_suffix(key).is_some_and(|prefix| prefix.is_empty() || prefix.ends_with('.'));
+    key_table::broker_keys().any(|key| key.kind == ConfigType::Password && !key.is_dynamic() && ends_with_key(key.name))
 }
 
 impl BrokerConfig {
@@ -168,8 +171,8 @@ impl BrokerConfig {
             "ssl.keystore.password" | "ssl.truststore.password" => &[key],
             _ => return false,
         };
-        let own = ListenerSettings::new(&self.layers, listener_name(name).unwrap_or_default());
-        keys.iter().any(|key| own.get(key).is_some_and(|known| known == text))
+        let listener_settings = ListenerSettings::new(&self.layers, listener_name(name).unwrap_or_default());
+        keys.iter().any(|key| listener_settings.get(key).is_some_and(|current| current == text))
     }
 }
 
@@ -244,7 +247,7 @@ fn invalid_config(message: String) -> ApiError {
 }
 
 fn unknown_topic_key(name: &str) -> ApiError {
-    match unsupported::unsupported_topic_key(name) {
+    match unsupported::unsupported_topic_key_remedy(name) {
         Some(remedy) => invalid_config(format!("Unknown topic config name: {name}; {remedy}")),
         None => unknown_key("topic", name, &mut key_table::topic_keys()),
     }

@@ -186,7 +186,7 @@ impl ConfigKey {
     /// Kafka's error message, with the key and the value.
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
         let mut value = self.kind.parse(text).map_err(|reason| self.invalid(&text, &reason))?;
-        self.check.test(&value).map_err(|reason| self.invalid(&value, &reason))?;
+        self.check.validate(&value).map_err(|reason| self.invalid(&value, &reason))?;
         if let (Check::EachOneOf(_), Value::List(list)) = (self.check, &mut value) {
             let mut seen = BTreeSet::new();
             list.retain(|text| seen.insert(text.clone()));
@@ -277,7 +277,7 @@ impl ConfigType {
 }
 
 impl Check {
-    fn test(self, value: &Value) -> Result<(), String> {
+    fn validate(self, value: &Value) -> Result<(), String> {
         match (self, value) {
             (Check::Any, _) => Ok(()),
             (Check::AtLeast(min), Value::Integer(number)) => in_range(*number, min, i64::MAX),
@@ -291,11 +291,11 @@ impl Check {
             (Check::Ratio, Value::Double(number)) if *number < 0.0 => Err("Value must be at least 0".into()),
             (Check::Ratio, Value::Double(number)) if *number > 1.0 => Err("Value must be no more than 1".into()),
             (Check::Ratio, Value::Double(_)) => Ok(()),
-            (Check::Number(test, _), Value::Integer(number)) => test(*number),
+            (Check::Number(validator, _), Value::Integer(number)) => validator(*number),
             (Check::OneOf(choices), Value::Text(text)) => one_of(choices, text),
             (Check::EachOneOf(choices), Value::List(list)) => list.iter().try_for_each(|text| one_of(choices, text)),
-            (Check::Text(test, _), Value::Text(text)) => test(text),
-            (Check::Text(test, _), Value::List(list)) => list.iter().try_for_each(|text| test(text)),
+            (Check::Text(validator, _), Value::Text(text)) => validator(text),
+            (Check::Text(validator, _), Value::List(list)) => list.iter().try_for_each(|text| validator(text)),
             (check, value) => unreachable!("check {check:?} does not match the key's value type: {value:?}"),
         }
     }
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn ratios_print_like_javas_doubles() {
+    fn ratios_are_formatted_like_java_doubles() {
         let ratio = key(ConfigType::Double, Check::Ratio);
         assert_eq!(parsed(ratio, "0.50"), Ok("0.5".into()));
         assert_eq!(parsed(ratio, "1"), Ok("1.0".into()));

@@ -49,8 +49,8 @@ pub(crate) fn topic_key(name: &str) -> Option<&'static ConfigKey> {
 pub(crate) fn synonyms(name: &str) -> impl Iterator<Item = &'static ConfigKey> {
     // This key provides the default for `log.flush.interval.ms`, but has no synonyms itself.
     const WITHOUT_SYNONYMS: &str = "log.flush.scheduler.interval.ms";
-    let is_named = |key: &&ConfigKey| key.synonyms.iter().any(|synonym| synonym.broker_key == name);
-    let names: Vec<&str> = match topic_keys().find(is_named).filter(|_| name != WITHOUT_SYNONYMS) {
+    let has_synonym = |key: &&ConfigKey| key.synonyms.iter().any(|synonym| synonym.broker_key == name);
+    let names: Vec<&str> = match topic_keys().find(has_synonym).filter(|_| name != WITHOUT_SYNONYMS) {
         Some(topic) => topic.synonyms.iter().map(|synonym| synonym.broker_key).collect(),
         None => vec![name],
     };
@@ -59,10 +59,10 @@ pub(crate) fn synonyms(name: &str) -> impl Iterator<Item = &'static ConfigKey> {
 
 /// Returns the name most similar to `name`, if any is close enough.
 pub(crate) fn nearest(name: &str, names: impl Iterator<Item = &'static str>) -> Option<&'static str> {
-    let allowed = (name.len() / 4).max(2);
+    let max_distance = (name.len() / 4).max(2);
     names
         .map(|known| (edit_distance(name, known), known))
-        .filter(|(distance, _)| *distance <= allowed)
+        .filter(|(distance, _)| *distance <= max_distance)
         .min()
         .map(|(_, k)| k)
 }

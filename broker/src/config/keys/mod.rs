@@ -5,14 +5,14 @@ mod authz;
 mod broker;
 mod cluster;
 #[cfg(test)]
-mod kafka_tests;
+mod kafka_parity_tests;
 pub(super) mod key;
 pub(super) mod key_table;
 pub(super) mod log;
 mod no_effect;
+pub(super) mod no_effect_reasons;
 mod ottla;
 pub(super) mod per_listener;
-pub(super) mod reasons;
 pub(super) mod reference;
 mod registry;
 pub(super) mod sasl;

@@ -5,7 +5,7 @@
 
 use super::key::ConfigType::{Boolean, Double, Int, List, Long};
 use super::key::{ConfigKey as Key, ConfigType};
-use super::reasons::{
+use super::no_effect_reasons::{
     CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE, STREAMS, THREADS, TIERED,
 };
 

@@ -43,23 +43,23 @@ fn mechanisms() -> impl Iterator<Item = &'static str> {
 
 /// Normalizes a per-listener name. In environment variables, users often write one underscore where a dash or
 /// underscore needs more, as in `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
-pub(in crate::config) fn canonical(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
+pub(in crate::config) fn canonical_name(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
     let rest =
         name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX)).map(|_| &name[PREFIX.len()..])?;
     let mut splits = rest.match_indices('.').map(|(at, _)| (&rest[..at], &rest[at + 1..]));
     let (head, key) = splits.find(|(_, key)| is_per_listener(key) && key_table::broker_key(key).is_some())?;
-    let head = folded(head);
-    listeners.iter().find_map(|listener| match head.strip_prefix(&folded(listener))? {
+    let head = normalize_separators(head);
+    listeners.iter().find_map(|listener| match head.strip_prefix(&normalize_separators(listener))? {
         "" => Some(format!("{PREFIX}{listener}.{key}")),
         rest => {
             let rest = rest.strip_prefix('.')?;
-            let mechanism = mechanisms().find(|name| folded(name) == rest)?;
+            let mechanism = mechanisms().find(|name| normalize_separators(name) == rest)?;
             Some(format!("{PREFIX}{listener}.{}.{key}", mechanism.to_lowercase()))
         }
     })
 }
 
-fn folded(name: &str) -> String {
+fn normalize_separators(name: &str) -> String {
     name.to_lowercase().replace(['_', '-'], ".")
 }
 
@@ -84,9 +84,9 @@ mod tests {
     }
 
     #[test]
-    fn variables_with_too_few_underscores_are_understood() {
+    fn env_names_with_too_few_underscores_are_normalized() {
         let listeners = ["sasl_ssl", "secure", "tc-0"].map(str::to_owned).into();
-        let canonical = |name: &str| canonical(name, &listeners);
+        let canonical_name = |name: &str| canonical_name(name, &listeners);
         for (name, expected) in [
             ("listener.name.sasl.ssl.scram.sha.256.sasl.jaas.config", "sasl_ssl.scram-sha-256.sasl.jaas.config"),
             ("listener.name.sasl.ssl.plain.sasl.jaas.config", "sasl_ssl.plain.sasl.jaas.config"),
@@ -94,10 +94,10 @@ mod tests {
             ("listener.name.tc.0.sasl.enabled.mechanisms", "tc-0.sasl.enabled.mechanisms"),
             ("listener.name.secure.scram-sha-256.sasl.jaas.config", "secure.scram-sha-256.sasl.jaas.config"),
         ] {
-            assert_eq!(canonical(name), Some(format!("listener.name.{expected}")), "{name}");
+            assert_eq!(canonical_name(name), Some(format!("listener.name.{expected}")), "{name}");
         }
         for name in ["listener.name.other.ssl.client.auth", "listener.name.secure.max.connections", "ssl.client.auth"] {
-            assert_eq!(canonical(name), None, "{name}");
+            assert_eq!(canonical_name(name), None, "{name}");
         }
     }
 }

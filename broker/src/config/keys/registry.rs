@@ -52,12 +52,12 @@ pub(crate) static REGISTRY_KEYS: &[Key] = &[
      last three to check against all earlier versions.",
     )
     .check(Check::Text(
-        check_level,
+        check_compatibility_level,
         "none, backward, forward, full, backward_transitive, forward_transitive, full_transitive",
     )),
 ];
 
-fn check_level(text: &str) -> Result<(), String> {
+fn check_compatibility_level(text: &str) -> Result<(), String> {
     text.parse::<registry::CompatibilityLevel>()
         .map(|_| ())
         .map_err(|_| format!("{text} is not a valid compatibility level"))

@@ -3,7 +3,7 @@
 
 use super::key::ConfigType::{Boolean, Class, Double, Int, List, Long, Password, Short, String};
 use super::key::{Check, ConfigKey as Key, ConfigType};
-use super::reasons::NO_EFFECT_DOC;
+use super::no_effect_reasons::NO_EFFECT_DOC;
 
 pub(in crate::config) const JAAS_KEY: &str = "sasl.jaas.config";
 
@@ -165,10 +165,10 @@ pub(crate) static SASL_KEYS: &[Key] = &[
 ];
 
 fn check_jwt_validator(class: &str) -> Result<(), std::string::String> {
-    const KNOWN: &[&str] = &["", "DefaultJwtValidator", "BrokerJwtValidator"];
+    const KNOWN_CLASSES: &[&str] = &["", "DefaultJwtValidator", "BrokerJwtValidator"];
     check_known_class(
         class,
-        KNOWN,
+        KNOWN_CLASSES,
         "Java classes cannot be loaded; remove it to use the built-in validator, which checks tokens as Kafka \
          does",
     )
@@ -177,7 +177,7 @@ fn check_jwt_validator(class: &str) -> Result<(), std::string::String> {
 fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
     // The unsecured token handler is Kafka's default. Configuring it leads to an error that points to
     // `ottla.oauthbearer.unsecured`.
-    const KNOWN: &[&str] = &[
+    const KNOWN_CLASSES: &[&str] = &[
         "",
         "OAuthBearerUnsecuredValidatorCallbackHandler",
         "OAuthBearerValidatorCallbackHandler",
@@ -186,7 +186,7 @@ fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
     ];
     let remedy = "Java classes cannot be loaded; define PLAIN users in sasl.jaas.config or ottla.users, and set \
          sasl.oauthbearer.jwks.endpoint.url for OAUTHBEARER";
-    check_known_class(class, KNOWN, remedy)
+    check_known_class(class, KNOWN_CLASSES, remedy)
 }
 
 /// Accepts a known class name in any Kafka package, because these classes have moved between packages.

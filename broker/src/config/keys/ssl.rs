@@ -3,7 +3,7 @@
 
 use super::key::ConfigType::{Boolean, Class, List, Password, String};
 use super::key::{Check, ConfigKey as Key};
-use super::reasons::NO_EFFECT_DOC;
+use super::no_effect_reasons::NO_EFFECT_DOC;
 
 pub(in crate::config) const CLIENT_AUTH_KEY: &str = "ssl.client.auth";
 /// The keys that give a listener a certificate.

@@ -2,11 +2,11 @@
 
 use super::key::ConfigType::{Boolean, Double, Int, List, Long, String};
 use super::key::{Check, ConfigKey as Key, Synonym};
+use super::no_effect_reasons::{NO_EFFECT_DOC, TIERED};
 use super::ottla::DURABILITIES;
-use super::reasons::{NO_EFFECT_DOC, TIERED};
 
-const HOURS_MS: i64 = 3_600_000;
-const MINUTES_MS: i64 = 60_000;
+const MS_PER_HOUR: i64 = 3_600_000;
+const MS_PER_MINUTE: i64 = 60_000;
 /// `Long.MAX_VALUE`, which means "never" or "unlimited" in Kafka.
 const FOREVER: &str = "9223372036854775807";
 
@@ -31,16 +31,18 @@ const fn same_unit(broker_key: &'static str) -> Synonym {
     Synonym { broker_key, factor: 1 }
 }
 
-const RETENTION_MS: &[Synonym] = &[
+const RETENTION_MS_SYNONYMS: &[Synonym] = &[
     same_unit("log.retention.ms"),
-    Synonym { broker_key: "log.retention.minutes", factor: MINUTES_MS },
-    Synonym { broker_key: "log.retention.hours", factor: HOURS_MS },
+    Synonym { broker_key: "log.retention.minutes", factor: MS_PER_MINUTE },
+    Synonym { broker_key: "log.retention.hours", factor: MS_PER_HOUR },
 ];
-const SEGMENT_MS: &[Synonym] = &[same_unit("log.roll.ms"), Synonym { broker_key: "log.roll.hours", factor: HOURS_MS }];
-const SEGMENT_JITTER_MS: &[Synonym] =
-    &[same_unit("log.roll.jitter.ms"), Synonym { broker_key: "log.roll.jitter.hours", factor: HOURS_MS }];
+const SEGMENT_MS_SYNONYMS: &[Synonym] =
+    &[same_unit("log.roll.ms"), Synonym { broker_key: "log.roll.hours", factor: MS_PER_HOUR }];
+const SEGMENT_JITTER_MS_SYNONYMS: &[Synonym] =
+    &[same_unit("log.roll.jitter.ms"), Synonym { broker_key: "log.roll.jitter.hours", factor: MS_PER_HOUR }];
 const THROTTLED_REPLICAS: Check = Check::Text(check_throttled_replica, "*, or a list of partition:broker");
-const FLUSH_MS: &[Synonym] = &[same_unit("log.flush.interval.ms"), same_unit("log.flush.scheduler.interval.ms")];
+const FLUSH_MS_SYNONYMS: &[Synonym] =
+    &[same_unit("log.flush.interval.ms"), same_unit("log.flush.scheduler.interval.ms")];
 
 /// The keys, sorted by name.
 pub(crate) static TOPIC_KEYS: &[Key] = &[
@@ -137,7 +139,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         "flush.ms",
         Long,
         FOREVER,
-        FLUSH_MS,
+        FLUSH_MS_SYNONYMS,
         "The time after which the log is flushed to disk, regardless of the producer's `acks`, in milliseconds.",
     )
     .at_least(0),
@@ -273,7 +275,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         "retention.ms",
         Long,
         "604800000",
-        RETENTION_MS,
+        RETENTION_MS_SYNONYMS,
         "How long segments are retained before they are deleted, in milliseconds. -1 means no time limit.",
     )
     .at_least(-1),
@@ -298,7 +300,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         "segment.jitter.ms",
         Long,
         "0",
-        SEGMENT_JITTER_MS,
+        SEGMENT_JITTER_MS_SYNONYMS,
         "The maximum random jitter subtracted from `segment.ms`, so that segments do not all roll at the same time.",
     )
     .at_least(0),
@@ -306,7 +308,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
         "segment.ms",
         Long,
         "604800000",
-        SEGMENT_MS,
+        SEGMENT_MS_SYNONYMS,
         "The time after which the log rolls to a new segment even if the active segment is not full, in milliseconds.",
     )
     .at_least(1),

@@ -5,8 +5,8 @@
 //! the broker appear to honor it. An empty value counts as unset.
 
 use super::key_table;
+use super::no_effect_reasons::{CLEANER, METRICS, SHARE, STREAMS, THREADS, TIERED};
 use super::per_listener::listener_key;
-use super::reasons::{CLEANER, METRICS, SHARE, STREAMS, THREADS, TIERED};
 
 /// How an unimplemented setting is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -249,7 +249,7 @@ fn per_listener_handling(key: &str, value: &str) -> Option<Handling> {
 }
 
 /// Returns the remedy for a current or former Kafka topic key that is not supported.
-pub(crate) fn unsupported_topic_key(name: &str) -> Option<&'static str> {
+pub(crate) fn unsupported_topic_key_remedy(name: &str) -> Option<&'static str> {
     match name {
         "message.format.version" => Some("Kafka 4.0 removed it, and records are stored in format v2; remove it"),
         "message.downconversion.enable" => Some("Kafka 4.0 removed it, and old consumers are always served; remove it"),
@@ -264,12 +264,12 @@ pub(crate) fn unsupported_topic_key(name: &str) -> Option<&'static str> {
 /// Returns the names and prefixes that are accepted despite having no effect, each with its accepted values (empty for
 /// any value).
 pub(crate) fn harmless_keys() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
-    let known = UNSUPPORTED.iter().filter_map(|(pattern, handling)| match handling {
+    let accepted_keys = UNSUPPORTED.iter().filter_map(|(pattern, handling)| match handling {
         NoEffect(_) => Some((*pattern, &[][..])),
         RejectedUnless(accepted, _) => Some((*pattern, *accepted)),
         Rejected(_) => None,
     });
-    known.chain(key_table::broker_keys().filter(|key| key.no_effect.is_some()).map(|key| (key.name, &[][..])))
+    accepted_keys.chain(key_table::broker_keys().filter(|key| key.no_effect.is_some()).map(|key| (key.name, &[][..])))
 }
 
 /// Whether `value` is one of `accepted`, ignoring whitespace.

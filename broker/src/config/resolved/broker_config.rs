@@ -32,7 +32,7 @@ use crate::config::values::byte_size::VolumeShare;
 use crate::config::values::connections_per_ip::ConnectionsPerIp;
 use crate::config::values::listeners::{self, Listener};
 
-pub(in crate::config) const SELECTOR_KEY: &str = "replica.selector.class";
+pub(in crate::config) const REPLICA_SELECTOR_KEY: &str = "replica.selector.class";
 /// The only replica selector that ships with Kafka.
 pub(in crate::config) const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -49,7 +49,7 @@ pub(crate) struct BrokerConfig {
     /// The name of the inter-broker listener. `None` means each broker's first listener.
     pub(crate) inter_broker_listener: Option<String>,
     /// The client security settings for connections to other brokers.
-    pub(crate) inter_broker: PeerSecurity,
+    pub(crate) inter_broker_security: PeerSecurity,
     /// `None` if authorization is disabled.
     pub(crate) authorizer: Option<AuthorizerConfig>,
     /// SCRAM and PLAIN accounts for every SASL listener, in addition to those in the cluster metadata.
@@ -57,7 +57,7 @@ pub(crate) struct BrokerConfig {
     /// The delay before responding to a failed authentication.
     pub(crate) failed_authentication_delay: Duration,
     /// `None` if delegation tokens are disabled.
-    pub(crate) tokens: Option<DelegationTokenConfig>,
+    pub(crate) delegation_tokens: Option<DelegationTokenConfig>,
     /// Certificates to generate before the listeners' key stores are loaded.
     pub(crate) certificates: Option<GeneratedCertificates>,
     /// The listener for health checks and metrics, if enabled.
@@ -150,11 +150,11 @@ impl BrokerConfig {
             membership: network.membership.map(Arc::new),
             rack: values.text("broker.rack"),
             inter_broker_listener: network.inter_broker_listener,
-            inter_broker: network.security.inter_broker,
+            inter_broker_security: network.security.inter_broker,
             authorizer: network.security.authorizer,
             users: network.security.users,
             failed_authentication_delay: network.security.failed_authentication_delay,
-            tokens: network.security.tokens,
+            delegation_tokens: network.security.tokens,
             certificates: network.security.certificates,
             http: network.http,
             registry: network.registry,
@@ -192,7 +192,7 @@ impl BrokerConfig {
             replica_fetch_wait_max_ms: values.int("replica.fetch.wait.max.ms"),
             leader_throttle: values.unsigned_if_set("leader.replication.throttled.rate"),
             follower_throttle: values.unsigned_if_set("follower.replication.throttled.rate"),
-            selects_by_rack: values.text(SELECTOR_KEY).as_deref() == Some(RACK_AWARE_SELECTOR),
+            selects_by_rack: values.text(REPLICA_SELECTOR_KEY).as_deref() == Some(RACK_AWARE_SELECTOR),
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),
             disk: values.disk(),
@@ -244,7 +244,7 @@ impl BrokerConfig {
         let values = TypedReader(&self.layers);
         QuorumConfig {
             cluster_id: self.cluster_id.clone(),
-            members,
+            multi_node: members,
             liveness: self.liveness(),
             min_insync_replicas,
             unclean_leader_election: self.topic_values.get("unclean.leader.election.enable")
@@ -333,7 +333,7 @@ fn group_config_conflicts(group: &GroupConfig) -> Vec<&'static str> {
             "group.consumer.heartbeat.interval.ms must be less than group.consumer.session.timeout.ms",
         ),
     ];
-    checks.into_iter().filter_map(|(is_wrong, problem)| is_wrong.then_some(problem)).collect()
+    checks.into_iter().filter_map(|(is_violated, problem)| is_violated.then_some(problem)).collect()
 }
 
 impl ConfigSource {
@@ -407,7 +407,7 @@ mod tests {
 
     #[test]
     fn loopback_inter_broker_address_in_a_multi_host_cluster_warns() {
-        let suspicious_settings = |nodes: &str, advertised: &str| {
+        let warning_count = |nodes: &str, advertised: &str| {
             let nodes = format!("controller.quorum.voters={nodes}");
             let advertised = format!("advertised.listeners={advertised}");
             let listeners = "listeners=PLAINTEXT://:9092,HOST://:19092,CONTROLLER://:9093";
@@ -421,9 +421,9 @@ mod tests {
                 .count()
         };
         let (remote, local) = ("1@kafka-1:9093,2@kafka-2:9093", "1@localhost:9093,2@localhost:9094");
-        assert_eq!(suspicious_settings(remote, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);
-        assert_eq!(suspicious_settings(remote, "PLAINTEXT://kafka-1:9092,HOST://localhost:19092"), 0);
-        assert_eq!(suspicious_settings(local, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 0);
+        assert_eq!(warning_count(remote, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 1);
+        assert_eq!(warning_count(remote, "PLAINTEXT://kafka-1:9092,HOST://localhost:19092"), 0);
+        assert_eq!(warning_count(local, "PLAINTEXT://localhost:9092,HOST://localhost:19092"), 0);
     }
 
     #[test]

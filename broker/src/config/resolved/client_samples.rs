@@ -13,14 +13,14 @@ impl BrokerConfig {
             None => format!("localhost:{port}"),
         };
         let mechanism = listener.security.sasl.as_ref()?.mechanisms.first()?;
-        let (module, go, dapr) = match mechanism.name() {
+        let (module, go_template, dapr) = match mechanism.name() {
             "SCRAM-SHA-512" => ("scram.Scram", "scram.Auth{User: USER, Pass: PASSWORD}.AsSha512Mechanism()", "SHA-512"),
             "SCRAM-SHA-256" => ("scram.Scram", "scram.Auth{User: USER, Pass: PASSWORD}.AsSha256Mechanism()", "SHA-256"),
             "PLAIN" => ("plain.Plain", "plain.Auth{User: USER, Pass: PASSWORD}.AsMechanism()", "PLAIN"),
             _ => return None,
         };
         let (java_user, go_auth) =
-            (user.replace('\\', "\\\\").replace('"', "\\\""), go.replace("USER", &format!("{user:?}")));
+            (user.replace('\\', "\\\\").replace('"', "\\\""), go_template.replace("USER", &format!("{user:?}")));
         Some(format!(
             "clients authenticate as {user}; clients on other machines must use this host's name instead of localhost, and \
              need a copy of {ca_path}. Client settings:\n\
@@ -60,12 +60,12 @@ mod tests {
 
     #[test]
     fn sample_settings_contain_everything_but_the_password() {
-        let lines = |set: &[&str]| {
+        let sample_for = |set: &[&str]| {
             let set = set.iter().map(|text| text.to_string()).collect();
             let (source, _) = ConfigSource::load(&ConfigInput { set, ..ConfigInput::default() }).unwrap();
             BrokerConfig::build(Layers::static_config(&source)).unwrap().sample_client_settings(7)
         };
-        let sample = lines(&["ottla.users=ann:hunter2", "sasl.enabled.mechanisms=PLAIN"]).unwrap();
+        let sample = sample_for(&["ottla.users=ann:hunter2", "sasl.enabled.mechanisms=PLAIN"]).unwrap();
         for line in [
             "  bootstrap.servers=localhost:7\n",
             "PlainLoginModule required username=\"ann\" password=\"PASSWORD\";\n",
@@ -75,6 +75,6 @@ mod tests {
             assert!(sample.contains(line), "{line}{sample}");
         }
         assert!(!sample.contains("hunter2") && sample.len() < 4096, "the sample has no password and is short");
-        assert_eq!(lines(&[]), None);
+        assert_eq!(sample_for(&[]), None);
     }
 }

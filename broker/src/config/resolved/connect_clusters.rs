@@ -8,7 +8,7 @@ use security::{ClientTls, TlsSettings};
 use super::broker_config::BrokerConfig;
 use crate::config::values::list::split_list;
 
-const URLS: &str = "ottla.connect.urls";
+const URLS_KEY: &str = "ottla.connect.urls";
 
 /// The URLs of the Connect clusters and the credentials for accessing them.
 pub(crate) struct ConnectClusters {
@@ -32,7 +32,7 @@ impl BrokerConfig {
     /// Returns the Connect clusters that users can view through this broker.
     pub(crate) fn connect_clusters(&self) -> Arc<ConnectClusters> {
         let text = |name| self.layers.value(name).map(|value| value.to_string());
-        let urls = split_list(&text(URLS).unwrap_or_default()).into_iter();
+        let urls = split_list(&text(URLS_KEY).unwrap_or_default()).into_iter();
         let truststore_setting = |name: &str| match name {
             "ssl.truststore.location" => text("ssl.truststore.location"),
             "ssl.truststore.type" => text("ssl.truststore.type"),
@@ -43,7 +43,7 @@ impl BrokerConfig {
         let authorization = text("ottla.connect.login").map(|authorization| basic_authorization(&authorization));
         Arc::new(ConnectClusters {
             // The URLs have already been validated.
-            urls: urls.filter_map(|url| HttpUrl::parse(URLS, &url).ok()).collect(),
+            urls: urls.filter_map(|url| HttpUrl::parse(URLS_KEY, &url).ok()).collect(),
             authorization,
             tls: TlsSettings::for_client(&truststore_setting),
         })

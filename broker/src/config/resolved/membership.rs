@@ -12,7 +12,7 @@ use crate::config::keys::ssl::CLIENT_AUTH_KEY;
 use crate::config::security::peer_security::PeerSecurity;
 use crate::config::security::resolver::SecurityResolver;
 use crate::config::sources::config_source::UnlistedEndpoint;
-use crate::config::sources::controller_list::{DEFAULT_PORT, address};
+use crate::config::sources::controller_list::{DEFAULT_CONTROLLER_PORT, address};
 use crate::config::sources::layers::Layers;
 use crate::config::sources::listener_settings::ListenerSettings;
 use crate::config::values::listener_security::ListenerSecurity;
@@ -36,7 +36,7 @@ pub(crate) struct Membership {
     pub(crate) secret: Option<Secret>,
     /// The SASL credentials of the controller listener. They serve as `secret` if `ottla.cluster.secret` is not set.
     pub(in crate::config) password: Option<Secret>,
-    /// Whether nodes without a secret must present a certificate: the listener has TLS, and `ssl.client.auth` does not waive it.
+    /// Whether nodes without a secret must present a certificate. True with TLS, unless `ssl.client.auth` waives it.
     pub(crate) requires_certificates: bool,
     /// The client security settings for connections to other nodes' quorum listeners. Inbound settings are part of the
     /// listeners.
@@ -61,7 +61,7 @@ impl Membership {
 
     /// Returns a copy whose quorum listeners bind only loopback, if all plaintext listeners in `clients` do and nodes
     /// are not authenticated. Otherwise the copy is unchanged.
-    pub(crate) fn confined_to(&self, clients: &[Arc<Listener>]) -> Membership {
+    pub(crate) fn with_loopback_listeners_if_local(&self, clients: &[Arc<Listener>]) -> Membership {
         let mut plaintext = clients.iter().filter(|listener| listener.security.protocol == Plaintext);
         let is_local = plaintext.clone().all(|listener| is_loopback(&listener.host));
         let Some(local) = plaintext.next().filter(|_| is_local && !self.authenticates_nodes()) else {
@@ -111,8 +111,8 @@ impl Membership {
                 ..self.default_listener.clone()
             }];
         }
-        let (own_node, others) = (self.own_node.as_ref(), self.nodes.first());
-        let port = own_node.or(others).map_or(DEFAULT_PORT, |node| node.port);
+        let (own_node, first_node) = (self.own_node.as_ref(), self.nodes.first());
+        let port = own_node.or(first_node).map_or(DEFAULT_CONTROLLER_PORT, |node| node.port);
         let host = own_node.filter(|own_node| is_loopback(&own_node.host)).map_or("", |own_node| &own_node.host);
         vec![Listener { host: host.to_owned(), port, ..self.default_listener.clone() }]
     }
@@ -121,7 +121,7 @@ impl Membership {
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn secure(&mut self, layers: &Layers) -> Result<(), String> {
+    pub(in crate::config) fn resolve_security(&mut self, layers: &Layers) -> Result<(), String> {
         let resolver = SecurityResolver { layers, certificates: None };
         let default_listener = &mut self.default_listener;
         if self.listeners.is_empty() {
@@ -129,13 +129,13 @@ impl Membership {
                 // With `ottla.users`, quorum traffic is encrypted too.
                 default_listener.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
             }
-            resolver.secure_outgoing(default_listener)?;
+            resolver.resolve_default_quorum_listener(default_listener)?;
         }
         let listener = self.listeners.first().unwrap_or(default_listener);
-        let is_default = ListenerSettings::new(layers, &listener.name).get(CLIENT_AUTH_KEY).is_none();
+        let is_client_auth_unset = ListenerSettings::new(layers, &listener.name).get(CLIENT_AUTH_KEY).is_none();
         self.requires_certificates =
-            listener.security.tls.as_ref().is_some_and(|tls| is_default || tls.requires_certificate());
-        let (security, password) = resolver.controllers(listener, self.secret.is_some())?;
+            listener.security.tls.as_ref().is_some_and(|tls| is_client_auth_unset || tls.requires_certificate());
+        let (security, password) = resolver.controller_security(listener, self.secret.is_some())?;
         self.security = security;
         self.password = password.map(Secret::new);
         self.secret = self.secret.take().or_else(|| self.password.clone());
@@ -160,7 +160,10 @@ mod tests {
             let set = vec![listeners, "controller.quorum.voters=1@localhost:9093".to_owned()];
             let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
             let config = source.into_member().resolve(&Default::default(), -1).unwrap();
-            assert_eq!(config.membership.unwrap().confined_to(&config.listeners).listeners()[0].host, expected);
+            assert_eq!(
+                config.membership.unwrap().with_loopback_listeners_if_local(&config.listeners).listeners()[0].host,
+                expected
+            );
         }
     }
 }

@@ -37,11 +37,11 @@ pub(super) struct NetworkConfig {
 /// # Errors
 /// A message that names the entry.
 pub(in crate::config) fn protocols(layers: &Layers) -> Result<BTreeMap<String, String>, String> {
-    let (map, source) = ("listener.security.protocol.map", layers.source());
-    let text = layers.value(map).map(|value| value.to_string()).unwrap_or_default();
-    let mut protocols =
-        listeners::parse_protocols(&text).map_err(|problem| format!("{}: {problem}", source.name_with_origin(map)))?;
-    if source.get(map).is_none() {
+    let (map_key, source) = ("listener.security.protocol.map", layers.source());
+    let text = layers.value(map_key).map(|value| value.to_string()).unwrap_or_default();
+    let mut protocols = listeners::parse_protocols(&text)
+        .map_err(|problem| format!("{}: {problem}", source.name_with_origin(map_key)))?;
+    if source.get(map_key).is_none() {
         listeners::add_controllers(&mut protocols, &source.controller_names());
     }
     Ok(protocols)
@@ -50,7 +50,7 @@ pub(in crate::config) fn protocols(layers: &Layers) -> Result<BTreeMap<String, S
 impl TypedReader<'_> {
     /// Reads all listener and security settings. Errors are added to `problems`, each with its remedy.
     pub(super) fn network(&self, data_dir: &Path, problems: &mut Vec<String>) -> NetworkConfig {
-        let before = problems.len();
+        let problem_count = problems.len();
         let (mut listeners, mut controller_listeners) = or_report(self.listeners(), problems);
         let inter_broker_listener = or_report(self.inter_broker_listener(&listeners), problems);
         let to_secure = UnresolvedListeners {
@@ -59,8 +59,8 @@ impl TypedReader<'_> {
             inter_broker: inter_broker_listener.as_deref(),
         };
         let security = SecurityConfig::read(self.0, to_secure, data_dir, problems);
-        let is_secured = problems.len() == before;
-        let membership = or_report(self.membership(controller_listeners, is_secured), problems);
+        let is_security_resolved = problems.len() == problem_count;
+        let membership = or_report(self.membership(controller_listeners, is_security_resolved), problems);
         let http = if self.0.source().running_roles() == Roles::Controller {
             let quorum_listener = membership.as_ref().and_then(|membership| membership.listeners().into_iter().next());
             [or_report(self.http(HEALTH_SERVICE, quorum_listener.as_ref()), problems), None]
@@ -77,8 +77,8 @@ impl TypedReader<'_> {
             )
         };
         // Skip this if the Kafka listeners had errors, which would be reported twice.
-        let [http, registry] =
-            http.map(|unresolved| or_report(unresolved.filter(|_| is_secured).map(secure).transpose(), problems));
+        let [http, registry] = http
+            .map(|unresolved| or_report(unresolved.filter(|_| is_security_resolved).map(secure).transpose(), problems));
         NetworkConfig { listeners, inter_broker_listener, membership, http, registry, security }
     }
 
@@ -92,8 +92,8 @@ impl TypedReader<'_> {
         let advertised = source.get("advertised.listeners").filter(|setting| !setting.value.trim().is_empty());
         let text = match (source.get("listeners"), advertised) {
             (None, Some(setting)) => match setting.origin {
-                Origin::Environment(_) => listeners::listeners_for(&setting.value),
-                _ if source.accounts.enables_secure_defaults => listeners::listeners_for(&setting.value),
+                Origin::Environment(_) => listeners::listeners_from_advertised(&setting.value),
+                _ if source.accounts.enables_secure_defaults => listeners::listeners_from_advertised(&setting.value),
                 _ => "PLAINTEXT://:9092".into(),
             },
             (None, None) => source.default_listeners().into(),
@@ -101,20 +101,20 @@ impl TypedReader<'_> {
         };
         // A single node does not open controller listeners.
         let unopened = if source.nodes()?.is_empty() { &controllers[..] } else { &[] };
-        let found =
+        let parsed =
             listeners::parse_listeners(&text, &protocols(self.0)?, unopened).map_err(with_origin("listeners"))?;
         if source.running_roles() == Roles::Controller {
-            return self.controller_only_listeners(found, &controllers).map(|found| (Vec::new(), found));
+            return self.controller_only_listeners(parsed, &controllers).map(|parsed| (Vec::new(), parsed));
         }
-        if !found.iter().any(is_client_listener) {
+        if !parsed.iter().any(is_client_listener) {
             return Err(with_origin("listeners")(listeners::NO_CLIENT_LISTENER.to_owned()));
         }
         let mut outcome = Ok(());
         for (advertised, source) in self.0.values_by_name("advertised.listeners") {
-            let mut advertising = found.clone();
-            outcome = listeners::advertise(&advertised.to_string(), &mut advertising, &controllers);
+            let mut candidate = parsed.clone();
+            outcome = listeners::advertise(&advertised.to_string(), &mut candidate, &controllers);
             if outcome.is_ok() {
-                return Ok(advertising.into_iter().partition(is_client_listener));
+                return Ok(candidate.into_iter().partition(is_client_listener));
             }
             if source == ValueSource::StaticBroker {
                 break;
@@ -123,39 +123,39 @@ impl TypedReader<'_> {
             outcome = Ok(());
         }
         outcome.map_err(with_origin("advertised.listeners"))?;
-        Ok(found.into_iter().partition(is_client_listener))
+        Ok(parsed.into_iter().partition(is_client_listener))
     }
 
     /// A controller-only node serves no clients. Compose files often share the listener settings of the brokers with it.
-    fn controller_only_listeners(&self, mut found: Vec<Listener>, names: &[String]) -> Result<Vec<Listener>, String> {
+    fn controller_only_listeners(&self, mut parsed: Vec<Listener>, names: &[String]) -> Result<Vec<Listener>, String> {
         const KEY: &str = "advertised.listeners";
         let source = self.0.source();
-        found.retain(|listener| listeners::contains_name(names, &listener.name));
+        parsed.retain(|listener| listeners::contains_name(names, &listener.name));
         let advertised = source.get(KEY).map_or("", |setting| &setting.value);
-        listeners::advertise(advertised, &mut found, &listeners::names(advertised))
+        listeners::advertise(advertised, &mut parsed, &listeners::names(advertised))
             .map_err(|problem| format!("{}: {problem}", source.name_with_origin(KEY)))?;
-        Ok(found)
+        Ok(parsed)
     }
 
     /// Returns the name of the inter-broker listener. Always `None` on a single node.
     fn inter_broker_listener(&self, listeners: &[Listener]) -> Result<Option<String>, String> {
         const KEY: &str = "inter.broker.listener.name";
-        const PROTOCOL: &str = "security.inter.broker.protocol";
-        const DEFAULT: &str = "PLAINTEXT";
+        const PROTOCOL_KEY: &str = "security.inter.broker.protocol";
+        const DEFAULT_NAME: &str = "PLAINTEXT";
         let source = self.0.source();
         if listeners.is_empty() || source.nodes().is_ok_and(|nodes| nodes.is_empty()) {
             return Ok(None);
         }
         let find = |name: &str| listeners.iter().find(|listener| listener.name.eq_ignore_ascii_case(name));
-        let protocol = source.get(PROTOCOL).map(|setting| &*setting.value).filter(|protocol| !protocol.is_empty());
+        let protocol = source.get(PROTOCOL_KEY).map(|setting| &*setting.value).filter(|protocol| !protocol.is_empty());
         let Some(name) = self.text(KEY).filter(|name| !name.is_empty()) else {
-            let name = protocol.unwrap_or(DEFAULT);
+            let name = protocol.unwrap_or(DEFAULT_NAME);
             return match find(name) {
                 Some(_) => Ok(Some(name.to_owned())),
-                None if name == DEFAULT => Ok(None),
+                None if name == DEFAULT_NAME => Ok(None),
                 None => Err(format!(
                     "{}: no listener is named {name}; set {KEY} to the inter-broker listener",
-                    source.name_with_origin(PROTOCOL)
+                    source.name_with_origin(PROTOCOL_KEY)
                 )),
             };
         };
@@ -170,34 +170,36 @@ impl TypedReader<'_> {
         match protocol.filter(|protocol| *protocol != listener.security.protocol.name()) {
             Some(protocol) => Err(format!(
                 "{} is {protocol}, but listener {name}, selected by {KEY}, uses {}; remove the first setting",
-                source.name_with_origin(PROTOCOL),
+                source.name_with_origin(PROTOCOL_KEY),
                 listener.security.protocol.name()
             )),
             None => Ok(Some(name.to_uppercase())),
         }
     }
 
-    fn membership(&self, listeners: Vec<Listener>, is_secured: bool) -> Result<Option<Membership>, String> {
+    fn membership(&self, listeners: Vec<Listener>, is_security_resolved: bool) -> Result<Option<Membership>, String> {
         let source = self.0.source();
         let nodes = source.nodes().unwrap_or_default();
         if nodes.is_empty() {
             // Errors in the controller list were already reported by `listeners`.
             return Ok(None);
         }
-        let (interval, session) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
-        if self.unsigned(interval) == 0 || self.unsigned(interval).saturating_mul(2) > self.unsigned(session) {
+        let (interval_key, session_key) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
+        if self.unsigned(interval_key) == 0
+            || self.unsigned(interval_key).saturating_mul(2) > self.unsigned(session_key)
+        {
             return Err(format!(
-                "{} must be at least 1, and at most half of {session}",
-                source.name_with_origin(interval)
+                "{} must be at least 1, and at most half of {session_key}",
+                source.name_with_origin(interval_key)
             ));
         }
         let secret = self.text("ottla.cluster.secret").filter(|secret| !secret.is_empty()).map(Secret::new);
-        let (own, hostname) = (source.own_node.clone(), source.hostname.clone());
+        let (own_node, hostname) = (source.own_node.clone(), source.hostname.clone());
         let (default_listener, unlisted, security) =
-            (self.default_quorum_listener()?, source.unlisted.clone(), PeerSecurity::default());
+            (self.default_quorum_listener()?, source.unlisted_endpoint.clone(), PeerSecurity::default());
         let mut membership = Membership {
             nodes,
-            own_node: own,
+            own_node,
             listeners,
             default_listener,
             unlisted,
@@ -207,8 +209,8 @@ impl TypedReader<'_> {
             requires_certificates: false,
             security,
         };
-        if is_secured {
-            membership.secure(self.0)?;
+        if is_security_resolved {
+            membership.resolve_security(self.0)?;
         }
         Ok(Some(membership))
     }
@@ -227,19 +229,27 @@ impl TypedReader<'_> {
     }
 
     /// Returns the address of an HTTP service. The default is its usual port on the host of the first listener.
-    fn http(&self, service: HttpService, kafka: Option<&Listener>) -> Result<Option<UnresolvedHttpListener>, String> {
+    fn http(
+        &self,
+        service: HttpService,
+        kafka_listener: Option<&Listener>,
+    ) -> Result<Option<UnresolvedHttpListener>, String> {
         let source = self.0.source();
         let (setting, authn_level) = (self.text(service.key), self.text("ottla.http.login"));
         // `ottla.users` opens the Kafka listener to other machines, but the HTTP listeners stay on loopback by
         // default.
         let stays_on_loopback =
             source.accounts.enables_secure_defaults && source.is_standalone() && source.get("listeners").is_none();
-        let loopback =
-            kafka.filter(|_| stays_on_loopback).map(|kafka| Listener::new(service.listener, "localhost", kafka.port));
+        let loopback = kafka_listener
+            .filter(|_| stays_on_loopback)
+            .map(|kafka_listener| Listener::new(service.listener_name, "localhost", kafka_listener.port));
         let address = match &setting {
             Some(text) => HttpAddress::parse(text)
                 .map_err(|problem| format!("{}: {problem}", source.name_with_origin(service.key)))?,
-            None => loopback.as_ref().or(kafka).map(|kafka| HttpAddress::default_for(kafka, service.default_port)),
+            None => loopback
+                .as_ref()
+                .or(kafka_listener)
+                .map(|kafka_listener| HttpAddress::default_for(kafka_listener, service.default_port)),
         };
         let hosts = self.text("ottla.http.hosts").map(|text| split_list(&text)).unwrap_or_default();
         let unresolved = |address: HttpAddress| UnresolvedHttpListener {

@@ -115,7 +115,7 @@ impl TopicConfig {
 
     /// Builds the typed configuration. `values` must have a value for every key.
     pub(crate) fn from_values(values: &TopicValues, producer_id_expiration_ms: u64) -> TopicConfig {
-        let values = Values(values);
+        let values = TopicValueReader(values);
         TopicConfig {
             compact: values.has("cleanup.policy", "compact"),
             delete: values.has("cleanup.policy", "delete"),
@@ -161,7 +161,7 @@ impl TopicConfig {
 }
 
 fn subject_name_strategy(
-    values: &Values<'_>,
+    values: &TopicValueReader<'_>,
     validation: &'static str,
     strategy: &'static str,
 ) -> Option<SubjectNameStrategy> {
@@ -172,7 +172,7 @@ fn subject_name_strategy(
     })
 }
 
-fn compression(values: &Values<'_>) -> TopicCompression {
+fn compression(values: &TopicValueReader<'_>) -> TopicCompression {
     let level = |name| i32::try_from(values.integer(name)).ok();
     match values.text("compression.type") {
         "producer" => TopicCompression::Producer,
@@ -185,9 +185,9 @@ fn compression(values: &Values<'_>) -> TopicCompression {
 }
 
 /// Typed access to values. The key table guarantees their types.
-struct Values<'a>(&'a TopicValues);
+struct TopicValueReader<'a>(&'a TopicValues);
 
-impl Values<'_> {
+impl TopicValueReader<'_> {
     fn get(&self, name: &'static str) -> &Value {
         self.0.get(name).expect("every key in the table has a value")
     }

@@ -43,7 +43,7 @@ impl AuthorizerConfig {
             Some(setting) => !setting.value.trim().is_empty(),
             None => accounts.is_some(),
         };
-        let (everyone_key, super_users) = ("allow.everyone.if.no.acl.found", "super.users");
+        let (everyone_key, super_users_key) = ("allow.everyone.if.no.acl.found", "super.users");
         let allow_everyone_if_no_acl_found = layers.value(everyone_key) == Some(Value::Boolean(true));
         if !is_enabled {
             if source.get(everyone_key).is_some() && !allow_everyone_if_no_acl_found {
@@ -54,9 +54,9 @@ impl AuthorizerConfig {
             }
             return Ok(None);
         }
-        let mut users = parse_super_users(&text(super_users))
-            .map_err(|problem| format!("{}: {problem}", source.name_with_origin(super_users)))?;
-        if source.get(super_users).is_none() {
+        let mut users = parse_super_users(&text(super_users_key))
+            .map_err(|problem| format!("{}: {problem}", source.name_with_origin(super_users_key)))?;
+        if source.get(super_users_key).is_none() {
             users.extend(accounts.iter().flat_map(|accounts| accounts.users.keys()).map(|name| format!("User:{name}")));
         }
         Ok(Some(AuthorizerConfig { super_users: users, allow_everyone_if_no_acl_found }))

@@ -83,9 +83,11 @@ impl GeneratedCertificates {
         };
         let hostname = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let mut names: Vec<String> = Vec::new();
-        // Containers on this machine reach the host by the last name.
-        let usual = ["localhost", "127.0.0.1", "::1", hostname.trim(), "host.docker.internal"].map(str::to_owned);
-        for name in self.hosts.iter().cloned().chain(usual).chain(local_addresses().map(|address| address.to_string()))
+        // Containers on this machine reach the host as host.docker.internal.
+        let standard_names =
+            ["localhost", "127.0.0.1", "::1", hostname.trim(), "host.docker.internal"].map(str::to_owned);
+        for name in
+            self.hosts.iter().cloned().chain(standard_names).chain(local_addresses().map(|address| address.to_string()))
         {
             if !name.is_empty() && !names.contains(&name) && names.len() < MAX_NAMES {
                 names.push(name);
@@ -141,8 +143,8 @@ fn local_addresses() -> impl Iterator<Item = IpAddr> {
 /// Parses `/proc/net/fib_trie`, where a local address is followed by a `/32 host LOCAL` line.
 fn ipv4(routes: &str) -> impl Iterator<Item = Ipv4Addr> {
     let lines = routes.lines().zip(routes.lines().skip(1));
-    let own = lines.filter(|(_, kind)| kind.trim() == "/32 host LOCAL");
-    own.filter_map(|(line, _)| line.trim().strip_prefix("|-- ")?.parse().ok())
+    let local_entries = lines.filter(|(_, kind)| kind.trim() == "/32 host LOCAL");
+    local_entries.filter_map(|(line, _)| line.trim().strip_prefix("|-- ")?.parse().ok())
 }
 
 fn ipv6(interfaces: &str) -> impl Iterator<Item = Ipv6Addr> {
@@ -166,8 +168,8 @@ mod tests {
             (read("ssl.truststore.location"), read("ssl.keystore.location"))
         };
         let (ca, first) = generated("one.example");
-        let (same, second) = generated("two.example");
-        assert!(ca == same && first != second);
+        let (second_ca, second) = generated("two.example");
+        assert!(ca == second_ca && first != second);
         for name in [CA_KEY_FILE, KEYSTORE_FILE] {
             let mode = fs::metadata(directory.path().join(DIRECTORY).join(name)).unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600, "{name}");

@@ -28,7 +28,7 @@ pub(crate) struct HttpListener {
     /// Host names that browsers may use, in addition to the advertised ones.
     pub(crate) hosts: Vec<String>,
     pub(crate) cors: CorsConfig,
-    /// Client certificates are trusted only on behalf of loopback-only Kafka listeners, so remote clients cannot use them.
+    /// Whether the trusted CAs come only from loopback-only Kafka listeners, so remote clients cannot use certificates.
     pub(crate) has_loopback_only_certificates: bool,
     /// Certificates to generate before the listener opens, if no key store is configured.
     pub(in crate::config) certificates: Option<GeneratedCertificates>,
@@ -61,7 +61,7 @@ impl HttpListener {
         address: &HttpAddress,
         is_explicit: bool,
     ) -> HttpListener {
-        let listener = Arc::new(Listener::new(service.listener, &address.host, address.port));
+        let listener = Arc::new(Listener::new(service.listener_name, &address.host, address.port));
         HttpListener {
             service,
             listener,
@@ -96,13 +96,13 @@ impl UnresolvedHttpListener {
     /// A message that names the missing key.
     pub(in crate::config) fn resolve_security(
         self,
-        defaults: &SecurityResolver<'_>,
+        resolver: &SecurityResolver<'_>,
         generated: GeneratedCertificates,
         kafka: &[Listener],
     ) -> Result<HttpListener, String> {
         let UnresolvedHttpListener { mut listener, address, authn_level } = self;
         let mut mtls_listeners: Vec<&Listener> =
-            kafka.iter().filter(|candidate| defaults.uses_client_certificates(candidate)).collect();
+            kafka.iter().filter(|candidate| resolver.uses_client_certificates(candidate)).collect();
         let authenticates =
             |candidate: &Listener| candidate.security.sasl.is_some() || mtls_listeners.contains(&candidate);
         let default_level =
@@ -113,49 +113,53 @@ impl UnresolvedHttpListener {
             security.sasl = Some(SaslSettings::for_http(kafka.iter()));
         }
         if listener.service == REGISTRY_SERVICE {
-            listener.cors = CorsConfig::read(defaults.layers);
-            listener.hosts.extend(defaults.layers.list("ottla.registry.hosts"));
+            listener.cors = CorsConfig::read(resolver.layers);
+            listener.hosts.extend(resolver.layers.list("ottla.registry.hosts"));
         }
         if address.has_tls {
             // A loopback-only listener's CA must not authenticate remote clients.
             let is_reachable = |candidate: &&Listener| !candidate.is_loopback_only();
             let has_reachable = mtls_listeners.iter().any(is_reachable);
             mtls_listeners.retain(|candidate| !has_reachable || is_reachable(candidate));
-            let own = ListenerSettings::new(defaults.layers, &listener.listener.name);
+            let http_settings = ListenerSettings::new(resolver.layers, &listener.listener.name);
             let with_tls = kafka.iter().filter(|candidate| candidate.security.tls.is_some());
-            let others = mtls_listeners.iter().copied().chain(with_tls);
-            let keystore_source =
-                others.map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name)).find(has_keystore);
-            let store = keystore_source.as_ref().filter(|_| !has_keystore(&own)).unwrap_or(&own);
-            let with_generated = SecurityResolver { layers: defaults.layers, certificates: Some(&generated) };
+            let tls_listeners = mtls_listeners.iter().copied().chain(with_tls);
+            let keystore_source = tls_listeners
+                .map(|candidate| ListenerSettings::new(resolver.layers, &candidate.name))
+                .find(has_keystore);
+            let keystore_settings =
+                keystore_source.as_ref().filter(|_| !has_keystore(&http_settings)).unwrap_or(&http_settings);
+            let with_generated = SecurityResolver { layers: resolver.layers, certificates: Some(&generated) };
             // Use the Kafka listener's trust store so that clients get the same principal there, wherever the server
             // certificate comes from.
             let trust_sources =
-                || mtls_listeners.iter().map(|candidate| ListenerSettings::new(defaults.layers, &candidate.name));
+                || mtls_listeners.iter().map(|candidate| ListenerSettings::new(resolver.layers, &candidate.name));
             let trust_source = trust_sources()
-                .find(|candidate| truststore_settings(candidate) == truststore_settings(store))
+                .find(|candidate| truststore_settings(candidate) == truststore_settings(keystore_settings))
                 .or_else(|| trust_sources().next());
             let trust_source = trust_source
                 .as_ref()
-                .filter(|_| TRUSTSTORE_KEYS.iter().all(|key| own.get_prefixed(None, key).is_none()))
-                .unwrap_or(store);
-            let has_own_trust =
-                TRUSTSTORE_KEYS.iter().chain(&[CLIENT_AUTH_KEY]).any(|key| own.get_prefixed(None, key).is_some());
+                .filter(|_| TRUSTSTORE_KEYS.iter().all(|key| http_settings.get_prefixed(None, key).is_none()))
+                .unwrap_or(keystore_settings);
+            let has_own_trust = TRUSTSTORE_KEYS
+                .iter()
+                .chain(&[CLIENT_AUTH_KEY])
+                .any(|key| http_settings.get_prefixed(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
-            let tls = TlsSettings::for_server(&|key| match own.get_prefixed(None, key) {
+            let tls = TlsSettings::for_server(&|key| match http_settings.get_prefixed(None, key) {
                 // Client certificates are optional: probes have none, and browsers may have one.
                 None if key == CLIENT_AUTH_KEY => (!mtls_listeners.is_empty()).then(|| "requested".to_owned()),
                 None if key.starts_with("ssl.truststore.") => with_generated.tls_setting(trust_source, key),
-                None => with_generated.tls_setting(store, key),
+                None => with_generated.tls_setting(keystore_settings, key),
                 configured => configured,
             });
             security.tls = Some(tls.map_err(|problem| format!("listener {}: {problem}", listener.listener.name))?);
-            let rules = own
+            let rules = http_settings
                 .get_prefixed(None, "ssl.principal.mapping.rules")
                 .or_else(|| trust_source.get("ssl.principal.mapping.rules"));
             security.principal_rules =
                 rules.map(|rules| PrincipalRules::parse(&rules)).transpose()?.unwrap_or_default();
-            listener.certificates = (!has_keystore(store)).then_some(generated);
+            listener.certificates = (!has_keystore(keystore_settings)).then_some(generated);
         }
         security.protocol = match (security.tls.is_some(), security.sasl.is_some()) {
             (false, false) => Plaintext,
@@ -185,8 +189,9 @@ impl SaslSettings {
     /// The settings for HTTP Basic authentication: PLAIN, with the accounts that the listeners in `kafka` define.
     pub(crate) fn for_http<'a>(kafka: impl Iterator<Item = &'a Listener>) -> SaslSettings {
         let mut plain_users: BTreeMap<String, Secret> = BTreeMap::new();
-        let all = kafka.filter_map(|listener| listener.security.sasl.as_ref()).flat_map(|sasl| &sasl.plain_users);
-        for (name, password) in all {
+        let listener_users =
+            kafka.filter_map(|listener| listener.security.sasl.as_ref()).flat_map(|sasl| &sasl.plain_users);
+        for (name, password) in listener_users {
             plain_users.entry(name.clone()).or_insert_with(|| password.clone());
         }
         SaslSettings { mechanisms: vec![Mechanism::Plain], plain_users, ..SaslSettings::default() }
@@ -223,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_of_a_loopback_only_listener_stay_local() {
+    fn loopback_only_listener_ca_does_not_authenticate_remote_http_clients() {
         let is_local = |listeners: &str| {
             let (config, _) = load(&[listeners, "ssl.client.auth=required", "ottla.http.listener=https://:8080"]);
             config.http.unwrap().has_loopback_only_certificates

@@ -11,17 +11,17 @@ use security::Secret;
 pub(crate) struct PeerSecurity {
     /// The input to `ClientSecurity::read`. If the protocol uses SASL but `sasl.mechanism` is absent, the node
     /// authenticates as the user derived from the cluster secret.
-    pub(crate) client: BTreeMap<String, Secret>,
+    pub(crate) client_settings: BTreeMap<String, Secret>,
 }
 
 impl PeerSecurity {
     pub(crate) fn get(&self, name: &str) -> Option<String> {
-        self.client.get(name).map(|value| value.reveal().to_owned())
+        self.client_settings.get(name).map(|value| value.reveal().to_owned())
     }
 }
 
 impl fmt::Debug for PeerSecurity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.client.keys()).finish()
+        f.debug_set().entries(self.client_settings.keys()).finish()
     }
 }

@@ -60,7 +60,7 @@ impl SecurityResolver<'_> {
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn secure(&self, listener: &mut Listener) -> Result<(), String> {
+    pub(in crate::config) fn resolve_listener(&self, listener: &mut Listener) -> Result<(), String> {
         let protocol = listener.security.protocol;
         if protocol == Plaintext {
             return Ok(());
@@ -82,12 +82,12 @@ impl SecurityResolver<'_> {
         Ok(())
     }
 
-    /// Like `secure`, for a quorum listener that is not in `listeners`. SASL between nodes reduces to a shared secret,
+    /// Like `resolve_listener`, for a quorum listener that is not in `listeners`. SASL between nodes reduces to a shared secret,
     /// so the server-side SASL settings, which a Kafka broker would not have for this listener, are not needed.
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn secure_outgoing(&self, listener: &mut Listener) -> Result<(), String> {
+    pub(in crate::config) fn resolve_default_quorum_listener(&self, listener: &mut Listener) -> Result<(), String> {
         let (protocol, settings) = (listener.security.protocol, ListenerSettings::new(self.layers, &listener.name));
         let has_sasl = matches!(protocol, SaslPlaintext | SaslSsl);
         let tls = matches!(protocol, Ssl | SaslSsl).then(|| self.tls(&settings, has_sasl)).transpose();
@@ -191,8 +191,8 @@ impl SecurityResolver<'_> {
         mechanism: Mechanism,
     ) -> Result<Option<JaasModule>, String> {
         if let Some(text) = settings.get_prefixed(Some(mechanism), JAAS_KEY) {
-            let read = parse_jaas(&text).and_then(|module| module.check(mechanism).map(|()| module));
-            return read
+            let parsed = parse_jaas(&text).and_then(|module| module.check(mechanism).map(|()| module));
+            return parsed
                 .map(Some)
                 .map_err(|problem| format!("{}: {problem}", settings.full_name(Some(mechanism), JAAS_KEY)));
         }
@@ -212,31 +212,31 @@ impl SecurityResolver<'_> {
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn inter_broker(
+    pub(in crate::config) fn inter_broker_security(
         &self,
         listener: &Listener,
         has_secret: bool,
     ) -> Result<PeerSecurity, String> {
         let key = "sasl.mechanism.inter.broker.protocol";
-        let mut client = self.client(listener);
-        let Some(sasl) = &listener.security.sasl else { return Ok(PeerSecurity { client }) };
+        let mut client_settings = self.client_settings(listener);
+        let Some(sasl) = &listener.security.sasl else { return Ok(PeerSecurity { client_settings }) };
         let settings = ListenerSettings::new(self.layers, &listener.name);
         if settings.broker_wide(key).as_deref() == Some(Mechanism::OAuthBearer.name()) {
             let values =
                 OAUTH_CLIENT_KEYS.iter().filter_map(|key| Some(((*key).to_owned(), Secret::new(settings.get(key)?))));
-            client.extend(values);
-            client.extend(
+            client_settings.extend(values);
+            client_settings.extend(
                 settings
                     .get_prefixed(Some(Mechanism::OAuthBearer), JAAS_KEY)
                     .map(|text| (JAAS_KEY.to_owned(), Secret::new(text))),
             );
-            client.insert("sasl.mechanism".into(), Secret::new(Mechanism::OAuthBearer.name()));
-            return Ok(PeerSecurity { client });
+            client_settings.insert("sasl.mechanism".into(), Secret::new(Mechanism::OAuthBearer.name()));
+            return Ok(PeerSecurity { client_settings });
         }
         let Some(credentials) =
             self.credentials(listener, key, |accounts| accounts.inter_broker.clone(), has_secret)?
         else {
-            return Ok(PeerSecurity { client });
+            return Ok(PeerSecurity { client_settings });
         };
         let (mechanism, (user, password)) = credentials;
         if !sasl.mechanisms.contains(&mechanism) {
@@ -246,18 +246,18 @@ impl SecurityResolver<'_> {
             ));
         }
         let listed = sasl.plain_users.get(&user).filter(|_| mechanism == Mechanism::Plain);
-        let known = listed.or_else(|| self.layers.source().accounts.users.get(&user));
-        if known.is_some_and(|known| *known != password) {
+        let expected_password = listed.or_else(|| self.layers.source().accounts.users.get(&user));
+        if expected_password.is_some_and(|expected_password| *expected_password != password) {
             return Err(format!(
                 "brokers authenticate on listener {} as {user}, but that user has a different password there: use the \
                  same password, or give the brokers a separate user",
                 listener.name
             ));
         }
-        client.insert("sasl.mechanism".into(), Secret::new(mechanism.name()));
-        client.insert("sasl.username".into(), Secret::new(user));
-        client.insert("sasl.password".into(), password);
-        Ok(PeerSecurity { client })
+        client_settings.insert("sasl.mechanism".into(), Secret::new(mechanism.name()));
+        client_settings.insert("sasl.username".into(), Secret::new(user));
+        client_settings.insert("sasl.password".into(), password);
+        Ok(PeerSecurity { client_settings })
     }
 
     /// Returns the client settings for connecting to controllers, and the shared credentials (`user:password`) if any
@@ -265,18 +265,18 @@ impl SecurityResolver<'_> {
     ///
     /// # Errors
     /// A message that names the missing key.
-    pub(in crate::config) fn controllers(
+    pub(in crate::config) fn controller_security(
         &self,
         listener: &Listener,
         has_secret: bool,
     ) -> Result<(PeerSecurity, Option<String>), String> {
-        let mut client = self.client(listener);
-        if !client.is_empty() {
+        let mut client_settings = self.client_settings(listener);
+        if !client_settings.is_empty() {
             // Nodes authenticate by proving that they know the secret, not through SASL.
             let protocol = if listener.security.tls.is_some() { Ssl } else { Plaintext };
-            client.insert("security.protocol".into(), Secret::new(protocol.name()));
+            client_settings.insert("security.protocol".into(), Secret::new(protocol.name()));
         }
-        let peers = PeerSecurity { client };
+        let peers = PeerSecurity { client_settings };
         if listener.security.sasl.is_none() {
             return Ok((peers, None));
         }
@@ -289,20 +289,21 @@ impl SecurityResolver<'_> {
 
     /// Returns the client settings for a health check of this broker's own listener. The server certificate is not
     /// verified, because the peer is the local broker.
-    pub(in crate::config) fn health_check(&self, listener: &Listener) -> PeerSecurity {
-        let mut client = self.client(listener);
+    pub(in crate::config) fn health_check_security(&self, listener: &Listener) -> PeerSecurity {
+        let mut client_settings = self.client_settings(listener);
         let settings = ListenerSettings::new(self.layers, &listener.name);
-        let sends_certificate = settings.get("ssl.client.auth").is_some_and(|wanted| wanted != "none");
-        client.retain(|key, _| !key.starts_with("ssl.truststore.") && (sends_certificate || !is_keystore_key(key)));
+        let sends_certificate = settings.get("ssl.client.auth").is_some_and(|client_auth| client_auth != "none");
+        client_settings
+            .retain(|key, _| !key.starts_with("ssl.truststore.") && (sends_certificate || !is_keystore_key(key)));
         if listener.security.tls.is_some() {
-            client.insert("enable.ssl.certificate.verification".into(), Secret::new("false"));
+            client_settings.insert("enable.ssl.certificate.verification".into(), Secret::new("false"));
         }
-        PeerSecurity { client }
+        PeerSecurity { client_settings }
     }
 
     /// Returns the protocol and TLS settings for a client of the listener, without SASL credentials. Empty for
     /// PLAINTEXT.
-    fn client(&self, listener: &Listener) -> BTreeMap<String, Secret> {
+    fn client_settings(&self, listener: &Listener) -> BTreeMap<String, Secret> {
         let protocol = listener.security.protocol;
         if protocol == Plaintext {
             return BTreeMap::new();

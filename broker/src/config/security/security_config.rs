@@ -58,12 +58,14 @@ impl SecurityConfig {
             .enables_secure_defaults
             .then(|| GeneratedCertificates::for_listeners(data_dir, listeners.clients.iter()));
         let resolver = SecurityResolver { layers, certificates: certificates.as_ref() };
-        let before = problems.len();
-        problems.extend(listeners.iter_mut().filter_map(|listener| resolver.secure(listener).err()));
+        let problem_count = problems.len();
+        problems.extend(listeners.iter_mut().filter_map(|listener| resolver.resolve_listener(listener).err()));
         let (mut users, mut inter_broker) = (source.accounts.users.clone(), PeerSecurity::default());
         let needs_certificates = listeners.iter_mut().any(|listener| resolver.uses_generated_certificate(listener));
-        if source.nodes().is_ok_and(|nodes| !nodes.is_empty()) && problems.len() == before {
-            match listeners.inter_broker_listener().map(|listener| resolver.inter_broker(listener, has_secret(layers)))
+        if source.nodes().is_ok_and(|nodes| !nodes.is_empty()) && problems.len() == problem_count {
+            match listeners
+                .inter_broker_listener()
+                .map(|listener| resolver.inter_broker_security(listener, has_secret(layers)))
             {
                 _ if needs_certificates => problems.push(SHARED_CA_REQUIRED.to_owned()),
                 Some(Ok(peers)) => inter_broker = peers,

@@ -65,8 +65,8 @@ fn listener_settings_override_broker_wide_settings() {
     );
     let loaded = load(&file, &[]).unwrap();
     assert_eq!(*loaded.security("PLAINTEXT"), ListenerSecurity::default());
-    let (own, certificates) = (loaded.security("SASL_SSL"), loaded.security("CERTS"));
-    assert!(own.tls.is_some() && certificates.tls.is_some() && own.tls != certificates.tls);
+    let (sasl_ssl, certificates) = (loaded.security("SASL_SSL"), loaded.security("CERTS"));
+    assert!(sasl_ssl.tls.is_some() && certificates.tls.is_some() && sasl_ssl.tls != certificates.tls);
     assert!(certificates.sasl.is_none());
     assert_eq!(certificates.principal_rules.apply("CN=Ann,OU=x"), Some("ann".into()));
     assert_eq!(loaded.mechanisms("SASL_SSL"), ["SCRAM-SHA-512"]);
@@ -177,11 +177,11 @@ fn redundant_security_settings_only_warn() {
 
 #[test]
 fn authorizer_class_enables_acls() {
-    let open = load("super.users=User:admin\nallow.everyone.if.no.acl.found=true", &[]).unwrap();
+    let without_authorizer = load("super.users=User:admin\nallow.everyone.if.no.acl.found=true", &[]).unwrap();
     assert!(
-        open.config.authorizer.is_none() && open.has_warning("super.users"),
+        without_authorizer.config.authorizer.is_none() && without_authorizer.has_warning("super.users"),
         "Bitnami's chart sets these keys: {:?}",
-        open.warnings
+        without_authorizer.warnings
     );
     let file = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                 allow.everyone.if.no.acl.found= true \nsuper.users=User:CN=a,OU=b;User:admin\n\
@@ -190,7 +190,7 @@ fn authorizer_class_enables_acls() {
     let authorizer = loaded.config.authorizer.as_ref().unwrap();
     assert!(authorizer.allow_everyone_if_no_acl_found);
     assert_eq!(authorizer.super_users.iter().collect::<Vec<_>>(), ["User:CN=a,OU=b", "User:admin"]);
-    assert_eq!(loaded.config.tokens.as_ref().unwrap().expiry_ms, 86_400_000);
+    assert_eq!(loaded.config.delegation_tokens.as_ref().unwrap().expiry_ms, 86_400_000);
     assert!(loaded.has_warning("User:ANONYMOUS"), "{:?}", loaded.warnings);
 }
 
@@ -240,13 +240,13 @@ const CLUSTER: &str = "controller.quorum.bootstrap.servers=a,b,c\nlistener.secur
 #[test]
 fn nodes_authenticate_with_jaas_credentials_or_the_cluster_secret() {
     let mechanisms = "sasl.mechanism.inter.broker.protocol=PLAIN\nsasl.mechanism.controller.protocol=PLAIN\n";
-    let jaas = |listener: &str, more: &str| {
-        format!("listener.name.{listener}.plain.sasl.jaas.config={PLAIN} {more} user_x=\"x-secret\";\n")
+    let jaas = |listener: &str, extra: &str| {
+        format!("listener.name.{listener}.plain.sasl.jaas.config={PLAIN} {extra} user_x=\"x-secret\";\n")
     };
     let credentials = "username=\"admin\" password=\"admin-secret\"";
     let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", credentials), jaas("controller", credentials));
     let loaded = load(&file, &[]).unwrap();
-    let peers = &loaded.config.inter_broker;
+    let peers = &loaded.config.inter_broker_security;
     let values = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password", "ssl.truststore.location"];
     let values = values.map(|key| peers.get(key).unwrap_or_default());
     assert_eq!(values, ["SASL_SSL", "PLAIN", "admin", "admin-secret", "/t"]);
@@ -259,20 +259,21 @@ fn nodes_authenticate_with_jaas_credentials_or_the_cluster_secret() {
     // A shared cluster secret is sufficient.
     let file = format!("{CLUSTER}{}ottla.cluster.secret=x-secret\n", jaas("inner", ""));
     let loaded = load(&format!("{file}{}", jaas("controller", "")), &[]).unwrap();
-    assert_eq!(loaded.config.inter_broker.get("sasl.username"), None);
+    assert_eq!(loaded.config.inter_broker_security.get("sasl.username"), None);
 
-    for (more, expected) in [
+    for (extra, expected) in [
         (String::new(), "set ottla.cluster.secret"),
         (mechanisms.replace("PLAIN", "SCRAM-SHA-512"), "sasl.jaas.config has no credentials"),
         (mechanisms.to_owned(), "listener.name.inner.plain.sasl.jaas.config has no credentials"),
         ("security.inter.broker.protocol=SSL\n".to_owned(), "remove the first setting"),
     ] {
-        let file = format!("{CLUSTER}{}{}{more}", jaas("inner", ""), jaas("controller", ""));
+        let file = format!("{CLUSTER}{}{}{extra}", jaas("inner", ""), jaas("controller", ""));
         let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
-        assert!(error.contains(expected), "{more}{error}");
+        assert!(error.contains(expected), "{extra}{error}");
     }
-    let two = format!("{credentials} user_admin=\"b-secret\"");
-    let file = format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", &two), jaas("controller", credentials));
+    let conflicting_credentials = format!("{credentials} user_admin=\"b-secret\"");
+    let file =
+        format!("{CLUSTER}{mechanisms}{}{}", jaas("inner", &conflicting_credentials), jaas("controller", credentials));
     let error = load(&file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
     assert!(
         error.contains("as admin, but that user has a different password there") && !error.contains("-secret"),
@@ -290,13 +291,13 @@ fn acls_without_a_cluster_secret_warn_about_node_authentication() {
 }
 
 #[test]
-fn a_cluster_with_users_is_encrypted_throughout() {
+fn ottla_users_in_a_cluster_encrypts_client_and_quorum_traffic() {
     let file = "controller.quorum.bootstrap.servers=a,b,c\nottla.users=alice:a-secret\nottla.cluster.secret=x-secret\n";
     let error = load(file, &[]).map(|loaded| loaded.listeners()).unwrap_err();
     assert!(error.contains("certificates signed by the same CA"), "{error}");
     let loaded = load(&format!("{file}ssl.keystore.location=/k\nssl.truststore.location=/t\n"), &[]).unwrap();
     assert_eq!(loaded.listeners(), ["SASL_SSL://:9092"]);
-    assert_eq!(loaded.config.inter_broker.get("security.protocol").as_deref(), Some("SASL_SSL"));
+    assert_eq!(loaded.config.inter_broker_security.get("security.protocol").as_deref(), Some("SASL_SSL"));
     let membership = loaded.config.membership.as_ref().unwrap();
     assert!(membership.listeners()[0].security.tls.is_some());
     assert_eq!(membership.security.get("security.protocol").as_deref(), Some("SSL"));

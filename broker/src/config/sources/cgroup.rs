@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// An unlimited v1 cgroup reports a value close to `i64::MAX`.
-const UNLIMITED: u64 = 1 << 60;
+const UNLIMITED_THRESHOLD_BYTES: u64 = 1 << 60;
 
 /// Returns the lowest memory limit of this process's cgroup and its ancestors. `root` is the filesystem root.
 pub(crate) fn memory_limit(root: &Path) -> Option<u64> {
@@ -29,7 +29,7 @@ fn lowest_limit(mount: &Path, path: &str, file: &str) -> Option<u64> {
     let leaf = mount.join(path.trim_start_matches('/'));
     let ancestors = leaf.ancestors().take_while(|directory| directory.starts_with(mount));
     let read = |directory: &Path| std::fs::read_to_string(directory.join(file)).ok()?.trim().parse::<u64>().ok();
-    ancestors.filter_map(read).filter(|limit| *limit < UNLIMITED).min()
+    ancestors.filter_map(read).filter(|limit| *limit < UNLIMITED_THRESHOLD_BYTES).min()
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub struct ConfigSource {
     pub(in crate::config) own_node: Option<MemberAddress>,
     pub(in crate::config) hostname: String,
     /// The quorum listener of a member that is not in the controller list.
-    pub(in crate::config) unlisted: Option<UnlistedEndpoint>,
+    pub(in crate::config) unlisted_endpoint: Option<UnlistedEndpoint>,
     /// The accounts defined in the configuration.
     pub(in crate::config) accounts: Accounts,
     /// The entries of the JAAS file.
@@ -53,8 +53,8 @@ impl ConfigSource {
     }
 }
 
-/// The quorum listener of a member that is not in the list and has no controller listener. The leader sends the metadata log
-/// to its members, so unlike a Kafka broker, such a node must accept connections from the controllers.
+/// The quorum listener of a member that is not in the controller list and has no controller listener. The leader pushes
+/// the metadata log to members, so unlike a Kafka broker, such a node must accept connections from the controllers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnlistedEndpoint {
     /// The host to bind; empty for all addresses.

@@ -30,7 +30,7 @@ const TRUSTSTORE_FILES: [&str; 3] = ["kafka.truststore.jks", "kafka.truststore.p
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The image-specific keys. None of them is a Kafka key.
-const KEYS: &[&str] = &[
+const IMAGE_KEYS: &[&str] = &[
     JAAS_FILE_KEY,
     "ssl.keystore.filename",
     "ssl.keystore.credentials",
@@ -50,14 +50,14 @@ const KEYS: &[&str] = &[
 ];
 
 /// Whether `key` is handled by this module.
-pub(in crate::config) fn is_known(key: &str) -> bool {
-    KEYS.contains(&key)
+pub(in crate::config) fn is_image_key(key: &str) -> bool {
+    IMAGE_KEYS.contains(&key)
 }
 
 /// Replaces the image-specific keys in `settings` with equivalent Kafka settings, unless those are already set. Returns
 /// one message per problem.
 pub(in crate::config) fn translate(settings: &mut BTreeMap<String, Setting>, config: &mut ConfigSource) -> Vec<String> {
-    let image_settings = KEYS.iter().filter_map(|key| Some((*key, settings.remove(*key)?)));
+    let image_settings = IMAGE_KEYS.iter().filter_map(|key| Some((*key, settings.remove(*key)?)));
     let image_settings: BTreeMap<&str, Setting> =
         image_settings.filter(|(_, setting)| !setting.value.trim().is_empty()).collect();
     let mut translator = Translator { image_settings, settings, problems: Vec::new() };
@@ -81,7 +81,7 @@ struct Translator<'a> {
 }
 
 impl Translator<'_> {
-    fn set(&mut self, key: &str, value: String, origin: Origin) {
+    fn set_if_absent(&mut self, key: &str, value: String, origin: Origin) {
         self.settings.entry(key.to_owned()).or_insert(Setting { value, origin });
     }
 
@@ -109,11 +109,11 @@ impl Translator<'_> {
         let contains =
             |key: &str, part: &str| self.settings.get(key).is_some_and(|setting| setting.value.contains(part));
         let wants_client_auth = contains("ssl.client.auth", "requ");
-        let keystore = contains("advertised.listeners", "SSL://");
-        let truststore = keystore && wants_client_auth;
+        let overrides_keystore = contains("advertised.listeners", "SSL://");
+        let overrides_truststore = overrides_keystore && wants_client_auth;
         for (name, key, overrides) in [
-            ("ssl.keystore.filename", "ssl.keystore.location", keystore),
-            ("ssl.truststore.filename", "ssl.truststore.location", truststore),
+            ("ssl.keystore.filename", "ssl.keystore.location", overrides_keystore),
+            ("ssl.truststore.filename", "ssl.truststore.location", overrides_truststore),
         ] {
             let Some(Setting { value, origin }) = self.image_settings.get(name).cloned() else { continue };
             let path = secrets.join(value);
@@ -122,13 +122,13 @@ impl Translator<'_> {
                 self.settings.remove(key);
             }
             if exists || name == "ssl.keystore.filename" || wants_client_auth {
-                self.set(key, path.to_string_lossy().into_owned(), origin);
+                self.set_if_absent(key, path.to_string_lossy().into_owned(), origin);
             }
         }
         for (name, key, overrides) in [
-            ("ssl.keystore.credentials", "ssl.keystore.password", keystore),
-            ("ssl.key.credentials", "ssl.key.password", keystore),
-            ("ssl.truststore.credentials", "ssl.truststore.password", truststore),
+            ("ssl.keystore.credentials", "ssl.keystore.password", overrides_keystore),
+            ("ssl.key.credentials", "ssl.key.password", overrides_keystore),
+            ("ssl.truststore.credentials", "ssl.truststore.password", overrides_truststore),
         ] {
             let Some(Setting { value, origin }) = self.image_settings.get(name).cloned() else { continue };
             let path = secrets.join(value);
@@ -156,7 +156,7 @@ impl Translator<'_> {
         let named: Vec<_> = self.settings.keys().filter_map(|key| Some((key.clone(), listener(key)?))).collect();
         for (key, listener) in named {
             if let Some(Setting { value, origin }) = self.settings.remove(&key) {
-                self.set(&format!("listener.name.{listener}.ssl.client.auth"), value, origin);
+                self.set_if_absent(&format!("listener.name.{listener}.ssl.client.auth"), value, origin);
             }
         }
     }
@@ -178,31 +178,31 @@ impl Translator<'_> {
         let Some((store, key, wants_client_auth)) = stores.next() else { return };
         let origin = || Origin::ImageConvention(store.clone());
         let text = |path: &Path| path.to_string_lossy().into_owned();
-        let mut passwords = vec!["ssl.key.password"];
+        let mut password_keys = vec!["ssl.key.password"];
         match key {
             Some(key) => {
-                self.set("ssl.certificate.location", text(&store), origin());
-                self.set("ssl.key.location", text(&store.with_file_name(key)), origin());
+                self.set_if_absent("ssl.certificate.location", text(&store), origin());
+                self.set_if_absent("ssl.key.location", text(&store.with_file_name(key)), origin());
             }
             None => {
-                self.set("ssl.keystore.location", text(&store), origin());
-                passwords.push("ssl.keystore.password");
+                self.set_if_absent("ssl.keystore.location", text(&store), origin());
+                password_keys.push("ssl.keystore.password");
             }
         }
         let named = self.image_settings.get("tls.truststore.file").map(|setting| PathBuf::from(&setting.value));
         let mut trusted = named.into_iter().chain(TRUSTSTORE_FILES.iter().map(|name| store.with_file_name(name)));
         if let Some(trusted) = trusted.find(|path| path.exists()) {
             if text(&trusted).ends_with(".jks") {
-                passwords.push("ssl.truststore.password");
+                password_keys.push("ssl.truststore.password");
             }
-            self.set("ssl.truststore.location", text(&trusted), origin());
+            self.set_if_absent("ssl.truststore.location", text(&trusted), origin());
         }
         if let Some(Setting { value, origin }) = self.image_settings.get("certificate.password").cloned() {
-            passwords.into_iter().for_each(|key| self.set(key, value.clone(), origin.clone()));
+            password_keys.into_iter().for_each(|key| self.set_if_absent(key, value.clone(), origin.clone()));
         }
         let default = wants_client_auth.then(|| Setting { value: "required".to_owned(), origin: origin() });
         if let Some(Setting { value, origin }) = self.image_settings.get("tls.client.auth").cloned().or(default) {
-            self.set("ssl.client.auth", value, origin);
+            self.set_if_absent("ssl.client.auth", value, origin);
         }
     }
 
@@ -237,10 +237,10 @@ impl Translator<'_> {
     }
 
     /// Loads the JAAS file named in the JVM options, or else a mounted one.
-    fn load_jaas_file(&mut self, config: &mut ConfigSource, directories: &[&str]) {
+    fn load_jaas_file(&mut self, config: &mut ConfigSource, default_paths: &[&str]) {
         let named = self.image_settings.get(JAAS_FILE_KEY).map(|setting| PathBuf::from(&setting.value));
         let mounted =
-            || directories.iter().map(PathBuf::from).find(|path| path.exists() && self.listeners_mention("SASL"));
+            || default_paths.iter().map(PathBuf::from).find(|path| path.exists() && self.listeners_mention("SASL"));
         let Some(path) = named.or_else(mounted) else { return };
         let Some(text) = self.read(JAAS_FILE_KEY, &path) else { return };
         match parse_jaas_file(&text) {
@@ -295,7 +295,7 @@ mod tests {
     fn mounted_stores_are_found_by_their_names() {
         let directory = tempfile::tempdir().unwrap();
         let dir = directory.path().to_str().unwrap();
-        let found = |names: &[&str], wants_client_auth| {
+        let detect = |names: &[&str], wants_client_auth| {
             names.iter().for_each(|name| std::fs::write(directory.path().join(name), "").unwrap());
             let setting_of = |value: &str| Setting { value: value.to_owned(), origin: Origin::CommandLine };
             let mut settings = BTreeMap::from([("listeners".to_owned(), setting_of("SASL_SSL://:9092"))]);
@@ -310,7 +310,7 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!(
-            found(&["tls.crt", "tls.key", "ca.crt"], false),
+            detect(&["tls.crt", "tls.key", "ca.crt"], false),
             [
                 "ssl.certificate.location=/tls.crt",
                 "ssl.key.location=/tls.key",
@@ -319,7 +319,7 @@ mod tests {
             ]
         );
         assert_eq!(
-            found(&["kafka.keystore.jks", "kafka.truststore.jks"], true),
+            detect(&["kafka.keystore.jks", "kafka.truststore.jks"], true),
             [
                 "ssl.client.auth=required",
                 "ssl.key.password=x",
@@ -329,6 +329,6 @@ mod tests {
                 "ssl.truststore.password=x"
             ]
         );
-        assert!(found(&[], true).is_empty());
+        assert!(detect(&[], true).is_empty());
     }
 }

@@ -19,7 +19,7 @@ pub(in crate::config) const DEFAULT_CONTROLLER_LISTENER: &str = "CONTROLLER";
 pub(in crate::config) const VOTERS_KEY: &str = "controller.quorum.voters";
 pub(super) const BOOTSTRAP_SERVERS_KEY: &str = "controller.quorum.bootstrap.servers";
 /// The controller port in Kafka's sample files.
-pub(in crate::config) const DEFAULT_PORT: u16 = 9093;
+pub(in crate::config) const DEFAULT_CONTROLLER_PORT: u16 = 9093;
 /// The default replication factor in a cluster. It tolerates losing one replica while another restarts.
 const DEFAULT_REPLICATION_FACTOR: usize = 3;
 
@@ -54,8 +54,8 @@ impl ConfigSource {
     /// The setting that lists the controllers, and its entries. If both are set, one with several entries wins.
     pub(in crate::config) fn controller_list(&self) -> Option<(&'static str, Vec<String>)> {
         let lists = [VOTERS_KEY, BOOTSTRAP_SERVERS_KEY].map(|key| (key, self.list_setting(key)));
-        let with = |min_len: usize| lists.iter().find(|(_, entries)| entries.len() >= min_len).cloned();
-        with(2).or_else(|| with(1))
+        let with_min_len = |min_len: usize| lists.iter().find(|(_, entries)| entries.len() >= min_len).cloned();
+        with_min_len(2).or_else(|| with_min_len(1))
     }
 
     pub(in crate::config) fn controller_count(&self) -> usize {
@@ -115,7 +115,7 @@ impl ConfigSource {
         }
     }
 
-    /// The number of brokers, if the list suggests one. It does not where brokers and controllers are separate nodes.
+    /// The number of brokers that the controller list implies. `None` if brokers and controllers may be separate nodes.
     pub(crate) fn expected_brokers(&self) -> Option<usize> {
         match self.mode {
             NodeMode::Standalone => Some(1),
@@ -132,12 +132,12 @@ impl ConfigSource {
         // The replication factor cannot exceed the number of brokers, and the minimum ISR cannot exceed the
         // replication factor.
         let replicas = self.expected_brokers().unwrap_or(DEFAULT_REPLICATION_FACTOR).min(DEFAULT_REPLICATION_FACTOR);
-        let in_sync = if replicas == DEFAULT_REPLICATION_FACTOR { 2 } else { 1 };
+        let min_isr = if replicas == DEFAULT_REPLICATION_FACTOR { 2 } else { 1 };
         BTreeMap::from([
             ("default.replication.factor", replicas.to_string()),
-            ("min.insync.replicas", in_sync.to_string()),
+            ("min.insync.replicas", min_isr.to_string()),
             ("offsets.topic.replication.factor", replicas.to_string()),
-            ("transaction.state.log.min.isr", in_sync.to_string()),
+            ("transaction.state.log.min.isr", min_isr.to_string()),
             ("transaction.state.log.replication.factor", replicas.to_string()),
         ])
     }
@@ -176,7 +176,8 @@ pub(in crate::config) fn parse_node(entry: &str, has_id: bool) -> Result<MemberA
     };
     // Kafka accepts a listener name in front, and ignores it.
     let endpoint = endpoint.split_once("://").map_or(endpoint, |(_, endpoint)| endpoint);
-    let with_port = if endpoint.contains(':') { endpoint.to_owned() } else { format!("{endpoint}:{DEFAULT_PORT}") };
+    let with_port =
+        if endpoint.contains(':') { endpoint.to_owned() } else { format!("{endpoint}:{DEFAULT_CONTROLLER_PORT}") };
     let (host, port) = split_address(&with_port).map_err(malformed)?;
     let is_wildcard = host.is_empty() || host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
     if is_wildcard || port == 0 {
@@ -233,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn several_nodes_are_a_cluster() {
+    fn several_listed_controllers_form_a_cluster() {
         let all = |ids: [Option<i32>; 2], addresses: [&str; 2]| -> Result<Vec<(Option<i32>, String)>, String> {
             Ok(ids.into_iter().zip(addresses.map(str::to_owned)).collect())
         };

@@ -27,7 +27,7 @@ const NON_KEY_VARIABLES: &[&str] = &[
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
     "KAFKA_LOG4J_OPTS",
-    JVM_OPTIONS,
+    JVM_OPTIONS_VARIABLE,
     "KAFKA_JMX_OPTS",
     "KAFKA_JVM_PERFORMANCE_OPTS",
     "KAFKA_GC_LOG_OPTS",
@@ -52,10 +52,10 @@ const NON_KEY_VARIABLES: &[&str] = &[
 const NON_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFKA_REST_"];
 
 /// The JVM options variable.
-const JVM_OPTIONS: &str = "KAFKA_OPTS";
+const JVM_OPTIONS_VARIABLE: &str = "KAFKA_OPTS";
 
 /// The variables that images use for the cluster id.
-const CLUSTER_ID: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
+const CLUSTER_ID_VARIABLES: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
 /// The wurstmeister image's variables that hold shell commands, each with the replacement to suggest.
 const COMMAND_VARIABLES: &[(&str, &str)] = &[
@@ -70,9 +70,9 @@ const COMMAND_VARIABLES: &[(&str, &str)] = &[
 ];
 
 /// The wurstmeister image's variable for the advertised host, followed by its port variables.
-const HOST_NAME: &str = "KAFKA_ADVERTISED_HOST_NAME";
-const HOST_PORT: &str = "KAFKA_ADVERTISED_PORT";
-const LISTEN_PORT: &str = "KAFKA_PORT";
+const ADVERTISED_HOST_NAME_VARIABLE: &str = "KAFKA_ADVERTISED_HOST_NAME";
+const ADVERTISED_PORT_VARIABLE: &str = "KAFKA_ADVERTISED_PORT";
+const LISTEN_PORT_VARIABLE: &str = "KAFKA_PORT";
 
 /// A setting read from an environment variable.
 #[derive(Debug, PartialEq, Eq)]
@@ -84,12 +84,16 @@ pub(crate) struct EnvSetting {
 
 /// Returns the variables that do not follow the usual mapping from name to key.
 pub(crate) fn special_variables() -> impl Iterator<Item = &'static str> {
-    NON_KEY_VARIABLES.iter().chain(CLUSTER_ID).chain(&[HOST_NAME, HOST_PORT, LISTEN_PORT]).copied()
+    NON_KEY_VARIABLES
+        .iter()
+        .chain(CLUSTER_ID_VARIABLES)
+        .chain(&[ADVERTISED_HOST_NAME_VARIABLE, ADVERTISED_PORT_VARIABLE, LISTEN_PORT_VARIABLE])
+        .copied()
 }
 
 /// The result of reading the environment.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Environment {
+pub(crate) struct EnvSettings {
     pub(crate) settings: Vec<EnvSetting>,
     /// One message for each value that was altered.
     pub(crate) warnings: Vec<String>,
@@ -98,17 +102,17 @@ pub(crate) struct Environment {
 }
 
 /// Extracts all settings from `variables`.
-pub(crate) fn read_settings(variables: &[(String, String)]) -> Environment {
+pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
     // Sorted, so that the result does not depend on the environment's order when two variables map to the same key.
     let raw: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (trim_name(name), &**value)).collect();
     let unquoted: BTreeMap<&str, Option<String>> = raw.iter().map(|(name, value)| (*name, unquote(value))).collect();
     let variables: BTreeMap<&str, &str> =
         raw.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect();
-    let mut environment = Environment::default();
+    let mut environment = EnvSettings::default();
     for (variable, value) in &variables {
         registry::read(variable, value, &mut environment);
     }
-    let Environment { settings: mut found, mut warnings, mut problems } = environment;
+    let EnvSettings { settings: mut settings, mut warnings, mut problems } = environment;
     for (variable, value) in &variables {
         if let Some((_, replacement)) = COMMAND_VARIABLES.iter().find(|(command, _)| command == variable) {
             problems.push(format!(
@@ -116,10 +120,14 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> Environment {
                  {replacement}"
             ));
         }
-        if *variable == JVM_OPTIONS
+        if *variable == JVM_OPTIONS_VARIABLE
             && let Some(path) = jaas_file(value)
         {
-            found.push(EnvSetting { key: JAAS_FILE_KEY.into(), value: path.into(), variable: JVM_OPTIONS.into() });
+            settings.push(EnvSetting {
+                key: JAAS_FILE_KEY.into(),
+                value: path.into(),
+                variable: JVM_OPTIONS_VARIABLE.into(),
+            });
         }
         let Some(key) = key_for_variable(variable, value) else { continue };
         if unquoted[variable].is_some() {
@@ -132,13 +140,13 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> Environment {
             Some(key) => (key.clone(), indirect_values::read_value(&key, value)),
         };
         match value {
-            Ok(value) => found.push(EnvSetting { key, value, variable: (*variable).to_owned() }),
+            Ok(value) => settings.push(EnvSetting { key, value, variable: (*variable).to_owned() }),
             Err(problem) => problems
                 .push(format!("environment variable {variable}: {value:?}: {problem}", value = variables[variable])),
         }
     }
-    translate_host_name(&variables, &mut found);
-    Environment { settings: found, warnings, problems }
+    translate_host_name(&variables, &mut settings);
+    EnvSettings { settings, warnings, problems }
 }
 
 /// Strips a byte-order mark and whitespace before the equals sign, which some env file parsers leave in the name.
@@ -195,25 +203,27 @@ fn without_escapes(jaas: &str) -> String {
 
 /// If `key` names a file that holds another key's value, as Bitnami's `_FILE` variables do, returns that other key.
 fn key_of_file_variable(key: &str) -> Option<String> {
-    let is_key = |name: &str| key_table::broker_key(name).is_some() || container_security::is_known(name);
+    let is_key = |name: &str| key_table::broker_key(name).is_some() || container_security::is_image_key(name);
     let bare = key.strip_suffix(".file")?;
     (!is_key(key) && (is_key(bare) || unsupported::handling(bare, "").is_some())).then(|| bare.to_owned())
 }
 
 /// Translates `KAFKA_ADVERTISED_HOST_NAME` and its port variables to listener settings. `KAFKA_ADVERTISED_LISTENERS`
 /// takes precedence if it is set.
-fn translate_host_name(variables: &BTreeMap<&str, &str>, found: &mut Vec<EnvSetting>) {
-    let has = |found: &[EnvSetting], key: &str| found.iter().any(|setting| setting.key == key);
-    let Some(host) = variables.get(HOST_NAME).filter(|host| !host.is_empty()) else { return };
+fn translate_host_name(variables: &BTreeMap<&str, &str>, settings: &mut Vec<EnvSetting>) {
+    let has = |settings: &[EnvSetting], key: &str| settings.iter().any(|setting| setting.key == key);
+    let Some(host) = variables.get(ADVERTISED_HOST_NAME_VARIABLE).filter(|host| !host.is_empty()) else { return };
     let number = |variable| variables.get(variable).copied().filter(|value: &&str| value.parse::<u16>().is_ok());
-    found.retain(|setting| ![HOST_NAME, HOST_PORT, LISTEN_PORT].contains(&&*setting.variable));
-    if has(found, "advertised.listeners") {
+    settings.retain(|setting| {
+        ![ADVERTISED_HOST_NAME_VARIABLE, ADVERTISED_PORT_VARIABLE, LISTEN_PORT_VARIABLE].contains(&&*setting.variable)
+    });
+    if has(settings, "advertised.listeners") {
         return;
     }
-    let listen_port = number(LISTEN_PORT).unwrap_or("9092");
-    let advertised_port = number(HOST_PORT).unwrap_or(listen_port);
+    let listen_port = number(LISTEN_PORT_VARIABLE).unwrap_or("9092");
+    let advertised_port = number(ADVERTISED_PORT_VARIABLE).unwrap_or(listen_port);
     let mut add = |key: &str, value| {
-        found.push(EnvSetting { key: key.into(), value, variable: HOST_NAME.into() });
+        settings.push(EnvSetting { key: key.into(), value, variable: ADVERTISED_HOST_NAME_VARIABLE.into() });
     };
     add("advertised.listeners", format!("PLAINTEXT://{host}:{advertised_port}"));
     if !variables.contains_key("KAFKA_LISTENERS") && !variables.contains_key("KAFKA_CFG_LISTENERS") {
@@ -229,7 +239,7 @@ fn jaas_file(options: &str) -> Option<&str> {
 
 /// Returns the key that a variable sets, or `None` if it is not a setting.
 fn key_for_variable(variable: &str, value: &str) -> Option<String> {
-    if CLUSTER_ID.contains(&variable) {
+    if CLUSTER_ID_VARIABLES.contains(&variable) {
         // Confluent's images set it to the empty string by default.
         return (!value.is_empty()).then(|| "ottla.cluster.id".into());
     }
@@ -240,7 +250,7 @@ fn key_for_variable(variable: &str, value: &str) -> Option<String> {
         return None;
     }
     if let Some(rest) = variable.strip_suffix("_FILE")
-        && CLUSTER_ID.contains(&rest)
+        && CLUSTER_ID_VARIABLES.contains(&rest)
     {
         return Some("ottla.cluster.id.file".into());
     }
@@ -276,11 +286,11 @@ fn to_dotted_key(rest: &str) -> Option<String> {
 
 /// Whether the kubelet (or a legacy Docker link) generated this variable for a Service.
 fn is_service_link(variable: &str, value: &str) -> bool {
-    let address = value.starts_with("tcp://") || value.starts_with("udp://") || value.starts_with("sctp://");
+    let is_address = value.starts_with("tcp://") || value.starts_with("udp://") || value.starts_with("sctp://");
     if variable.ends_with("_SERVICE_HOST")
         || variable.ends_with("_SERVICE_PORT")
         || variable.contains("_SERVICE_PORT_")
-        || (variable.ends_with("_PORT") && address)
+        || (variable.ends_with("_PORT") && is_address)
     {
         return true;
     }
@@ -357,10 +367,10 @@ mod tests {
         }
     }
 
-    fn found(variables: &[(&str, &str)]) -> (BTreeMap<String, String>, Vec<String>) {
+    fn read_variables(variables: &[(&str, &str)]) -> (BTreeMap<String, String>, Vec<String>) {
         let variables: Vec<_> = variables.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
-        let Environment { settings: found, problems, .. } = read_settings(&variables);
-        (found.into_iter().map(|setting| (setting.key, setting.value)).collect(), problems)
+        let EnvSettings { settings, problems, .. } = read_settings(&variables);
+        (settings.into_iter().map(|setting| (setting.key, setting.value)).collect(), problems)
     }
 
     fn map(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
@@ -369,10 +379,10 @@ mod tests {
 
     #[test]
     fn an_advertised_host_name_becomes_a_listener() {
-        let (read_settings, problems) = found(&[("KAFKA_ADVERTISED_HOST_NAME", "broker.example")]);
+        let (settings, problems) = read_variables(&[("KAFKA_ADVERTISED_HOST_NAME", "broker.example")]);
         let expected =
             [("advertised.listeners", "PLAINTEXT://broker.example:9092"), ("listeners", "PLAINTEXT://:9092")];
-        assert_eq!((read_settings, problems), (map(&expected), vec![]));
+        assert_eq!((settings, problems), (map(&expected), vec![]));
 
         let ports = [
             ("KAFKA_ADVERTISED_HOST_NAME", "h"),
@@ -382,18 +392,19 @@ mod tests {
         ];
         let expected =
             [("advertised.listeners", "PLAINTEXT://h:32000"), ("broker.id", "-1"), ("listeners", "PLAINTEXT://:19092")];
-        assert_eq!(found(&ports).0, map(&expected));
+        assert_eq!(read_variables(&ports).0, map(&expected));
 
         let modern = [("KAFKA_ADVERTISED_HOST_NAME", "h"), ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://x:1")];
-        assert_eq!(found(&modern).0, map(&[("advertised.listeners", "PLAINTEXT://x:1")]));
+        assert_eq!(read_variables(&modern).0, map(&[("advertised.listeners", "PLAINTEXT://x:1")]));
         let linked = [("KAFKA_ADVERTISED_HOST_NAME", "h"), ("KAFKA_PORT", "tcp://10.0.0.1:9092")];
-        assert_eq!(found(&linked).0["listeners"], "PLAINTEXT://:9092");
+        assert_eq!(read_variables(&linked).0["listeners"], "PLAINTEXT://:9092");
     }
 
     #[test]
     fn command_variables_are_rejected_with_a_replacement() {
-        let (read_settings, problems) = found(&[("HOSTNAME_COMMAND", "hostname -i"), ("BROKER_ID_COMMAND", "echo 1")]);
-        assert_eq!(read_settings, map(&[]));
+        let (settings, problems) =
+            read_variables(&[("HOSTNAME_COMMAND", "hostname -i"), ("BROKER_ID_COMMAND", "echo 1")]);
+        assert_eq!(settings, map(&[]));
         assert_eq!(problems.len(), 2);
         assert!(
             problems[0].contains("BROKER_ID_COMMAND is not supported") && problems[0].ends_with("set KAFKA_NODE_ID")
@@ -412,28 +423,28 @@ mod tests {
             ("KAFKA_CFG_BROKER_RACK_FILE", "broker.rack"),
             ("KAFKA_CLIENT_PASSWORDS_FILE", "client.passwords"),
         ] {
-            assert_eq!(found(&[(variable, path)]), (map(&[(key, "abc")]), vec![]), "{variable}");
+            assert_eq!(read_variables(&[(variable, path)]), (map(&[(key, "abc")]), vec![]), "{variable}");
         }
-        let (_, problems) = found(&[("CLUSTER_ID_FILE", "/no/such/file")]);
+        let (_, problems) = read_variables(&[("CLUSTER_ID_FILE", "/no/such/file")]);
         assert!(problems[0].starts_with("environment variable CLUSTER_ID_FILE: \"/no/such/file\": "), "{problems:?}");
-        let unknown = found(&[("KAFKA_SOME_FILE", "/no/such/file")]);
+        let unknown = read_variables(&[("KAFKA_SOME_FILE", "/no/such/file")]);
         assert_eq!(unknown, (map(&[("some.file", "/no/such/file")]), vec![]), "the key `some` is unknown");
     }
 
     #[test]
     fn jaas_config_may_use_properties_file_escapes() {
         let jaas = |user: &str, password: &str| format!("C required{user}=\"a\"{password}=\"b\";");
-        let same = r#"C required username="a" password="b\"c\\";"#;
+        let unescaped = r#"C required username="a" password="b\"c\\";"#;
         for (raw, value) in [
             ("C required \\\n  username=\"a\" \\\n  password=\"b\";", &*jaas(" \n  username", " \n  password")),
             ("C required \\ username=\"a\" \\ password=\"b\";", &jaas("  username", "  password")),
             (r#"C required username=\"a\" password=\"b\";"#, &jaas(" username", " password")),
             (r#"C required\nusername="a"\tpassword="b";"#, &jaas(" username", " password")),
-            (same, same),
+            (unescaped, unescaped),
         ] {
             let key = "listener.name.x.plain.sasl.jaas.config";
             let variables = [("KAFKA_LISTENER_NAME_X_PLAIN_SASL_JAAS_CONFIG", raw)];
-            assert_eq!(found(&variables).0[key], value, "{raw}");
+            assert_eq!(read_variables(&variables).0[key], value, "{raw}");
         }
     }
 
@@ -457,15 +468,15 @@ mod tests {
                 ["KAFKA_LOG_DIRS", "KAFKA_CFG_BROKER_RACK", "OTTLA_TOPICS_FILE", "CLUSTER_ID", "HOME"]
                     .map(|variable| (variable.to_owned(), raw.to_owned()))
                     .into();
-            let Environment { settings: found, warnings, problems } = read_settings(&variables);
+            let EnvSettings { settings, warnings, problems } = read_settings(&variables);
             let is_empty = value == Some("");
-            assert_eq!((found.len(), problems), (if is_empty { 3 } else { 4 }, vec![]), "{raw}");
-            assert!(found.iter().all(|setting| setting.value == value.unwrap_or(raw)), "{raw}: {found:?}");
-            assert_eq!(warnings.len(), if value.is_some() { found.len() } else { 0 }, "{raw}: {warnings:?}");
+            assert_eq!((settings.len(), problems), (if is_empty { 3 } else { 4 }, vec![]), "{raw}");
+            assert!(settings.iter().all(|setting| setting.value == value.unwrap_or(raw)), "{raw}: {settings:?}");
+            assert_eq!(warnings.len(), if value.is_some() { settings.len() } else { 0 }, "{raw}: {warnings:?}");
         }
-        let odd = found(&[("\u{feff}KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_BROKER_RACK ", "r")]).0;
+        let odd = read_variables(&[("\u{feff}KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_BROKER_RACK ", "r")]).0;
         assert_eq!(odd, map(&[("num.partitions", "3"), ("broker.rack", "r")]));
-        let host = found(&[("KAFKA_ADVERTISED_HOST_NAME", "\"h\""), ("KAFKA_ADVERTISED_PORT", "'7'")]).0;
+        let host = read_variables(&[("KAFKA_ADVERTISED_HOST_NAME", "\"h\""), ("KAFKA_ADVERTISED_PORT", "'7'")]).0;
         assert_eq!(host["advertised.listeners"], "PLAINTEXT://h:7");
     }
 }

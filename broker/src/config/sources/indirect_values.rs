@@ -29,7 +29,7 @@ fn is_store_password(key: &str) -> bool {
 /// Whether an empty value of `key` could leave the broker less protected than its operator intended.
 fn guards_access(key: &str) -> bool {
     let is_secret = key_table::broker_key(key).is_some_and(|known| known.kind == ConfigType::Password);
-    (is_secret || ACCESS_KEY_PARTS.iter().any(|word| key.contains(word))) && !is_store_password(key)
+    (is_secret || ACCESS_KEY_PARTS.iter().any(|part| key.contains(part))) && !is_store_password(key)
 }
 
 /// Reads the value of `key` from a file.
@@ -48,7 +48,7 @@ pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
 #[derive(Default)]
 pub(in crate::config) struct Resolution {
     /// Settings in which any remaining `${...}` is part of a provided value, not an unresolved placeholder.
-    pub(in crate::config) complete: Vec<Setting>,
+    pub(in crate::config) fully_resolved: Vec<Setting>,
     pub(in crate::config) problems: Vec<String>,
 }
 
@@ -83,8 +83,8 @@ pub(in crate::config) fn resolve(
                 }
                 None => {
                     let provided = Setting::new(&resolved.value, setting.origin.clone());
-                    if !setting.placeholders().any(|name| provided.placeholders().any(|left| left == name)) {
-                        resolution.complete.push(provided.clone());
+                    if !setting.placeholders().any(|name| provided.placeholders().any(|remaining| remaining == name)) {
+                        resolution.fully_resolved.push(provided.clone());
                     }
                     variables.extend(resolved.variables);
                     *setting = provided;
@@ -98,15 +98,15 @@ pub(in crate::config) fn resolve(
     });
     // `${env:KAFKA_SSL_SECRET}` reads a variable that only looks like a setting.
     settings.retain(|key, setting| {
-        is_known(key) || !matches!(&setting.origin, Origin::Environment(name) if variables.contains(name))
+        is_known_key(key) || !matches!(&setting.origin, Origin::Environment(name) if variables.contains(name))
     });
     resolution
 }
 
-fn is_known(key: &str) -> bool {
+fn is_known_key(key: &str) -> bool {
     key_table::broker_key(key).is_some()
         || per_listener::per_listener_key(key).is_some()
-        || container_security::is_known(key)
+        || container_security::is_image_key(key)
         || initial_topics::KEYS.contains(&key)
 }
 

@@ -30,12 +30,12 @@ pub(crate) enum ValueSource {
 #[derive(Clone)]
 pub(crate) struct Layers {
     /// Dynamic settings of this broker.
-    node: BTreeMap<String, String>,
+    dynamic_broker: BTreeMap<String, String>,
     /// Dynamic cluster-wide defaults.
-    cluster: BTreeMap<String, String>,
+    dynamic_default: BTreeMap<String, String>,
     static_config: ConfigSource,
     /// Defaults that depend on the machine and the number of nodes.
-    derived: BTreeMap<&'static str, String>,
+    derived_defaults: BTreeMap<&'static str, String>,
 }
 
 impl fmt::Debug for Layers {
@@ -49,17 +49,22 @@ impl Layers {
     /// Returns layers with only the static configuration.
     pub(crate) fn static_config(source: &ConfigSource) -> Layers {
         let configured = source.get("ottla.memory.limit").and_then(|setting| parse_size(&setting.value));
-        let mut derived = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
-        derived.extend(source.cluster_defaults());
-        Layers { node: BTreeMap::new(), cluster: BTreeMap::new(), static_config: source.clone(), derived }
+        let mut derived_defaults = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
+        derived_defaults.extend(source.cluster_defaults());
+        Layers {
+            dynamic_broker: BTreeMap::new(),
+            dynamic_default: BTreeMap::new(),
+            static_config: source.clone(),
+            derived_defaults,
+        }
     }
 
     /// Returns the static configuration plus the dynamic settings in `image` for broker `node_id`.
     pub(crate) fn new(source: &ConfigSource, image: &Image, node_id: i32) -> Layers {
         let dynamic = |resource| image.configs(&resource).map(|configs| (**configs).clone()).unwrap_or_default();
         Layers {
-            node: dynamic(ConfigResource::Broker(node_id)),
-            cluster: dynamic(ConfigResource::DefaultBroker),
+            dynamic_broker: dynamic(ConfigResource::Broker(node_id)),
+            dynamic_default: dynamic(ConfigResource::DefaultBroker),
             ..Layers::static_config(source)
         }
     }
@@ -71,8 +76,8 @@ impl Layers {
         configs: &BTreeMap<String, String>,
     ) -> Layers {
         match resource {
-            ConfigResource::DefaultBroker => self.cluster.clone_from(configs),
-            _ => self.node.clone_from(configs),
+            ConfigResource::DefaultBroker => self.dynamic_default.clone_from(configs),
+            _ => self.dynamic_broker.clone_from(configs),
         }
         self
     }
@@ -84,23 +89,24 @@ impl Layers {
     /// Returns the names of all dynamic settings and of unknown static settings, by source, in order of precedence.
     pub(in crate::config) fn names(&self) -> [(BTreeSet<&str>, ValueSource); 3] {
         [
-            (self.node.keys().map(String::as_str).collect(), ValueSource::DynamicBroker),
-            (self.cluster.keys().map(String::as_str).collect(), ValueSource::DynamicDefaultBroker),
+            (self.dynamic_broker.keys().map(String::as_str).collect(), ValueSource::DynamicBroker),
+            (self.dynamic_default.keys().map(String::as_str).collect(), ValueSource::DynamicDefaultBroker),
             (self.static_config.unknown_keys.iter().map(String::as_str).collect(), ValueSource::StaticBroker),
         ]
     }
 
     /// Returns the names of all per-listener settings.
     pub(in crate::config) fn listener_setting_names(&self) -> BTreeSet<&str> {
-        let dynamic = self.node.keys().chain(self.cluster.keys()).filter(|name| listener_key(name).is_some());
+        let dynamic =
+            self.dynamic_broker.keys().chain(self.dynamic_default.keys()).filter(|name| listener_key(name).is_some());
         dynamic.chain(self.static_config.listener_settings.keys()).map(String::as_str).collect()
     }
 
     /// Returns all values of a per-listener setting, in order of precedence.
     pub(in crate::config) fn listener_values(&self, name: &str) -> Vec<(String, ValueSource)> {
         let layers = [
-            (self.node.get(name), ValueSource::DynamicBroker),
-            (self.cluster.get(name), ValueSource::DynamicDefaultBroker),
+            (self.dynamic_broker.get(name), ValueSource::DynamicBroker),
+            (self.dynamic_default.get(name), ValueSource::DynamicDefaultBroker),
             (self.static_config.listener_settings.get(name).map(|setting| &setting.value), ValueSource::StaticBroker),
         ];
         layers.into_iter().filter_map(|(text, source)| Some((text?.clone(), source))).collect()
@@ -115,16 +121,16 @@ impl Layers {
         };
         let static_value = || self.static_config.get(key.name).and_then(|setting| key.parse(&setting.value).ok());
         let default = || {
-            let derived = self.derived.get(key.name).map(String::as_str);
-            derived.or(key.default).and_then(|text| key.parse(text).ok())
+            let derived_defaults = self.derived_defaults.get(key.name).map(String::as_str);
+            derived_defaults.or(key.default).and_then(|text| key.parse(text).ok())
         };
-        let own = match key.update {
-            UpdateMode::PerBroker => self.node.get(key.name).and_then(|text| key.parse_supported(text).ok()),
-            _ => dynamic(&self.node),
+        let broker_value = match key.update {
+            UpdateMode::PerBroker => self.dynamic_broker.get(key.name).and_then(|text| key.parse_supported(text).ok()),
+            _ => dynamic(&self.dynamic_broker),
         };
         let layers = [
-            (own, ValueSource::DynamicBroker),
-            (dynamic(&self.cluster), ValueSource::DynamicDefaultBroker),
+            (broker_value, ValueSource::DynamicBroker),
+            (dynamic(&self.dynamic_default), ValueSource::DynamicDefaultBroker),
             (static_value(), ValueSource::StaticBroker),
             (default(), ValueSource::Default),
         ];

@@ -54,9 +54,9 @@ impl<'a> ListenerSettings<'a> {
 
     /// Returns the value set with exactly this listener and mechanism prefix, without fallback.
     pub(in crate::config) fn get_prefixed(&self, mechanism: Option<Mechanism>, key: &str) -> Option<String> {
-        let known = key_table::broker_key(key).filter(|key| key.no_effect.is_none())?;
+        let config_key = key_table::broker_key(key).filter(|key| key.no_effect.is_none())?;
         let mut values = self.layers.listener_values(&self.full_name(mechanism, key)).into_iter();
-        let (text, _) = values.find(|(_, source)| *source == ValueSource::StaticBroker || known.is_dynamic())?;
+        let (text, _) = values.find(|(_, source)| *source == ValueSource::StaticBroker || config_key.is_dynamic())?;
         is_set(key, &text).then_some(text)
     }
 
@@ -67,8 +67,8 @@ impl<'a> ListenerSettings<'a> {
 
     /// Returns the broker-wide value of `key`, if it was set explicitly.
     pub(in crate::config) fn broker_wide(&self, key: &str) -> Option<String> {
-        let known = key_table::broker_key(key).filter(|key| key.no_effect.is_none())?;
-        let (value, source) = self.layers.values(known).into_iter().next()?;
+        let config_key = key_table::broker_key(key).filter(|key| key.no_effect.is_none())?;
+        let (value, source) = self.layers.values(config_key).into_iter().next()?;
         let text = value.to_string();
         (source != ValueSource::Default && is_set(key, &text)).then_some(text)
     }
@@ -93,8 +93,8 @@ pub(in crate::config) fn known_listener_names(settings: &BTreeMap<String, Settin
         "SASL_PLAINTEXT",
         "SASL_SSL",
         "CONTROLLER",
-        HEALTH_SERVICE.listener,
-        REGISTRY_SERVICE.listener,
+        HEALTH_SERVICE.listener_name,
+        REGISTRY_SERVICE.listener_name,
     ];
     let all = configured.chain(listed.map(str::to_owned)).chain(builtin.map(str::to_owned));
     all.map(|name| name.trim().to_lowercase()).filter(|name| !name.is_empty()).collect()

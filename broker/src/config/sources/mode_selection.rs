@@ -1,6 +1,6 @@
 //! Decides whether a node serves standalone or as a member of a cluster.
 //!
-//! The settings alone cannot decide this. A directory that has served standalone holds topics that no cluster knows, so it
+//! The settings alone cannot decide this. A data directory used standalone holds topics that no cluster knows, so it
 //! stays standalone; and the only voter of a quorum runs standalone, which is cheaper, until another node joins it.
 
 use raft::StoredMembers;
@@ -11,7 +11,7 @@ use super::roles::{NodeMode, Roles};
 
 impl ConfigSource {
     /// Returns the mode that the settings suggest, without DNS lookups or disk access.
-    pub(in crate::config) fn apparent_mode(&self) -> NodeMode {
+    pub(in crate::config) fn mode_from_settings(&self) -> NodeMode {
         match self.roles() {
             Roles::Combined if self.controller_count() < 2 => NodeMode::Standalone,
             roles => NodeMode::Member(roles),
@@ -23,7 +23,7 @@ impl ConfigSource {
         ConfigSource { mode: NodeMode::Member(self.roles()), ..self }
     }
 
-    /// Chooses the mode of a node that needs other nodes, given the members in its metadata log. Also returns a warning if
+    /// Chooses the mode of a node configured for a cluster, given the members in its metadata log. Returns a warning if
     /// the node cannot run as configured.
     ///
     /// # Errors
@@ -40,7 +40,7 @@ impl ConfigSource {
         }
         let is_voter = voters.contains(&node_id);
         if is_voter && voters.len() > 1 && self.controller_count() < 2 {
-            // As leader, it would remove the other voters.
+            // With this shorter list, the node would remove the other voters once it became leader.
             let voters = voters.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
             return Err(format!(
                 "the data directory belongs to a cluster with the voters {voters}, but the configuration does not \

@@ -38,29 +38,29 @@ mod tests {
 
     #[test]
     fn single_entry_controller_list_determines_the_layout() {
-        let on = |host: &str, port: u16| format!("listeners=PLAINTEXT://:9092,CONTROLLER://{host}:{port}");
+        let listeners_on = |host: &str, port: u16| format!("listeners=PLAINTEXT://:9092,CONTROLLER://{host}:{port}");
         let advertised = "advertised.listeners=PLAINTEXT://kafka.invalid:9092";
         for (settings, listeners, expected) in [
-            ("node.id=1", on("", 9093), ClusterLayout::Single),
-            ("node.id=1 Q.voters=1@localhost:9093", on("", 9093), ClusterLayout::OnlyVoter),
-            ("node.id=1 Q.voters=1@elsewhere.invalid:1", on("", 9093), ClusterLayout::OnlyVoter),
-            ("Q.voters=0@elsewhere.invalid:1", on("", 9093), ClusterLayout::OnlyVoter),
-            ("node.id=2 Q.voters=1@localhost:9093", on("", 9093), ClusterLayout::OnlyVoter),
-            ("node.id=2 Q.voters=malformed", on("", 9093), ClusterLayout::OnlyVoter),
-            ("node.id=2 Q.voters=1@localhost:9093", on("", 9094), ClusterLayout::Dependent),
-            ("node.id=2 Q.voters=1@192.0.2.1:9093", on("", 9093), ClusterLayout::Dependent),
-            ("Q.bootstrap.servers=localhost:9093", on("", 9093), ClusterLayout::OnlyVoter),
-            ("Q.bootstrap.servers=localhost:9093", on("127.0.0.1", 9093), ClusterLayout::OnlyVoter),
+            ("node.id=1", listeners_on("", 9093), ClusterLayout::Single),
+            ("node.id=1 Q.voters=1@localhost:9093", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("node.id=1 Q.voters=1@elsewhere.invalid:1", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("Q.voters=0@elsewhere.invalid:1", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("node.id=2 Q.voters=1@localhost:9093", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("node.id=2 Q.voters=malformed", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("node.id=2 Q.voters=1@localhost:9093", listeners_on("", 9094), ClusterLayout::Dependent),
+            ("node.id=2 Q.voters=1@192.0.2.1:9093", listeners_on("", 9093), ClusterLayout::Dependent),
+            ("Q.bootstrap.servers=localhost:9093", listeners_on("", 9093), ClusterLayout::OnlyVoter),
+            ("Q.bootstrap.servers=localhost:9093", listeners_on("127.0.0.1", 9093), ClusterLayout::OnlyVoter),
             ("Q.bootstrap.servers=localhost:9093", String::new(), ClusterLayout::OnlyVoter),
             (
                 "Q.bootstrap.servers=kafka.invalid:9093",
-                format!("{} {advertised}", on("", 9093)),
+                format!("{} {advertised}", listeners_on("", 9093)),
                 ClusterLayout::OnlyVoter,
             ),
-            ("Q.bootstrap.servers=localhost:9093", on("", 9094), ClusterLayout::Dependent),
-            ("Q.bootstrap.servers=127.0.0.1:9093", on("127.0.0.2", 9093), ClusterLayout::Dependent),
-            ("Q.bootstrap.servers=192.0.2.1:9093", on("", 9093), ClusterLayout::Dependent),
-            ("Q.bootstrap.servers=a,b", on("", 9093), ClusterLayout::Listed),
+            ("Q.bootstrap.servers=localhost:9093", listeners_on("", 9094), ClusterLayout::Dependent),
+            ("Q.bootstrap.servers=127.0.0.1:9093", listeners_on("127.0.0.2", 9093), ClusterLayout::Dependent),
+            ("Q.bootstrap.servers=192.0.2.1:9093", listeners_on("", 9093), ClusterLayout::Dependent),
+            ("Q.bootstrap.servers=a,b", listeners_on("", 9093), ClusterLayout::MultiVoter),
             ("process.roles=broker Q.bootstrap.servers=localhost:9093", String::new(), ClusterLayout::Dependent),
             ("process.roles=controller Q.voters=1@localhost:9093", String::new(), ClusterLayout::Dependent),
         ] {
@@ -94,8 +94,8 @@ mod tests {
             (controller, "Q.voters=2@a:1", &[2], NodeMode::Standalone, "empty data directory"),
             (broker, three, &[1, 2, 3], NodeMode::Member(Roles::Combined), "is a voter"),
         ] {
-            let (found, warning) = reconcile(&format!("{roles} {list}"), voters).unwrap();
-            assert_eq!(found, mode, "{roles} {list} {voters:?}");
+            let (actual_mode, warning) = reconcile(&format!("{roles} {list}"), voters).unwrap();
+            assert_eq!(actual_mode, mode, "{roles} {list} {voters:?}");
             assert!(warning.contains(expected) && warning.is_empty() == expected.is_empty(), "{warning}");
         }
         for (roles, list, voters, expected) in [

@@ -23,20 +23,20 @@ impl ConfigSource {
         &self,
         warnings: &mut Vec<String>,
     ) -> Result<Option<BTreeMap<String, Secret>>, String> {
-        let (listed, file) = ("ottla.users", "ottla.users.file");
+        let (users_key, file_key) = ("ottla.users", "ottla.users.file");
         let is_set = |key: &str| self.get(key).filter(|setting| !setting.value.trim().is_empty());
         let mut users = BTreeMap::new();
         let with_origin =
             |key: &'static str| move |problem: String| format!("{}: {problem}", self.name_with_origin(key));
-        if let Some(setting) = is_set(listed) {
+        if let Some(setting) = is_set(users_key) {
             match setting.value.contains(['\n', '\r']) {
-                true => add_lines(&mut users, &setting.value).map_err(with_origin(listed))?,
-                false => add_entries(&mut users, "entry", setting.value.split(',')).map_err(with_origin(listed))?,
+                true => add_lines(&mut users, &setting.value).map_err(with_origin(users_key))?,
+                false => add_entries(&mut users, "entry", setting.value.split(',')).map_err(with_origin(users_key))?,
             }
         }
-        if let Some(setting) = is_set(file) {
+        if let Some(setting) = is_set(file_key) {
             let added = read_users_file(&setting.value).and_then(|text| add_lines(&mut users, &text));
-            added.map_err(|problem| format!("{}: {problem}", setting.value)).map_err(with_origin(file))?;
+            added.map_err(|problem| format!("{}: {problem}", setting.value)).map_err(with_origin(file_key))?;
         }
         for (name, password) in users.iter().map(|(name, password)| (name, password.reveal())) {
             if password.trim() != password || password.contains(" #") {
@@ -46,7 +46,7 @@ impl ConfigSource {
                 ));
             }
         }
-        Ok((is_set(listed).is_some() || is_set(file).is_some()).then_some(users))
+        Ok((is_set(users_key).is_some() || is_set(file_key).is_some()).then_some(users))
     }
 }
 
@@ -70,11 +70,11 @@ fn add_lines(users: &mut BTreeMap<String, Secret>, text: &str) -> Result<(), Str
 /// Adds entries such as `alice:secret`. Everything after the first colon is the password.
 fn add_entries<'a>(
     users: &mut BTreeMap<String, Secret>,
-    unit: &str,
+    position_label: &str,
     entries: impl Iterator<Item = &'a str>,
 ) -> Result<(), String> {
     for (index, entry) in entries.enumerate().filter(|(_, entry)| !declared::is_blank(entry)) {
-        let position = format!("{unit} {}", index + 1);
+        let position = format!("{position_label} {}", index + 1);
         // Never log the text of a malformed entry: it may be the rest of a password.
         let (name, password) = entry.split_once(':').ok_or_else(|| {
             format!(
@@ -137,10 +137,10 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "# who may log in\ncarol:a,b:c \r\n\ndave:x\n").unwrap();
         let in_file = format!("ottla.users.file={}", file.path().display());
-        let listed = "ottla.users=alice:se:cret, bob:2 ".to_owned();
-        assert_eq!(users(std::slice::from_ref(&listed)), pairs(&[("alice", "se:cret"), ("bob", "2")]));
+        let inline_setting = "ottla.users=alice:se:cret, bob:2 ".to_owned();
+        assert_eq!(users(std::slice::from_ref(&inline_setting)), pairs(&[("alice", "se:cret"), ("bob", "2")]));
         let all = [("alice", "se:cret"), ("bob", "2"), ("carol", "a,b:c "), ("dave", "x")];
-        assert_eq!(users(&[listed, in_file]), pairs(&all));
+        assert_eq!(users(&[inline_setting, in_file]), pairs(&all));
     }
 
     #[test]
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_is_never_a_user() {
+    fn commented_out_line_never_defines_a_user() {
         for indent in ["", " ", "\t", "\u{a0}", "\u{feff}", "\u{200b} ", "\u{3000}"] {
             for end in ["\n", "\r\n", "\r"] {
                 let text = format!("alice:secret{end}{indent}#bob:old{end}{end}");

@@ -82,7 +82,7 @@ mod tests {
         assert!(check_memory_size("16MiB").is_ok());
     }
     #[test]
-    fn a_share_is_bytes_or_percent() {
+    fn volume_share_parses_bytes_or_percent() {
         let bytes = |text, volume_bytes| VolumeShare::parse(text).map(|share| share.to_bytes(volume_bytes));
         for (text, expected) in
             [("80%", 800), (" 7 % ", 70), ("100%", 1_000), ("1%", 10), ("5000", 5_000), ("1k", 1_024)]

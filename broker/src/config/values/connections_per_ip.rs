@@ -112,8 +112,8 @@ fn resolve_cached(name: &str) -> Vec<IpAddr> {
     {
         return ips.clone();
     }
-    let found = (name, 0).to_socket_addrs().map(|found| found.map(|address| address.ip()).collect());
-    let ips: Vec<IpAddr> = found.unwrap_or_default();
+    let resolved = (name, 0).to_socket_addrs().map(|resolved| resolved.map(|address| address.ip()).collect());
+    let ips: Vec<IpAddr> = resolved.unwrap_or_default();
     cache().insert(name.to_owned(), (ips.clone(), Instant::now()));
     ips
 }

@@ -8,7 +8,7 @@ pub(crate) struct HttpService {
     /// The setting that holds the service's address.
     pub(crate) key: &'static str,
     /// The listener name, as used in per-listener settings such as `listener.name.http.ssl.…`.
-    pub(in crate::config) listener: &'static str,
+    pub(in crate::config) listener_name: &'static str,
     pub(in crate::config) default_port: u16,
     /// Log text for when the service is enabled (`enabled_text`) or disabled (`disabled_text`).
     pub(crate) enabled_text: &'static str,
@@ -18,7 +18,7 @@ pub(crate) struct HttpService {
 /// Port 8080 is the conventional choice for Prometheus, Kubernetes and users.
 pub(in crate::config) const HEALTH_SERVICE: HttpService = HttpService {
     key: "ottla.http.listener",
-    listener: "HTTP",
+    listener_name: "HTTP",
     default_port: 8080,
     enabled_text: "health and metrics",
     disabled_text: "health checks and metrics are disabled",
@@ -26,7 +26,7 @@ pub(in crate::config) const HEALTH_SERVICE: HttpService = HttpService {
 /// Port 8081 is the standard Schema Registry port.
 pub(in crate::config) const REGISTRY_SERVICE: HttpService = HttpService {
     key: "ottla.registry.listener",
-    listener: "REGISTRY",
+    listener_name: "REGISTRY",
     default_port: 8081,
     enabled_text: "the Schema Registry",
     disabled_text: "the Schema Registry is disabled",
@@ -84,11 +84,11 @@ impl HttpAddress {
             return Err(format!("{text} has an unsupported scheme; use http:// or https://"));
         }
         let address = address.strip_suffix('/').unwrap_or(address);
-        let found = match address.parse() {
+        let host_and_port = match address.parse() {
             Ok(port) => Ok((String::new(), port)),
             Err(_) => split_address(address),
         };
-        match found {
+        match host_and_port {
             Ok((host, port)) => Ok(Some(HttpAddress { host, port, has_tls })),
             Err(reason) => {
                 Err(format!("{text} is not in the form host:port{reason}; use none to disable the listener"))

@@ -128,17 +128,20 @@ pub(crate) fn parse_listeners(
 /// # Errors
 /// A message that names the entry and the remedy.
 pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[String]) -> Result<(), String> {
-    let known: Vec<_> = listeners.iter().map(|listener| listener.name.clone()).collect();
-    let mut names = BTreeSet::new();
+    let listener_names: Vec<_> = listeners.iter().map(|listener| listener.name.clone()).collect();
+    let mut advertised_names = BTreeSet::new();
     for entry in entries(text) {
         let (name, host, port) = parse_entry(&entry)?;
         let Some(listener) = listeners.iter_mut().find(|listener| listener.name == name) else {
             if contains_name(unopened, &name) {
                 continue;
             }
-            return Err(format!("{name} is not the name of a listener; the listeners are {}", known.join(", ")));
+            return Err(format!(
+                "{name} is not the name of a listener; the listeners are {}",
+                listener_names.join(", ")
+            ));
         };
-        if !names.insert(name.clone()) {
+        if !advertised_names.insert(name.clone()) {
             return Err(format!("listener name {name} is advertised twice"));
         }
         if host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) {
@@ -182,7 +185,7 @@ pub(in crate::config) fn add_controllers(protocols: &mut BTreeMap<String, String
 }
 
 /// Derives `listeners` from `advertised.listeners` as Kafka's image does: the same names and ports, on all interfaces.
-pub(crate) fn listeners_for(advertised: &str) -> String {
+pub(crate) fn listeners_from_advertised(advertised: &str) -> String {
     let on_all_interfaces = |entry: String| match parse_entry(&entry) {
         Ok((name, _, port)) => format!("{name}://0.0.0.0:{port}"),
         Err(_) => entry,
@@ -270,10 +273,10 @@ fn protocol_of(name: &str, protocols: &BTreeMap<String, String>) -> Result<Secur
 mod tests {
     use super::*;
 
-    const MAP: &str = "PLAINTEXT:PLAINTEXT,inner:PLAINTEXT,SSL:SSL,TC-0:PLAINTEXT,ODD:tls";
+    const PROTOCOL_MAP: &str = "PLAINTEXT:PLAINTEXT,inner:PLAINTEXT,SSL:SSL,TC-0:PLAINTEXT,ODD:tls";
 
     fn parse(text: &str) -> Result<Vec<(String, String, u16)>, String> {
-        let listeners = parse_listeners(text, &parse_protocols(MAP).unwrap(), &["CONTROLLER".into()])?;
+        let listeners = parse_listeners(text, &parse_protocols(PROTOCOL_MAP).unwrap(), &["CONTROLLER".into()])?;
         Ok(listeners.iter().map(|l| (l.name.clone(), l.host.clone(), l.port)).collect())
     }
 
@@ -332,7 +335,7 @@ mod tests {
     fn advertised_listeners_are_matched_by_name_and_validated() {
         let advertised = |text: &str| {
             let mut listeners =
-                parse_listeners("PLAINTEXT://:1,INNER://:2", &parse_protocols(MAP).unwrap(), &[]).unwrap();
+                parse_listeners("PLAINTEXT://:1,INNER://:2", &parse_protocols(PROTOCOL_MAP).unwrap(), &[]).unwrap();
             advertise(text, &mut listeners, &["CONTROLLER".into()])?;
             Ok(listeners.into_iter().map(|listener| listener.advertised).collect::<Vec<_>>())
         };
@@ -363,7 +366,7 @@ mod tests {
     #[test]
     fn listeners_are_derived_from_advertised_listeners() {
         assert_eq!(
-            listeners_for("PLAINTEXT://kafka:29092,HOST://localhost:9092,"),
+            listeners_from_advertised("PLAINTEXT://kafka:29092,HOST://localhost:9092,"),
             "PLAINTEXT://0.0.0.0:29092,HOST://0.0.0.0:9092"
         );
     }
@@ -385,7 +388,7 @@ mod tests {
     #[test]
     fn ipv4_and_ipv6_listeners_can_share_a_port() {
         let bound = |text: &str| {
-            let listeners = parse_listeners(text, &parse_protocols(MAP).unwrap(), &[]).unwrap();
+            let listeners = parse_listeners(text, &parse_protocols(PROTOCOL_MAP).unwrap(), &[]).unwrap();
             listeners.iter().flat_map(|l| l.addresses().unwrap()).map(|a| a.to_string()).collect::<Vec<_>>()
         };
         assert_eq!(bound("PLAINTEXT://1.2.3.4:1,INNER://[::1]:1"), ["1.2.3.4:1", "[::1]:1"]);

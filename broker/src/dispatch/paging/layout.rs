@@ -4,11 +4,11 @@ use std::ops::Range;
 
 use protocol::field::{Kind, StructInfo};
 
-/// A listed struct or string: decoded, translated for a state machine, and answered with an error message.
+/// The cost of a struct or string in a list: decoded, converted for a state machine, and given an error message.
 const ITEM_BYTES: usize = 512;
-/// A listed number, which is usually a partition that gets a result.
+/// The cost of a number in a list, which is usually a partition that gets a result.
 const NUMBER_BYTES: usize = 256;
-/// How often a string is copied. Invalid UTF-8 triples when it is decoded.
+/// How many times a string is copied. Invalid UTF-8 triples when it is decoded.
 const STRING_COPIES: usize = 6;
 /// Each item may repeat the strings of the structs around it, such as a group id in the key of each offset.
 const INHERITED_COPIES: usize = 2;
@@ -45,7 +45,7 @@ pub(super) enum Shape {
 }
 
 impl Shape {
-    /// `paged` names the lists that may be cut. Such a list counts only if every list around it is one too.
+    /// `paged` names the lists that may be split. A list is paged only if every enclosing list is paged too.
     fn from_kind(kind: &Kind, version: i16, paged: &[&str]) -> Shape {
         match kind {
             Kind::Primitive("bool" | "int8") => Shape::Fixed(1),
@@ -84,9 +84,9 @@ impl Shape {
 
 /// The costs that the response adds to a request.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::dispatch) struct ResponsePrices {
+pub(in crate::dispatch) struct ResponseCosts {
     /// Once per request.
-    pub(in crate::dispatch) request_bytes: usize,
+    pub(in crate::dispatch) fixed_bytes: usize,
     /// For each item of the innermost paged list.
     pub(in crate::dispatch) item_bytes: usize,
     /// For each paged list that is null, which selects everything.
@@ -100,7 +100,7 @@ pub(in crate::dispatch) struct ResponsePrices {
 pub(in crate::dispatch) struct Cost {
     /// The part that follows from the request, and that a client can lower by sending less.
     pub(in crate::dispatch) request_bytes: usize,
-    /// The part that follows from the broker's state. It never causes a refusal.
+    /// The part that follows from the broker's state. It never causes a rejection.
     pub(in crate::dispatch) state_bytes: usize,
 }
 
@@ -144,11 +144,11 @@ impl Layout {
     pub(in crate::dispatch) fn measure(
         &self,
         body: &[u8],
-        prices: ResponsePrices,
+        response_costs: ResponseCosts,
         limit_bytes: usize,
     ) -> Result<Cost, MeasureError> {
-        let mut walker = Walker { limit_bytes, ..Walker::new(self, body, 0, prices) };
-        walker.cost.state_bytes = prices.request_bytes;
+        let mut walker = Walker { limit_bytes, ..Walker::new(self, body, 0, response_costs) };
+        walker.cost.state_bytes = response_costs.fixed_bytes;
         walker.value(&self.root, &mut 0)?;
         Ok(walker.cost)
     }
@@ -192,7 +192,7 @@ pub(super) struct Walker<'a> {
     pub(super) position: usize,
     pub(super) cost: Cost,
     is_flexible: bool,
-    prices: ResponsePrices,
+    response_costs: ResponseCosts,
     limit_bytes: usize,
     items: usize,
 }
@@ -200,9 +200,9 @@ pub(super) struct Walker<'a> {
 type WalkResult<T> = Result<T, MeasureError>;
 
 impl<'a> Walker<'a> {
-    pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, prices: ResponsePrices) -> Walker<'a> {
+    pub(super) fn new(layout: &Layout, bytes: &'a [u8], position: usize, response_costs: ResponseCosts) -> Walker<'a> {
         let (cost, is_flexible) = (Cost::default(), layout.is_flexible);
-        Walker { bytes, position, cost, is_flexible, prices, limit_bytes: usize::MAX, items: 0 }
+        Walker { bytes, position, cost, is_flexible, response_costs, limit_bytes: usize::MAX, items: 0 }
     }
 
     /// Consumes one list item.
@@ -211,7 +211,7 @@ impl<'a> Walker<'a> {
         let own_bytes = if matches!(shape, Shape::Fixed(_)) { NUMBER_BYTES } else { ITEM_BYTES };
         self.charge(own_bytes + INHERITED_COPIES * inherited_bytes);
         if is_paged && !shape.has_paged_list() {
-            self.cost.state_bytes = self.cost.state_bytes.saturating_add(self.prices.item_bytes);
+            self.cost.state_bytes = self.cost.state_bytes.saturating_add(self.response_costs.item_bytes);
         }
         self.value(shape, &mut inherited_bytes)?;
         self.check_limit()
@@ -284,7 +284,7 @@ impl<'a> Walker<'a> {
             Shape::List { item, is_paged } => match self.length(true)? {
                 Some(count) => (0..count).try_for_each(|_| self.item(item, *is_paged, *inherited_bytes)),
                 None => {
-                    let null_bytes = if *is_paged { self.prices.null_bytes } else { 0 };
+                    let null_bytes = if *is_paged { self.response_costs.null_bytes } else { 0 };
                     self.cost.state_bytes = self.cost.state_bytes.saturating_add(null_bytes);
                     Ok(())
                 }
@@ -312,7 +312,8 @@ impl<'a> Walker<'a> {
     }
 
     fn charge(&mut self, bytes: usize) {
-        self.cost.request_bytes = self.cost.request_bytes.saturating_add(bytes * (1 + self.prices.extra_copies));
+        self.cost.request_bytes =
+            self.cost.request_bytes.saturating_add(bytes * (1 + self.response_costs.extra_copies));
     }
 
     fn check_limit(&self) -> WalkResult<()> {

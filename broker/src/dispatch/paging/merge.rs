@@ -1,4 +1,4 @@
-//! Joins the responses to the pages of a request.
+//! Merges the responses to the pages of a request.
 //!
 //! The items of the paged lists are concatenated. The other fields of a struct come from the first page on which it has an error,
 //! so that a partial result is never taken for a complete one, and otherwise from the last, which has the newest throttle time.
@@ -7,7 +7,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::layout::{Layout, ResponsePrices, Walker};
+use super::layout::{Layout, ResponseCosts, Walker};
 use super::split::PagePosition;
 use crate::memory::Memory;
 
@@ -61,7 +61,7 @@ impl<'a> ResponseMerger<'a> {
         self.close_to(page.shared_depth)?;
         let mut shape = &self.layout.root;
         for level in 0..page.depth {
-            let split = Walker::new(self.layout, &frame, position, ResponsePrices::default()).split_struct(shape, 0);
+            let split = Walker::new(self.layout, &frame, position, ResponseCosts::default()).split_struct(shape, 0);
             let split = split.ok().flatten().ok_or_else(|| io::Error::other("the response has no list to merge"))?;
             if level == self.open.len() {
                 self.open_struct()?;

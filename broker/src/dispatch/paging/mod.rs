@@ -9,6 +9,6 @@ mod split;
 #[cfg(test)]
 mod tests;
 
-pub(super) use layout::{ApiSchema, Cost, Layout, MeasureError, ResponsePrices};
+pub(super) use layout::{ApiSchema, Cost, Layout, MeasureError, ResponseCosts};
 pub(super) use merge::ResponseMerger;
 pub(super) use split::Pages;

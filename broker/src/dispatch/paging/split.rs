@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::layout::{Cost, Layout, ResponsePrices, Shape, SplitStruct, Walker};
+use super::layout::{Cost, Layout, ResponseCosts, Shape, SplitStruct, Walker};
 
 /// A page's position in the request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +48,7 @@ impl Page<'_> {
 pub(in crate::dispatch) struct Pages<'a> {
     layout: &'a Layout,
     request: &'a [u8],
-    prices: ResponsePrices,
+    response_costs: ResponseCosts,
     page_bytes: usize,
     /// The enclosing structs. Their `count` and `items` describe the remainder of each list.
     enclosing: Vec<SplitStruct<'a>>,
@@ -56,21 +56,22 @@ pub(in crate::dispatch) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// `None` if the request has no list that can be cut. It must have been measured without an error.
+    /// `None` if the request has no list that can be split. It must have been measured without an error.
     pub(in crate::dispatch) fn new(
         layout: &'a Layout,
         request: &'a [u8],
-        prices: ResponsePrices,
+        response_costs: ResponseCosts,
         page_bytes: usize,
     ) -> Option<Pages<'a>> {
-        let mut pages = Pages { layout, request, prices, page_bytes, enclosing: Vec::new(), shared_depth: 0 };
+        let mut pages = Pages { layout, request, response_costs, page_bytes, enclosing: Vec::new(), shared_depth: 0 };
         let root = pages.split_struct(&layout.root, 0, 0)?;
         pages.enclosing.push(root);
         Some(pages)
     }
 
     fn split_struct(&self, shape: &'a Shape, position: usize, inherited_bytes: usize) -> Option<SplitStruct<'a>> {
-        let split = Walker::new(self.layout, self.request, position, self.prices).split_struct(shape, inherited_bytes);
+        let split =
+            Walker::new(self.layout, self.request, position, self.response_costs).split_struct(shape, inherited_bytes);
         // The items of another list would be handled again with every page.
         split.ok().flatten().filter(|split| split.count > 0 && !split.has_other_items)
     }
@@ -80,7 +81,7 @@ impl<'a> Pages<'a> {
         let list = self.enclosing.last_mut()?;
         let (start, mut count) = (list.items.start, 0);
         while list.count > 0 {
-            let mut walker = Walker::new(self.layout, self.request, list.items.start, self.prices);
+            let mut walker = Walker::new(self.layout, self.request, list.items.start, self.response_costs);
             walker.item(list.item, true, list.inherited_bytes).ok()?;
             if count > 0 && cost.plus(walker.cost).total_bytes() > self.page_bytes {
                 break;

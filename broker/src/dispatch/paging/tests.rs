@@ -38,7 +38,7 @@ fn generate(layout: &Layout, shape: &Shape, random: &mut fastrand::Rng, out: &mu
 }
 
 #[test]
-fn the_walker_agrees_with_the_decoder_on_every_version_of_every_request() {
+fn walker_agrees_with_the_decoder_on_every_request_version() {
     let mut random = fastrand::Rng::with_seed(1);
     for route in ROUTES.iter() {
         let api = protocol::messages::ALL.iter().find(|api| api.key == route.key).unwrap();
@@ -48,16 +48,16 @@ fn the_walker_agrees_with_the_decoder_on_every_version_of_every_request() {
             let mut decoder = Decoder::new(body.clone().into());
             let decoded = (api.recode_request)(&mut decoder, version).map(|_| decoder.remaining());
             assert_eq!(decoded, Ok(0), "{} v{version}", route.name);
-            assert!(layout.measure(&body, ResponsePrices::default(), usize::MAX).is_ok(), "{} v{version}", route.name);
+            assert!(layout.measure(&body, ResponseCosts::default(), usize::MAX).is_ok(), "{} v{version}", route.name);
 
             for end in 0..body.len() {
-                let measured = layout.measure(&body[..end], ResponsePrices::default(), usize::MAX);
+                let measured = layout.measure(&body[..end], ResponseCosts::default(), usize::MAX);
                 assert_eq!(measured, Err(MeasureError::Malformed), "{} v{version}", route.name);
             }
             for _ in 0..50.min(body.len()) {
                 let mut corrupt = body.clone();
                 corrupt[random.usize(..body.len())] = random.u8(..);
-                let is_measured = layout.measure(&corrupt, ResponsePrices::default(), usize::MAX).is_ok();
+                let is_measured = layout.measure(&corrupt, ResponseCosts::default(), usize::MAX).is_ok();
                 let is_decoded = (api.recode_request)(&mut Decoder::new(corrupt.into()), version).is_ok();
                 assert!(is_measured || !is_decoded, "{} v{version}", route.name);
             }
@@ -83,7 +83,7 @@ fn every_paged_list_has_a_list_in_the_response_at_the_same_depth() {
     }
 }
 
-/// Answers each partition with its index as the offset. Group `bad` fails on the page that has partition 7.
+/// Returns each partition's index as its offset. Group `bad` fails on the page that has partition 7.
 fn handle(request: OffsetFetchRequest) -> OffsetFetchResponse {
     let partition = |index: &i32| OffsetFetchResponsePartitions {
         partition_index: *index,
@@ -107,7 +107,7 @@ fn handle(request: OffsetFetchRequest) -> OffsetFetchResponse {
     OffsetFetchResponse { groups: request.groups.into_iter().map(group).collect(), ..Default::default() }
 }
 
-/// The joined response, and the number of pages.
+/// Returns the merged response and the number of pages.
 fn handle_in_pages(request: &OffsetFetchRequest, page_bytes: usize) -> (OffsetFetchResponse, usize) {
     const VERSION: i16 = 9;
     let (route, dir) = (route_for_key(OffsetFetchRequest::KEY), tempfile::tempdir().unwrap());
@@ -117,7 +117,7 @@ fn handle_in_pages(request: &OffsetFetchRequest, page_bytes: usize) -> (OffsetFe
     let body = encoder.into_bytes();
     let layout = Layout::response(&route.schema, VERSION, route.profile.response_lists);
     let (mut merger, mut count) = (ResponseMerger::new(&layout, &memory), 0);
-    for page in Pages::new(route.request_layout(VERSION), &body, ResponsePrices::default(), page_bytes).unwrap() {
+    for page in Pages::new(route.request_layout(VERSION), &body, ResponseCosts::default(), page_bytes).unwrap() {
         let part = OffsetFetchRequest::decode(&mut Decoder::new(page.body()), VERSION).unwrap();
         assert!(part.require_stable, "every page has the fields after the list");
         merger.add(page.position, encode_response(route.key, VERSION, 5, &handle(part))).unwrap();
@@ -160,7 +160,7 @@ fn merged_response_equals_the_unpaged_response() {
 }
 
 #[test]
-fn an_error_on_one_page_marks_the_whole_group() {
+fn error_on_one_page_fails_the_whole_group() {
     let groups = vec![group("bad", &[50]), group("good", &[50])];
     let (merged, _) =
         handle_in_pages(&OffsetFetchRequest { groups, require_stable: true, ..Default::default() }, 2_000);
@@ -169,7 +169,7 @@ fn an_error_on_one_page_marks_the_whole_group() {
 }
 
 #[test]
-fn a_request_with_two_lists_that_have_items_is_not_paged() {
+fn request_with_two_non_empty_lists_is_not_paged() {
     use protocol::messages::alter_user_scram_credentials::*;
     let layout = route_for_key(AlterUserScramCredentialsRequest::KEY).request_layout(0);
     let pages = |deletions: usize, upsertions: usize| {
@@ -177,8 +177,8 @@ fn a_request_with_two_lists_that_have_items_is_not_paged() {
         let mut encoder = Encoder::new();
         AlterUserScramCredentialsRequest { deletions, upsertions }.encode(&mut encoder, 0);
         let body = encoder.into_bytes();
-        assert!(Walker::new(layout, &body, 0, ResponsePrices::default()).split_struct(&layout.root, 0).is_ok());
-        Pages::new(layout, &body, ResponsePrices::default(), 1).map(Iterator::count)
+        assert!(Walker::new(layout, &body, 0, ResponseCosts::default()).split_struct(&layout.root, 0).is_ok());
+        Pages::new(layout, &body, ResponseCosts::default(), 1).map(Iterator::count)
     };
     assert_eq!([pages(3, 0), pages(0, 4), pages(3, 4)], [Some(3), Some(4), None]);
 }

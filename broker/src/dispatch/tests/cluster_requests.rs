@@ -5,9 +5,9 @@ use protocol::messages::*;
 
 use super::api_case::{ApiCase, RequestParams, api_case};
 
-const TOPIC: &[ErrorCode] = &[ErrorCode::TOPIC_AUTHORIZATION_FAILED];
-const GROUP: &[ErrorCode] = &[ErrorCode::GROUP_AUTHORIZATION_FAILED];
-const CLUSTER: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
+const TOPIC_DENIED: &[ErrorCode] = &[ErrorCode::TOPIC_AUTHORIZATION_FAILED];
+const GROUP_DENIED: &[ErrorCode] = &[ErrorCode::GROUP_AUTHORIZATION_FAILED];
+const CLUSTER_DENIED: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
 const NO_SASL: &[ErrorCode] = &[ErrorCode::ILLEGAL_SASL_STATE];
 const NO_TOKENS: &[ErrorCode] = &[ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED];
 
@@ -32,39 +32,39 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(NO_TOKENS, |_| RenewDelegationTokenRequest::default()),
         api_case(NO_TOKENS, |_| ExpireDelegationTokenRequest::default()),
         api_case(NO_TOKENS, |_| DescribeDelegationTokenRequest::default()),
-        api_case(TOPIC, describe_configs::<TOPIC_RESOURCE>),
-        api_case(GROUP, describe_configs::<GROUP_RESOURCE>),
-        api_case(CLUSTER, describe_configs::<BROKER_RESOURCE>),
-        api_case(CLUSTER, describe_configs::<LOGGER_RESOURCE>),
-        api_case(CLUSTER, describe_configs::<CLIENT_METRICS_RESOURCE>),
-        api_case(TOPIC, alter_configs::<TOPIC_RESOURCE>),
-        api_case(GROUP, alter_configs::<GROUP_RESOURCE>),
-        api_case(CLUSTER, alter_configs::<BROKER_RESOURCE>),
-        api_case(CLUSTER, alter_configs::<CLIENT_METRICS_RESOURCE>),
-        api_case(TOPIC, incremental_alter_configs::<TOPIC_RESOURCE>),
-        api_case(GROUP, incremental_alter_configs::<GROUP_RESOURCE>),
-        api_case(CLUSTER, incremental_alter_configs::<BROKER_RESOURCE>),
-        api_case(CLUSTER, incremental_alter_configs::<LOGGER_RESOURCE>),
-        api_case(CLUSTER, incremental_alter_configs::<CLIENT_METRICS_RESOURCE>),
-        api_case(CLUSTER, |_| ListConfigResourcesRequest::default()),
-        api_case(CLUSTER, alter_replica_log_dirs),
+        api_case(TOPIC_DENIED, describe_configs::<TOPIC_RESOURCE>),
+        api_case(GROUP_DENIED, describe_configs::<GROUP_RESOURCE>),
+        api_case(CLUSTER_DENIED, describe_configs::<BROKER_RESOURCE>),
+        api_case(CLUSTER_DENIED, describe_configs::<LOGGER_RESOURCE>),
+        api_case(CLUSTER_DENIED, describe_configs::<CLIENT_METRICS_RESOURCE>),
+        api_case(TOPIC_DENIED, alter_configs::<TOPIC_RESOURCE>),
+        api_case(GROUP_DENIED, alter_configs::<GROUP_RESOURCE>),
+        api_case(CLUSTER_DENIED, alter_configs::<BROKER_RESOURCE>),
+        api_case(CLUSTER_DENIED, alter_configs::<CLIENT_METRICS_RESOURCE>),
+        api_case(TOPIC_DENIED, incremental_alter_configs::<TOPIC_RESOURCE>),
+        api_case(GROUP_DENIED, incremental_alter_configs::<GROUP_RESOURCE>),
+        api_case(CLUSTER_DENIED, incremental_alter_configs::<BROKER_RESOURCE>),
+        api_case(CLUSTER_DENIED, incremental_alter_configs::<LOGGER_RESOURCE>),
+        api_case(CLUSTER_DENIED, incremental_alter_configs::<CLIENT_METRICS_RESOURCE>),
+        api_case(CLUSTER_DENIED, |_| ListConfigResourcesRequest::default()),
+        api_case(CLUSTER_DENIED, alter_replica_log_dirs),
         // Older versions have no top-level error code.
         api_case(&[], |_| DescribeLogDirsRequest { topics: None }).in_versions(0..=2),
-        api_case(CLUSTER, |_| DescribeLogDirsRequest { topics: None }).in_versions(3..=i16::MAX),
-        api_case(CLUSTER, elect_leaders),
-        api_case(CLUSTER, alter_partition_reassignments),
-        api_case(CLUSTER, |_| ListPartitionReassignmentsRequest::default()),
-        api_case(CLUSTER, |_| DescribeClientQuotasRequest::default()),
-        api_case(CLUSTER, alter_client_quotas),
-        api_case(CLUSTER, |_| DescribeQuorumRequest::default()),
-        api_case(CLUSTER, |_| UpdateFeaturesRequest::default()),
-        api_case(CLUSTER, |_| UnregisterBrokerRequest { broker_id: 2 }),
-        api_case(CLUSTER, |_| DescribeUserScramCredentialsRequest { users: None }),
-        api_case(CLUSTER, alter_user_scram_credentials),
-        api_case(CLUSTER, describe_acls),
-        api_case(CLUSTER, create_acls),
-        api_case(CLUSTER, delete_acls),
-        api_case(CLUSTER, |_| EnvelopeRequest::default()),
+        api_case(CLUSTER_DENIED, |_| DescribeLogDirsRequest { topics: None }).in_versions(3..=i16::MAX),
+        api_case(CLUSTER_DENIED, elect_leaders),
+        api_case(CLUSTER_DENIED, alter_partition_reassignments),
+        api_case(CLUSTER_DENIED, |_| ListPartitionReassignmentsRequest::default()),
+        api_case(CLUSTER_DENIED, |_| DescribeClientQuotasRequest::default()),
+        api_case(CLUSTER_DENIED, alter_client_quotas),
+        api_case(CLUSTER_DENIED, |_| DescribeQuorumRequest::default()),
+        api_case(CLUSTER_DENIED, |_| UpdateFeaturesRequest::default()),
+        api_case(CLUSTER_DENIED, |_| UnregisterBrokerRequest { broker_id: 2 }),
+        api_case(CLUSTER_DENIED, |_| DescribeUserScramCredentialsRequest { users: None }),
+        api_case(CLUSTER_DENIED, alter_user_scram_credentials),
+        api_case(CLUSTER_DENIED, describe_acls),
+        api_case(CLUSTER_DENIED, create_acls),
+        api_case(CLUSTER_DENIED, delete_acls),
+        api_case(CLUSTER_DENIED, |_| EnvelopeRequest::default()),
         // Telemetry needs no permission, but pushing requires an assigned instance id.
         api_case(&[], |_| GetTelemetrySubscriptionsRequest::default()),
         api_case(&[ErrorCode::INVALID_REQUEST], |_| PushTelemetryRequest::default()),

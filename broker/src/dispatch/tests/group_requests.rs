@@ -5,31 +5,34 @@ use protocol::messages::*;
 
 use super::api_case::{ApiCase, RequestParams, api_case};
 
-const GROUP: &[ErrorCode] = &[ErrorCode::GROUP_AUTHORIZATION_FAILED];
-const TRANSACTION: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
+const GROUP_DENIED: &[ErrorCode] = &[ErrorCode::GROUP_AUTHORIZATION_FAILED];
+const TRANSACTION_DENIED: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
 
 const TRANSACTION_KEY_TYPE: i8 = 1;
 
 pub(super) fn cases() -> Vec<ApiCase> {
     vec![
-        api_case(GROUP, offset_commit),
-        api_case(GROUP, offset_fetch),
-        api_case(GROUP, offset_delete),
-        api_case(GROUP, find_coordinator),
-        api_case(TRANSACTION, |params| FindCoordinatorRequest {
+        api_case(GROUP_DENIED, offset_commit),
+        api_case(GROUP_DENIED, offset_fetch),
+        api_case(GROUP_DENIED, offset_delete),
+        api_case(GROUP_DENIED, find_coordinator),
+        api_case(TRANSACTION_DENIED, |params| FindCoordinatorRequest {
             key_type: TRANSACTION_KEY_TYPE,
             ..find_coordinator(params)
         })
         .in_versions(1..=i16::MAX),
-        api_case(GROUP, join_group),
-        api_case(GROUP, sync_group),
-        api_case(GROUP, |params| HeartbeatRequest { group_id: params.name.to_owned(), ..Default::default() }),
-        api_case(GROUP, |params| LeaveGroupRequest { group_id: params.name.to_owned(), ..Default::default() }),
-        api_case(GROUP, |params| DescribeGroupsRequest { groups: vec![params.name.to_owned()], ..Default::default() }),
+        api_case(GROUP_DENIED, join_group),
+        api_case(GROUP_DENIED, sync_group),
+        api_case(GROUP_DENIED, |params| HeartbeatRequest { group_id: params.name.to_owned(), ..Default::default() }),
+        api_case(GROUP_DENIED, |params| LeaveGroupRequest { group_id: params.name.to_owned(), ..Default::default() }),
+        api_case(GROUP_DENIED, |params| DescribeGroupsRequest {
+            groups: vec![params.name.to_owned()],
+            ..Default::default()
+        }),
         api_case(&[], |_| ListGroupsRequest::default()),
-        api_case(GROUP, |params| DeleteGroupsRequest { groups_names: vec![params.name.to_owned()] }),
-        api_case(GROUP, consumer_group_heartbeat),
-        api_case(GROUP, |params| ConsumerGroupDescribeRequest {
+        api_case(GROUP_DENIED, |params| DeleteGroupsRequest { groups_names: vec![params.name.to_owned()] }),
+        api_case(GROUP_DENIED, consumer_group_heartbeat),
+        api_case(GROUP_DENIED, |params| ConsumerGroupDescribeRequest {
             group_ids: vec![params.name.to_owned()],
             ..Default::default()
         }),

@@ -7,40 +7,40 @@ use protocol::wire::Records;
 
 use super::api_case::{ApiCase, RequestParams, api_case};
 
-const TOPIC: &[ErrorCode] = &[ErrorCode::TOPIC_AUTHORIZATION_FAILED];
-const TRANSACTION: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
-const CLUSTER: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
+const TOPIC_DENIED: &[ErrorCode] = &[ErrorCode::TOPIC_AUTHORIZATION_FAILED];
+const TRANSACTION_DENIED: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
+const CLUSTER_DENIED: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
 
 pub(super) fn cases() -> Vec<ApiCase> {
     vec![
-        api_case(TOPIC, produce).by_id_since(13),
-        api_case(TRANSACTION, produce_in_transaction).in_versions(3..=13),
-        api_case(TOPIC, fetch).by_id_since(13),
-        api_case(TOPIC, fetch_as_replica),
-        api_case(TOPIC, list_offsets),
-        api_case(TOPIC, metadata),
-        api_case(TOPIC, metadata_by_id).in_versions(12..=i16::MAX).by_id_since(12),
+        api_case(TOPIC_DENIED, produce).by_id_since(13),
+        api_case(TRANSACTION_DENIED, produce_in_transaction).in_versions(3..=13),
+        api_case(TOPIC_DENIED, fetch).by_id_since(13),
+        api_case(TOPIC_DENIED, fetch_as_replica),
+        api_case(TOPIC_DENIED, list_offsets),
+        api_case(TOPIC_DENIED, metadata),
+        api_case(TOPIC_DENIED, metadata_by_id).in_versions(12..=i16::MAX).by_id_since(12),
         // All topics: an empty list in v0 and a null list from v1.
         api_case(&[], |_| MetadataRequest::default()).in_versions(0..=0),
         api_case(&[], |_| MetadataRequest { topics: None, ..Default::default() }).in_versions(1..=i16::MAX),
-        api_case(TOPIC, create_topics),
-        api_case(TOPIC, delete_topics),
-        api_case(TOPIC, delete_topics_by_id).in_versions(6..=i16::MAX).by_id_since(6),
-        api_case(TOPIC, delete_records),
-        api_case(TOPIC, create_partitions),
-        api_case(TOPIC, offset_for_leader_epoch),
-        api_case(TOPIC, describe_producers),
-        api_case(TOPIC, describe_topic_partitions),
+        api_case(TOPIC_DENIED, create_topics),
+        api_case(TOPIC_DENIED, delete_topics),
+        api_case(TOPIC_DENIED, delete_topics_by_id).in_versions(6..=i16::MAX).by_id_since(6),
+        api_case(TOPIC_DENIED, delete_records),
+        api_case(TOPIC_DENIED, create_partitions),
+        api_case(TOPIC_DENIED, offset_for_leader_epoch),
+        api_case(TOPIC_DENIED, describe_producers),
+        api_case(TOPIC_DENIED, describe_topic_partitions),
         api_case(&[], |_| DescribeTopicPartitionsRequest::default()),
-        api_case(TRANSACTION, init_producer_id),
-        api_case(CLUSTER, |_| InitProducerIdRequest { transaction_timeout_ms: 60_000, ..Default::default() }),
-        api_case(TRANSACTION, add_partitions_to_txn).in_versions(0..=3),
-        api_case(CLUSTER, add_partitions_to_txn).in_versions(4..=i16::MAX),
-        api_case(TRANSACTION, add_offsets_to_txn),
-        api_case(TRANSACTION, txn_offset_commit),
-        api_case(TRANSACTION, end_txn),
-        api_case(CLUSTER, write_txn_markers),
-        api_case(TRANSACTION, describe_transactions),
+        api_case(TRANSACTION_DENIED, init_producer_id),
+        api_case(CLUSTER_DENIED, |_| InitProducerIdRequest { transaction_timeout_ms: 60_000, ..Default::default() }),
+        api_case(TRANSACTION_DENIED, add_partitions_to_txn).in_versions(0..=3),
+        api_case(CLUSTER_DENIED, add_partitions_to_txn).in_versions(4..=i16::MAX),
+        api_case(TRANSACTION_DENIED, add_offsets_to_txn),
+        api_case(TRANSACTION_DENIED, txn_offset_commit),
+        api_case(TRANSACTION_DENIED, end_txn),
+        api_case(CLUSTER_DENIED, write_txn_markers),
+        api_case(TRANSACTION_DENIED, describe_transactions),
         api_case(&[], |_| ListTransactionsRequest::default()),
     ]
 }

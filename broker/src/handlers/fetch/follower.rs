@@ -45,7 +45,7 @@ pub(super) fn start(
         FIRST_ID_VERSION.. => id,
         _ => image.topic(name).map_or(Uuid::ZERO, |topic| topic.id),
     };
-    let (mut wanted, mut rejected, mut local_partitions) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut targets, mut rejected, mut local_partitions) = (Vec::new(), Vec::new(), Vec::new());
     let forgotten_keys = request.forgotten_topics_data.iter().flat_map(|topic| {
         let id = topic_id_for(&topic.topic, topic.topic_id);
         topic.partitions.iter().map(move |index| (id, *index))
@@ -67,7 +67,7 @@ pub(super) fn start(
             });
             let decision = decision.unwrap_or_else(FetchDecision::Rejected);
             match apply_throttle(&context, (id, requested.partition), incarnation.broker_id, decision) {
-                FetchDecision::Read => wanted.push(FetchTarget {
+                FetchDecision::Read => targets.push(FetchTarget {
                     topic: TopicKey::Id(id),
                     partition: requested.partition,
                     fetch_offset: requested.fetch_offset,
@@ -88,20 +88,20 @@ pub(super) fn start(
     } else {
         request.session_epoch
     };
-    let partitions = wanted.iter().filter_map(partition_key).collect();
+    let partitions = targets.iter().filter_map(partition_key).collect();
     let session_request = FollowerSessionRequest {
         broker_id: incarnation.broker_id,
         session_id: request.session_id,
         epoch,
-        targets: wanted,
+        targets,
         forgotten,
     };
     let session_fetch = context.broker.follower_sessions().start_fetch(session_request)?;
     // Subscribe before reading, so that no append is missed.
     let feed = Arc::downgrade(session_fetch.session.feed());
     local_partitions.iter().for_each(|partition| partition.subscribe_feed(&feed));
-    let positive = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
-    let (min_bytes, max_bytes) = (positive(request.min_bytes), positive(request.max_bytes));
+    let non_negative = |bytes: i32| usize::try_from(bytes).unwrap_or(0);
+    let (min_bytes, max_bytes) = (non_negative(request.min_bytes), non_negative(request.max_bytes));
     Ok(PendingFollowerFetch {
         context,
         session_fetch,
@@ -125,18 +125,18 @@ fn apply_throttle(context: &Context, partition: PartitionKey, follower: i32, dec
 
 /// Whether the follower must retry later because throttled replication has used up its quota.
 fn is_throttled(context: &Context, partition: PartitionKey, follower: i32) -> bool {
-    let throttled = ReplicaThrottle::find(context.broker.cluster(), ReplicationSide::Leader, partition, follower);
-    throttled.is_some_and(|throttled| throttled.delay().is_some())
+    let throttle = ReplicaThrottle::find(context.broker.cluster(), ReplicationSide::Leader, partition, follower);
+    throttle.is_some_and(|throttle| throttle.delay().is_some())
 }
 
-fn partition_key(wanted: &FetchTarget) -> Option<PartitionKey> {
-    match wanted.topic {
-        TopicKey::Id(id) => Some((id, wanted.partition)),
+fn partition_key(target: &FetchTarget) -> Option<PartitionKey> {
+    match target.topic {
+        TopicKey::Id(id) => Some((id, target.partition)),
         TopicKey::Name(_) => None,
     }
 }
 
-fn rejected_partition(context: &Context, partition_index: i32, verdict: FetchDecision) -> PartitionData {
+fn rejected_partition(context: &Context, partition_index: i32, decision: FetchDecision) -> PartitionData {
     let empty = PartitionData {
         partition_index,
         high_watermark: -1,
@@ -144,7 +144,7 @@ fn rejected_partition(context: &Context, partition_index: i32, verdict: FetchDec
         records: Some(protocol::wire::Records::EMPTY),
         ..Default::default()
     };
-    match verdict {
+    match decision {
         FetchDecision::Diverging(end) => {
             PartitionData { diverging_epoch: EpochEndOffset { epoch: end.epoch, end_offset: end.end }, ..empty }
         }
@@ -183,9 +183,9 @@ impl PendingFollowerFetch {
         }
     }
 
-    fn resolve(&self, wanted: &FetchTarget) -> PartitionRead {
+    fn resolve(&self, target: &FetchTarget) -> PartitionRead {
         let partitions = self.context.broker.partitions();
-        let partition = partition_key(wanted).ok_or(ErrorCode::UNKNOWN_TOPIC_ID);
+        let partition = partition_key(target).ok_or(ErrorCode::UNKNOWN_TOPIC_ID);
         let partition = partition.and_then(|(id, index)| partitions.replica_by_id(id, index));
         PartitionRead::from_lookup(partition.and_then(|partition| {
             if partition.is_leader() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
@@ -211,10 +211,10 @@ impl PendingFollowerFetch {
             };
             if is_included {
                 REPLICATED_OUT_BYTES.add(slice.len() as u64);
-                if let Some(throttled) =
+                if let Some(throttle) =
                     ReplicaThrottle::find(self.context.broker.cluster(), ReplicationSide::Leader, key, self.follower)
                 {
-                    throttled.record(slice.len());
+                    throttle.record(slice.len());
                 }
                 let data = PartitionData {
                     partition_index: wanted.partition,

@@ -38,8 +38,8 @@ pub(super) fn preferred_replicas(context: &Context, wanted: &[FetchTarget], rack
 }
 
 /// The preferred read replica of the partition at `index`. An error or a diverging epoch takes precedence.
-pub(super) fn preferred_replica(preferred: &[i32], index: usize, found: &PartitionRead) -> i32 {
-    let has_error_or_divergence = found.error_code.is_error() || found.slice.diverging.is_some();
+pub(super) fn preferred_replica(preferred: &[i32], index: usize, read: &PartitionRead) -> i32 {
+    let has_error_or_divergence = read.error_code.is_error() || read.slice.diverging_epoch.is_some();
     preferred.get(index).copied().filter(|_| !has_error_or_divergence).unwrap_or(NO_PREFERRED_REPLICA)
 }
 

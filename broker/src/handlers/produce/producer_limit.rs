@@ -1,4 +1,4 @@
-//! Limits the memory that the state of idempotent producers takes. A client chooses its producer id, so it could add one
+//! Limits the memory used by idempotent producer state. A client chooses its producer id, so it could use a new one
 //! with every batch.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,8 +10,8 @@ use crate::error::AppendFailure;
 use crate::memory::{StateKind, blocking};
 use crate::partition::Partition;
 
-/// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the default
-/// `delivery.timeout.ms` of the Java client (2 minutes) and of librdkafka (5), so they no longer retry anything.
+/// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the
+/// default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5), so no retries are outstanding.
 const EARLY_EXPIRATION_MS: u64 = 6 * 60 * 1000;
 /// The minimum interval between sweeps of all partitions for such producers.
 const SWEEP_INTERVAL_MS: u64 = 10_000;

@@ -63,9 +63,9 @@ fn parse_named<T: Copy>(kind: &str, text: &str, all: &[T], name: fn(T) -> &'stat
 
 impl AclBody {
     fn parse(body: &[u8]) -> Result<AclCreation, ApiError> {
-        let rule: AclBody = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
-        let resource = resource_type(&rule.resource)?;
-        let name = match rule.name.filter(|name| !name.is_empty()) {
+        let acl: AclBody = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
+        let resource = resource_type(&acl.resource)?;
+        let name = match acl.name.filter(|name| !name.is_empty()) {
             Some(name) => name,
             None if resource == ResourceType::Cluster => CLUSTER_NAME.to_owned(),
             None => return Err(ApiError::invalid("the resource name is required; use * to match all resources")),
@@ -73,11 +73,11 @@ impl AclBody {
         Ok(AclCreation {
             resource_type: resource.id(),
             resource_name: name,
-            resource_pattern_type: parse_named("pattern", &rule.pattern, PatternType::ALL, PatternType::name)?.id(),
-            principal: rule.principal,
-            host: rule.host,
-            operation: operation(&rule.operation)?.id(),
-            permission_type: parse_named("permission", &rule.permission, Permission::ALL, Permission::name)?.id(),
+            resource_pattern_type: parse_named("pattern", &acl.pattern, PatternType::ALL, PatternType::name)?.id(),
+            principal: acl.principal,
+            host: acl.host,
+            operation: operation(&acl.operation)?.id(),
+            permission_type: parse_named("permission", &acl.permission, Permission::ALL, Permission::name)?.id(),
         })
     }
 }
@@ -146,15 +146,15 @@ pub(super) async fn add(session: &ConsoleSession, body: &[u8]) -> Result<Value, 
 
 /// `DELETE /api/acls`: removes the ACL that matches exactly.
 pub(super) async fn remove(session: &ConsoleSession, body: &[u8]) -> Result<Value, ApiError> {
-    let rule = AclBody::parse(body)?;
+    let acl = AclBody::parse(body)?;
     let filter = DeleteAclsFilter {
-        resource_type_filter: rule.resource_type,
-        resource_name_filter: Some(rule.resource_name),
-        pattern_type_filter: rule.resource_pattern_type,
-        principal_filter: Some(rule.principal),
-        host_filter: Some(rule.host),
-        operation: rule.operation,
-        permission_type: rule.permission_type,
+        resource_type_filter: acl.resource_type,
+        resource_name_filter: Some(acl.resource_name),
+        pattern_type_filter: acl.resource_pattern_type,
+        principal_filter: Some(acl.principal),
+        host_filter: Some(acl.host),
+        operation: acl.operation,
+        permission_type: acl.permission_type,
     };
     let response = session.send(&DeleteAclsRequest { filters: vec![filter] }).await?;
     let Some(result) = response.filter_results.into_iter().next() else {
@@ -185,11 +185,11 @@ pub(super) fn check(session: &ConsoleSession, query: &Query) -> Result<Value, Ap
     };
     let principal = Principal::user(user.strip_prefix("User:").unwrap_or(user));
     let caller = Caller { principal: &principal, host: host.to_canonical(), api_key: HTTP_API_KEY };
-    let access = session.broker().authorizer();
-    let mut verdict = access.explain(caller, operation, Resource { kind, name });
+    let authorizer = session.broker().authorizer();
+    let mut verdict = authorizer.explain(caller, operation, Resource { kind, name });
     if !verdict.is_allowed && kind == ResourceType::Topic && operation == Operation::Create {
         // Create on the cluster allows creating any topic.
-        let cluster_verdict = access.explain(caller, operation, Resource::CLUSTER);
+        let cluster_verdict = authorizer.explain(caller, operation, Resource::CLUSTER);
         verdict = if cluster_verdict.is_allowed { cluster_verdict } else { verdict };
     }
     let Verdict { is_allowed, reason, rule, remedy } = verdict;

@@ -22,7 +22,7 @@ const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError> {
     let (broker, image) = (session.broker(), session.image());
     session.require(Operation::Describe, Resource::CLUSTER)?;
-    let (members, disks) = tokio::join!(QuorumView::fetch(session), disks(session));
+    let (quorum_view, disks) = tokio::join!(QuorumView::fetch(session), disks(session));
     let node = |node: &BrokerRegistration| {
         json!({
             "id": node.broker_id,
@@ -30,7 +30,7 @@ pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError
             "in_service": !node.fenced && disks.contains_key(&node.broker_id),
             "fenced": node.fenced,
             "reachable": disks.contains_key(&node.broker_id),
-            "silent_ms": members.ms_since_heartbeat.get(&node.broker_id).filter(|_| node.fenced),
+            "silent_ms": quorum_view.ms_since_heartbeat.get(&node.broker_id).filter(|_| node.fenced),
             "listeners": node.listeners.iter().map(listener).collect::<Vec<_>>(),
             "disk": disks.get(&node.broker_id).and_then(volume),
         })
@@ -44,12 +44,12 @@ pub(super) async fn describe(session: &ConsoleSession) -> Result<Value, ApiError
         "cluster_id": broker.cluster().quorum().cluster_id(),
         "version": env!("CARGO_PKG_VERSION"),
         "node_id": broker.node_id(),
-        "controller_id": members.controller,
+        "controller_id": quorum_view.controller,
         "ready": ready.is_ok(),
         "reason": ready.err(),
-        "stale": members.is_stale,
+        "stale": quorum_view.is_stale,
         "unreachable_brokers": unreachable,
-        "findings": findings(session, &members, &disks),
+        "findings": findings(session, &quorum_view, &disks),
         "nodes": image.brokers().map(|registration| node(registration)).collect::<Vec<_>>(),
         "topics": image.topic_count(),
         "partitions": image.partition_count(),

@@ -55,7 +55,7 @@ impl QuorumView {
 /// Returns all findings. `disks` holds the log directories of the brokers that responded.
 pub(super) fn findings(
     session: &ConsoleSession,
-    members: &QuorumView,
+    quorum_view: &QuorumView,
     disks: &BTreeMap<i32, DescribeLogDirsResponse>,
 ) -> Vec<Finding> {
     let (image, node_id) = (session.image(), session.broker().node_id());
@@ -73,19 +73,19 @@ pub(super) fn findings(
         ..Default::default()
     };
     let brokers: Vec<DescribeClusterBroker> = image.brokers().map(|registration| broker(registration)).collect();
-    findings.extend(health::members(&brokers, members.controller, &members.ms_since_heartbeat));
-    // A voter that is a broker has been reported as one.
-    let voters = members.quorum.iter().flat_map(|quorum| health::voters(quorum, &brokers));
+    findings.extend(health::members(&brokers, quorum_view.controller, &quorum_view.ms_since_heartbeat));
+    // Voters that are also brokers were already reported above.
+    let voters = quorum_view.quorum.iter().flat_map(|quorum| health::voters(quorum, &brokers));
     findings.extend(voters.filter(|voter| !voter.is_broker).filter_map(|voter| voter.finding()));
     let may_describe = |name: &str| session.authorize_quietly(Operation::Describe, Resource::topic(name));
-    let partition_problems = partition_problems(&image, &members.ms_since_heartbeat, may_describe);
+    let partition_problems = partition_problems(&image, &quorum_view.ms_since_heartbeat, may_describe);
     findings.extend(health::partitions(partition_problems, image.topic_count(), image.partition_count()));
     let unreachable: Vec<i32> = session.brokers().into_iter().filter(|id| !disks.contains_key(id)).collect();
-    if members.is_stale || !unreachable.is_empty() {
-        // These come from the metadata, which does not reflect the failure yet.
+    if quorum_view.is_stale || !unreachable.is_empty() {
+        // Drop the OK findings: they come from the metadata, which does not reflect the failure yet.
         findings.retain(|finding| finding.level != Level::Ok);
     }
-    if members.is_stale {
+    if quorum_view.is_stale {
         let message = format!(
             "the metadata on broker {node_id} is stale because it has no contact with an active controller; brokers, \
              leaders and ISRs are shown as last known"
@@ -119,9 +119,10 @@ fn local_findings(session: &ConsoleSession) -> Vec<Finding> {
         );
         findings.push(Finding::fail("disk", message, DISK_SPACE_REMEDY));
     }
-    let damaged = partitions.offline_count();
-    if damaged > 0 {
-        let message = format!("broker {node_id} could not open {damaged} partition logs because they are corrupt");
+    let offline_count = partitions.offline_count();
+    if offline_count > 0 {
+        let message =
+            format!("broker {node_id} could not open {offline_count} partition logs because they are corrupt");
         findings.push(Finding::fail("partitions", message, "check the broker's log for the partitions and the cause"));
     }
     for certificates in broker.authn().certificates() {
@@ -143,11 +144,11 @@ fn partition_problems(
         image.topics().map(|topic| &**topic).filter(|topic| is_unhealthy(image, topic)).collect();
     // A finding names only the first few partitions, and the user's topics matter most.
     unhealthy.sort_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
-    let shown = |(number, topic): (usize, _)| {
+    let with_display_name = |(number, topic): (usize, _)| {
         let topic: &Topic = topic;
         (if may_describe(&topic.name) { topic.name.to_string() } else { format!("(hidden {number})") }, topic)
     };
-    let unhealthy: Vec<(String, &Topic)> = (1..).zip(unhealthy).map(shown).collect();
+    let unhealthy: Vec<(String, &Topic)> = (1..).zip(unhealthy).map(with_display_name).collect();
     let min_isrs =
         unhealthy.iter().map(|(name, topic)| (name.clone(), image.min_insync_replicas(&topic.name))).collect();
     health::problem_groups(&metadata(image, &unhealthy), &min_isrs, ms_since_heartbeat)
@@ -221,7 +222,7 @@ mod tests {
         image.apply(&Command::FenceBroker(incarnations[1]));
         for (may_describe, names) in [(true, ["a-0", "b-0"]), (false, ["(hidden 1)-0", "(hidden 2)-0"])] {
             let found = partition_problems(&image, &BTreeMap::new(), |_| may_describe);
-            let reported: Vec<_> = found.iter().map(|danger| (danger.trouble, danger.partitions[0].as_str())).collect();
+            let reported: Vec<_> = found.iter().map(|group| (group.trouble, group.partitions[0].as_str())).collect();
             assert_eq!(
                 reported,
                 [(PartitionProblem::BelowMinIsr, names[0]), (PartitionProblem::UnderReplicated, names[1])]

@@ -55,7 +55,7 @@ fn connectors(response: Value) -> Result<Vec<Value>, ApiError> {
 }
 
 /// `POST /api/connectors/CLUSTER/NAME/restart`, `pause` or `resume`, and `tasks/ID/restart`
-pub(super) async fn change(
+pub(super) async fn apply_action(
     session: &ConsoleSession,
     cluster: &str,
     name: &str,

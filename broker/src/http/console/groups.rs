@@ -2,11 +2,11 @@
 
 mod history;
 mod lag;
+mod max_lag;
 mod members;
 mod overview;
 mod positions;
 mod reset_offsets;
-mod slowest;
 
 use protocol::ErrorCode;
 use protocol::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -20,9 +20,9 @@ use super::session::ConsoleSession;
 use lag::Lag;
 
 pub(super) use history::history;
+pub(super) use max_lag::max_lag_by_topic;
 pub(super) use overview::{list, list_for_topic};
 pub(super) use reset_offsets::reset_offsets;
-pub(super) use slowest::slowest;
 
 /// `GET /api/groups/ID`. With `behind=true`, also reports the age of the next unread records.
 pub(super) async fn describe(session: &ConsoleSession, id: &str, query: &Query) -> Result<Value, ApiError> {
@@ -92,7 +92,7 @@ async fn coordinator(session: &ConsoleSession, id: &str) -> Result<i32, ApiError
     session.broker().groups().coordinator_broker(id).await.map_err(|code| ApiError::from_code(code, None))
 }
 
-/// Converts a group error to a `ApiError`, with a remedy if active members caused it.
+/// Converts a group error to an `ApiError`, with a remedy if active members caused it.
 fn group_error(id: &str, code: ErrorCode) -> ApiError {
     let code = match code {
         // A commit from a non-member to an active group fails with this code.

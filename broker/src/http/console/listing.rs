@@ -7,7 +7,7 @@ use super::ApiError;
 use super::session::ConsoleSession;
 use crate::http::response::HttpResponse;
 
-/// Serializes the routes that read all state, while the state is large.
+/// While the state is large, only one route that reads all of it runs at a time.
 static PERMIT: Semaphore = Semaphore::const_new(1);
 /// The state is large once it exceeds the work budget divided by this.
 const LARGE_STATE_DIVISOR: usize = 4;

@@ -14,7 +14,7 @@ use tracing::warn;
 use super::ApiError;
 use super::params::Query;
 use super::payload::PayloadView;
-use super::record::{OutputFormat, SearchCriteria, line};
+use super::record::{OutputFormat, SearchCriteria, json_line};
 use super::search::{Direction, SORTED_MAX_BYTES, Search};
 use super::session::{ConsoleSession, EARLIEST, LATEST, READ_COMMITTED, READ_UNCOMMITTED};
 use crate::http::response::HttpResponse;
@@ -58,7 +58,7 @@ enum StartPosition {
 }
 
 impl StartPosition {
-    fn read(query: &Query) -> Result<StartPosition, ApiError> {
+    fn from_query(query: &Query) -> Result<StartPosition, ApiError> {
         if let Some(offset) = query.number("offset")? {
             if query.text("partition").is_none() || query.text("from").or(query.text("since_ms")).is_some() {
                 return Err(ApiError::invalid(
@@ -96,7 +96,7 @@ pub(super) async fn read(session: ConsoleSession, name: &str, query: &Query) -> 
         Some("read_uncommitted") => READ_UNCOMMITTED,
         Some(_) => return Err(ApiError::invalid("isolation must be read_committed or read_uncommitted")),
     };
-    let (from, output_format) = (StartPosition::read(query)?, output_format(query)?);
+    let (from, output_format) = (StartPosition::from_query(query)?, output_format(query)?);
     if output_format == OutputFormat::Csv && isolation_level == READ_UNCOMMITTED {
         return Err(ApiError::invalid(
             "format=csv cannot mark uncommitted records; use format=jsonl with isolation=read_uncommitted",
@@ -181,7 +181,7 @@ fn output_format(query: &Query) -> Result<OutputFormat, ApiError> {
 fn view(query: &Query) -> Result<PayloadView, ApiError> {
     match query.text("as") {
         None => Ok(PayloadView::Readable),
-        Some("text") => Ok(PayloadView::JsonText),
+        Some("text") => Ok(PayloadView::Text),
         Some("hex") => Ok(PayloadView::Hex),
         Some(_) => Err(ApiError::invalid("the parameter 'as' must be text or hex")),
     }
@@ -221,7 +221,7 @@ fn start_search(search: Search, spans: BTreeMap<i32, Range<i64>>) -> HttpRespons
             Err(api_error) => json!({ "problem": { "error": api_error.error, "message": api_error.message } }),
         };
         if output_format == OutputFormat::Page {
-            let _ = lines.send(line(&last)).await;
+            let _ = lines.send(json_line(&last)).await;
         }
         let _ = done.send(());
     });

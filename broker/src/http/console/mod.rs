@@ -186,7 +186,7 @@ async fn route(
         ("DELETE", ["topics", name, "messages"]) => Ok(ok_json(topic::delete_records(&session, name, &query).await?)),
         ("GET", ["topics", name, "groups"]) => respond(&session, groups::list_for_topic(&session, name)).await,
         ("GET", ["topics", name, "schemas"]) => Ok(ok_json(Box::pin(topic_schemas::latest(&session, name)).await?)),
-        ("GET", ["lag"]) => respond(&session, groups::slowest(&session)).await,
+        ("GET", ["lag"]) => respond(&session, groups::max_lag_by_topic(&session)).await,
         ("GET", ["groups"]) => respond(&session, groups::list(&session, &query)).await,
         ("GET", ["groups", id]) => respond(&session, groups::describe(&session, id, &query)).await,
         ("DELETE", ["groups", id]) => Ok(ok_json(groups::delete(&session, id).await?)),
@@ -221,7 +221,7 @@ async fn route_admin(
         ("PUT", ["quotas"]) => quotas::set(session, &request.body).await,
         ("GET", ["connectors"]) => connectors::list(session).await,
         ("POST", ["connectors", cluster, name, action @ ..]) => {
-            connectors::change(session, cluster, name, action).await
+            connectors::apply_action(session, cluster, name, action).await
         }
         ("GET", ["snippets"]) => snippets::list(session, request.header("Host"), query),
         _ => Err(wrong_method()),

@@ -142,8 +142,8 @@ mod tests {
                 && query.allow_only(&["contains", "limit"]).is_err()
         );
         assert!(query.reject_empty().is_err() && Query::parse("limit=5").ok().unwrap().reject_empty().is_ok());
-        for wrong in ["%", "%4", "%zz", "%+4", "%ff", "topics//messages", "/messages", ""] {
-            assert!(segments(wrong).is_err(), "{wrong}");
+        for invalid in ["%", "%4", "%zz", "%+4", "%ff", "topics//messages", "/messages", ""] {
+            assert!(segments(invalid).is_err(), "{invalid}");
         }
     }
 

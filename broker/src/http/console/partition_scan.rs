@@ -151,7 +151,7 @@ impl PartitionScanner<'_> {
             let mut line = SpillBuffer::new(self.memory);
             let written = match control {
                 Some(_) if !criteria.matches_all() => continue,
-                Some(control) => line.write_all(&criteria.marker(partition, &record, control)),
+                Some(control) => line.write_all(&criteria.marker_line(partition, &record, control)),
                 None => {
                     let decoded = DecodedRecord::new(partition, &record, transaction, &self.decoder);
                     if criteria.filter.is_some()

@@ -23,7 +23,7 @@ const ERROR_MAX_BYTES: usize = 400;
 pub(super) enum PayloadView {
     /// Decoded with the schema if there is one, or else as text, or else as hex.
     Readable,
-    JsonText,
+    Text,
     Hex,
 }
 
@@ -38,19 +38,19 @@ pub(super) struct PayloadDecoder<'a> {
 /// The schemas that a user may read.
 pub(super) struct ReadableSchemas<'a> {
     schemas: SchemaLookup,
-    access: &'a AccessControl,
+    authorizer: &'a AccessControl,
     caller: Caller<'a>,
     decisions: RefCell<HashMap<SchemaId, bool>>,
 }
 
 impl<'a> ReadableSchemas<'a> {
-    pub(super) fn new(schemas: SchemaLookup, access: &'a AccessControl, caller: Caller<'a>) -> ReadableSchemas<'a> {
-        ReadableSchemas { schemas, access, caller, decisions: RefCell::default() }
+    pub(super) fn new(schemas: SchemaLookup, authorizer: &'a AccessControl, caller: Caller<'a>) -> ReadableSchemas<'a> {
+        ReadableSchemas { schemas, authorizer, caller, decisions: RefCell::default() }
     }
 
     fn get(&self, id: SchemaId) -> Option<std::sync::Arc<schemas::Schema>> {
         let schema = self.schemas.get(id)?;
-        let may_read = || self.schemas.may_read(id, self.access, self.caller);
+        let may_read = || self.schemas.may_read(id, self.authorizer, self.caller);
         self.decisions.borrow_mut().entry(id).or_insert_with(may_read).then_some(schema)
     }
 }
@@ -79,15 +79,18 @@ impl<'d> PayloadDecoder<'d> {
     }
 
     /// Decodes a record's key and value. `None` means null.
-    pub(super) fn read<'a>(&self, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
+    pub(super) fn decode_record<'a>(&self, record: &Record<'a>) -> (Option<Payload<'a>>, Option<Payload<'a>>) {
         if let Some(coordinator) = self.coordinator {
             return decode_coordinator_record(coordinator, record);
         }
         let header = |name: &str| {
             record.headers.iter().find(|header| header.key == name.as_bytes()).and_then(|header| header.value)
         };
-        let read = |bytes, name| self.decode_with_schema(bytes, header(name));
-        (record.key.map(|key| read(key, KEY_HEADER)), record.value.map(|value| read(value, VALUE_HEADER)))
+        let decode_record = |bytes, name| self.decode_with_schema(bytes, header(name));
+        (
+            record.key.map(|key| decode_record(key, KEY_HEADER)),
+            record.value.map(|value| decode_record(value, VALUE_HEADER)),
+        )
     }
 
     /// Decodes with the schema named by `header` or the wire format prefix. If decoding fails, the raw bytes are
@@ -129,7 +132,7 @@ impl<'d> PayloadDecoder<'d> {
         }
         let failed = |error| format!("cannot decode with schema {id}: {error}");
         let json = framed.decode_logical(&schema, &Budget::for_input(size_bytes), LogicalScope::All).map_err(failed)?;
-        let (message_indexes, _) = framed.message(&schema).map_err(failed)?;
+        let (message_indexes, _) = framed.split_message_indexes(&schema).map_err(failed)?;
         Ok(Decoded { kind: schema.kind().name(), json, message_indexes })
     }
 }
@@ -174,7 +177,7 @@ impl<'a> Payload<'a> {
 
     /// Returns the JSON representation, truncated to `max_bytes`.
     pub(super) fn to_json(&self, view: PayloadView, max_bytes: usize) -> PayloadJson<'_> {
-        let text = if view == PayloadView::JsonText { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
+        let text = if view == PayloadView::Text { std::str::from_utf8(self.bytes).ok() } else { text(self.bytes) };
         let prefix = |text: &str| text.floor_char_boundary(max_bytes);
         let mut schema = None;
         let (format, whole, length) = match (view, &self.decoded, text) {
@@ -182,8 +185,8 @@ impl<'a> Payload<'a> {
                 schema = Some(*kind);
                 ("json", json.as_bytes(), prefix(json))
             }
-            (PayloadView::Readable | PayloadView::JsonText, _, Some(text)) => ("text", self.bytes, prefix(text)),
-            (PayloadView::JsonText, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
+            (PayloadView::Readable | PayloadView::Text, _, Some(text)) => ("text", self.bytes, prefix(text)),
+            (PayloadView::Text, _, None) => ("text", self.bytes, self.bytes.len().min(max_bytes)),
             // Each byte takes two hex digits.
             (PayloadView::Readable | PayloadView::Hex, ..) => (HEX, self.bytes, self.bytes.len().min(max_bytes / 2)),
         };
@@ -292,7 +295,7 @@ mod tests {
         assert_eq!(json_value(b"abcd", PayloadView::Hex), json!({ "bytes": 4, "cut": true, "hex": "6162" }));
         assert_eq!(json_value(&[0xff, 1, 2], PayloadView::Readable), json!({ "bytes": 3, "cut": true, "hex": "ff01" }));
         assert_eq!(
-            json_value(&[0xff, b'a'], PayloadView::JsonText),
+            json_value(&[0xff, b'a'], PayloadView::Text),
             json!({ "bytes": 2, "cut": false, "text": "\u{fffd}a" })
         );
         let decoded = Some(Decoded { kind: "AVRO", json: "{\"a\":1}".to_owned(), message_indexes: Vec::new() });
@@ -313,7 +316,7 @@ mod tests {
         let batch = Batch::parse(&bytes).unwrap();
         let records = batch.records(1000).unwrap();
         let decoder = PayloadDecoder::new("__consumer_offsets", None, 1000);
-        let key = |record: Record<'_>| decoder.read(&record).0.unwrap().json_value(PayloadView::Readable, 100);
+        let key = |record: Record<'_>| decoder.decode_record(&record).0.unwrap().json_value(PayloadView::Readable, 100);
         let keys: Vec<Value> = records.iter().map(|record| key(record.unwrap())).collect();
         let expected = r#"{"group":"g","topic":"t","partition":3}"#;
         assert_eq!(keys[0], json!({ "bytes": 12, "cut": false, "json": expected, "schema": "OffsetCommit" }));

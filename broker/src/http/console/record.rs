@@ -77,7 +77,7 @@ impl<'a> DecodedRecord<'a> {
         transaction: TransactionStatus,
         decoder: &PayloadDecoder<'_>,
     ) -> DecodedRecord<'a> {
-        let (key, value) = decoder.read(record);
+        let (key, value) = decoder.decode_record(record);
         DecodedRecord { partition, record, transaction, key, value }
     }
 
@@ -178,23 +178,25 @@ impl SearchCriteria {
     }
 
     /// Formats a transaction marker, which consumers never see.
-    pub(super) fn marker(&self, partition: i32, record: &Record<'_>, control: ControlType) -> Bytes {
-        let marker = match control {
+    pub(super) fn marker_line(&self, partition: i32, record: &Record<'_>, control: ControlType) -> Bytes {
+        let marker_line = match control {
             ControlType::Commit => "commit",
             ControlType::Abort => "abort",
             _ => "other",
         };
         let (offset, timestamp_ms) = (record.offset, record.timestamp);
-        self.json(json!({ "partition": partition, "offset": offset, "timestamp_ms": timestamp_ms, "marker": marker }))
+        self.json_line(
+            json!({ "partition": partition, "offset": offset, "timestamp_ms": timestamp_ms, "marker": marker_line }),
+        )
     }
 
-    fn json(&self, message: Value) -> Bytes {
-        if self.format == OutputFormat::Page { line(&json!({ "message": message })) } else { line(&message) }
+    fn json_line(&self, message: Value) -> Bytes {
+        if self.format == OutputFormat::Page { json_line(&json!({ "message": message })) } else { json_line(&message) }
     }
 }
 
 /// Formats a value as one line of JSON.
-pub(super) fn line(value: &Value) -> Bytes {
+pub(super) fn json_line(value: &Value) -> Bytes {
     format!("{value}\n").into()
 }
 

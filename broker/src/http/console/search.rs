@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::ApiError;
-use super::record::{OutputFormat, SearchCriteria, line};
+use super::record::{OutputFormat, SearchCriteria, json_line};
 use super::session::{ConsoleSession, LATEST, unavailable};
 use crate::health::Phase;
 use crate::memory::{Memory, SpillBuffer};
@@ -88,11 +88,13 @@ impl Round {
 
     /// Returns whether a match with this sort key would be kept. If not, marks the round as truncated.
     pub(super) fn would_keep(&mut self, sort_key: SortKey) -> bool {
-        let worst = match self.direction {
-            Direction::Backward => self.matches.first_key_value().map(|(worst, _)| sort_key > *worst),
-            _ => self.matches.last_key_value().map(|(worst, _)| sort_key < *worst),
+        let is_better_than_worst = match self.direction {
+            Direction::Backward => {
+                self.matches.first_key_value().map(|(is_better_than_worst, _)| sort_key > *is_better_than_worst)
+            }
+            _ => self.matches.last_key_value().map(|(is_better_than_worst, _)| sort_key < *is_better_than_worst),
         };
-        let is_kept = self.matches.len() < self.max || worst == Some(true);
+        let is_kept = self.matches.len() < self.max || is_better_than_worst == Some(true);
         self.is_truncated |= !is_kept;
         is_kept
     }
@@ -166,8 +168,8 @@ impl Progress<'_> {
         let mut matches = std::mem::take(&mut round.matches).into_values();
         self.remaining -= matches.len();
         (round.bytes, round.max) = (0, self.remaining);
-        let is_back = round.direction == Direction::Backward;
-        while let Some(line) = if is_back { matches.next_back() } else { matches.next() } {
+        let is_backward = round.direction == Direction::Backward;
+        while let Some(line) = if is_backward { matches.next_back() } else { matches.next() } {
             self.send(line).await?;
         }
         Ok(())
@@ -184,7 +186,7 @@ impl Progress<'_> {
     async fn report(&mut self, offsets_left: i64) -> Result<(), ApiError> {
         self.reported_at = Instant::now();
         let status = self.with_unavailable(json!({ "scanned": self.scanned, "ahead": offsets_left }));
-        if self.is_page { self.send(line(&status)).await } else { Ok(()) }
+        if self.is_page { self.send(json_line(&status)).await } else { Ok(()) }
     }
 }
 
@@ -210,7 +212,7 @@ impl Search {
         }
         loop {
             let remaining = progress.remaining;
-            let is_truncated = self.round(&mut spans, width, is_single_partition, &mut progress).await?;
+            let is_truncated = self.run_round(&mut spans, width, is_single_partition, &mut progress).await?;
             // Widen the window when matches are rare, or when compaction has left long gaps.
             let is_rare = remaining - progress.remaining <= progress.remaining / 4;
             width = if is_rare { width.saturating_mul(4).min(MAX_WINDOW) } else { width };
@@ -267,8 +269,8 @@ impl Search {
         Ok(())
     }
 
-    /// Scans up to `width` offsets of each partition. Returns whether the limit cut off any matches.
-    async fn round(
+    /// Scans up to `width` offsets of each partition. Returns whether the limit excluded any matches.
+    async fn run_round(
         &self,
         spans: &mut BTreeMap<i32, Range<i64>>,
         width: i64,

@@ -123,7 +123,7 @@ impl ConsoleSession {
             return Err(ApiError::from_code(ErrorCode::LEADER_NOT_AVAILABLE, None));
         }
         let encoded = dispatch::encode_internal_request(request);
-        // Boxed, or every route's future would contain them, and polling the routes would take much of each thread's stack.
+        // Boxed, or these futures would be part of every route's future and use up much of each thread's stack.
         let response = if broker_id == self.broker.node_id() {
             Box::pin(dispatch::handle_internal_request(&self.broker, &self.connection, encoded)).await
         } else {

@@ -72,8 +72,8 @@ pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) 
 
 /// Returns the addresses of this broker and a few others on `listener`.
 fn bootstrap_servers(session: &ConsoleSession, listener: &Listener, request_host: &str) -> Vec<String> {
-    let (image, own) = (session.image(), session.broker().node_id());
-    let others = image.brokers().filter(|broker| broker.broker_id != own && !broker.fenced);
+    let (image, own_id) = (session.image(), session.broker().node_id());
+    let others = image.brokers().filter(|broker| broker.broker_id != own_id && !broker.fenced);
     let others = others.filter_map(|broker| broker.listener(&listener.name));
     let others = others.map(|listener| address(&listener.host, listener.port));
     [own_address(session, listener, request_host)].into_iter().chain(others).take(MAX_BOOTSTRAP_SERVERS).collect()

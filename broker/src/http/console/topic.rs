@@ -23,7 +23,7 @@ const HIGH_WATERMARK: i64 = -1;
 pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
     let (image, topic) = (session.image(), session.topic(name)?);
     let (first, next) = (session.offsets(&topic, EARLIEST).await?, session.offsets(&topic, LATEST).await?);
-    let sizes = sizes(session, Some(&topic)).await.remove(name).unwrap_or_default();
+    let partition_sizes = sizes(session, Some(&topic)).await.remove(name).unwrap_or_default();
     let partition = |(index, state): (i32, &state::cluster::PartitionState)| {
         json!({
             "partition": index,
@@ -33,7 +33,7 @@ pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Val
             "isr": state.isr,
             "first_offset": first.get(&index),
             "next_offset": next.get(&index),
-            "bytes": sizes.get(&index),
+            "bytes": partition_sizes.get(&index),
         })
     };
     let partitions: Vec<Value> = (0..).zip(&topic.partitions).map(partition).collect();

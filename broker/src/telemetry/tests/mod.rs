@@ -14,8 +14,8 @@ use payload::{SumKind, delta, gauge, gauge_with_empty_and_integer_points, gauge_
 const ID: Uuid = Uuid([7; 16]);
 const BUDGET_BYTES: usize = 1 << 20;
 /// The maximum uncompressed size of a push.
-const PUSH_BYTES: usize = 64 << 10;
-const MAX_BYTES: usize = 1000;
+const UNCOMPRESSED_BYTES_MAX: usize = 64 << 10;
+const COMPRESSED_BYTES_MAX: usize = 1000;
 
 fn client<'a>() -> Client<'a> {
     Client { client_id: "c", software: None, peer: "192.0.2.1:4711".parse().unwrap() }
@@ -52,8 +52,8 @@ fn subscribe_and_push(
 ) -> Result<(), ErrorCode> {
     let granted = telemetry.get_subscription(&client(), id, now_ms)?;
     let push = push(id, granted.subscription_id, codec, metrics);
-    let admitted = telemetry.admit(&client(), push, PUSH_BYTES, now_ms)?;
-    telemetry.store(&admitted, "c", PUSH_BYTES, now_ms)
+    let admitted = telemetry.admit(&client(), push, UNCOMPRESSED_BYTES_MAX, now_ms)?;
+    telemetry.store(&admitted, "c", UNCOMPRESSED_BYTES_MAX, now_ms)
 }
 
 /// Returns every sample in its exported form.
@@ -118,7 +118,7 @@ fn pushed_metrics_are_exported_under_prometheus_names() {
         (sample("gauge ottla_client_whole", ID, rack), -4.0),
     ]);
     assert_eq!(exported(&telemetry), expected);
-    assert_eq!(telemetry.usage().dropped, Dropped { kind: 1, ..Dropped::default() });
+    assert_eq!(telemetry.usage().dropped, Dropped { unsupported_kind: 1, ..Dropped::default() });
 }
 
 #[test]
@@ -130,9 +130,12 @@ fn series_expire_when_client_is_idle_or_terminated() {
     let granted = telemetry.get_subscription(&client(), terminated, 0).unwrap();
     let terminating_push =
         PushTelemetryRequest { terminating: true, ..push(terminated, granted.subscription_id, Codec::None, &metrics) };
-    let admitted = telemetry.admit(&client(), terminating_push.clone(), MAX_BYTES, 0).unwrap();
-    assert_eq!(telemetry.store(&admitted, "c", PUSH_BYTES, 0), Ok(()));
-    assert_eq!(telemetry.admit(&client(), terminating_push, MAX_BYTES, 5000), Err(ErrorCode::INVALID_REQUEST));
+    let admitted = telemetry.admit(&client(), terminating_push.clone(), COMPRESSED_BYTES_MAX, 0).unwrap();
+    assert_eq!(telemetry.store(&admitted, "c", UNCOMPRESSED_BYTES_MAX, 0), Ok(()));
+    assert_eq!(
+        telemetry.admit(&client(), terminating_push, COMPRESSED_BYTES_MAX, 5000),
+        Err(ErrorCode::INVALID_REQUEST)
+    );
     telemetry.expire(59_999);
     assert_eq!(telemetry.usage().clients, 2);
     telemetry.expire(60_000);
@@ -146,10 +149,10 @@ fn series_expire_when_client_is_idle_or_terminated() {
 fn push_errors_match_kafka_codes_and_order() {
     let (telemetry, mut image) = subscribed(BUDGET_BYTES);
     let admit = |push: &PushTelemetryRequest, now_ms| {
-        telemetry.admit(&client(), push.clone(), MAX_BYTES, now_ms).map(|_| ()).unwrap_err()
+        telemetry.admit(&client(), push.clone(), COMPRESSED_BYTES_MAX, now_ms).map(|_| ()).unwrap_err()
     };
-    let wrong = |now_ms| {
-        let metrics = Bytes::from(vec![0; MAX_BYTES + 1]);
+    let invalid_push = |now_ms| {
+        let metrics = Bytes::from(vec![0; COMPRESSED_BYTES_MAX + 1]);
         let mut push = PushTelemetryRequest { compression_type: 5, metrics, ..Default::default() };
         assert_eq!(admit(&push, now_ms), ErrorCode::INVALID_REQUEST);
         push.client_instance_id.0[15] = RESERVED_IDS - 1;
@@ -157,7 +160,7 @@ fn push_errors_match_kafka_codes_and_order() {
         push.client_instance_id = ID;
         push
     };
-    let mut push = wrong(0);
+    let mut push = invalid_push(0);
     let granted = telemetry.get_subscription(&client(), ID, 0).unwrap();
     assert_eq!(granted.metrics, BTreeSet::from(["*".to_owned()]));
     assert_eq!(granted.push_interval_ms, 1000);
@@ -196,7 +199,7 @@ fn push_errors_match_kafka_codes_and_order() {
 #[test]
 fn oversized_or_malformed_payload_stores_nothing() {
     let (telemetry, _) = subscribed(BUDGET_BYTES);
-    let zeros = vec![0; PUSH_BYTES + 1];
+    let zeros = vec![0; UNCOMPRESSED_BYTES_MAX + 1];
     for (number, codec) in (0..).zip(ACCEPTED_CODECS) {
         let id = Uuid([number + 10; 16]);
         assert_eq!(
@@ -210,7 +213,11 @@ fn oversized_or_malformed_payload_stores_nothing() {
             payload: Bytes::from_static(b"no such thing"),
             expires_ms: 1,
         };
-        assert_eq!(telemetry.store(&admitted, "c", PUSH_BYTES, 0), Err(ErrorCode::INVALID_RECORD), "{codec:?}");
+        assert_eq!(
+            telemetry.store(&admitted, "c", UNCOMPRESSED_BYTES_MAX, 0),
+            Err(ErrorCode::INVALID_RECORD),
+            "{codec:?}"
+        );
     }
     let good = payload(&[], &[gauge("g", 1.0, &[])]);
     let half = [&good[..], &good[..good.len() - 1]].concat();
@@ -220,7 +227,7 @@ fn oversized_or_malformed_payload_stores_nothing() {
 }
 
 /// A payload with `count` distinct metrics.
-fn many(count: usize, start: usize) -> Vec<u8> {
+fn payload_with_gauges(count: usize, start: usize) -> Vec<u8> {
     let metrics: Vec<_> = (start..start + count).map(|number| gauge(&format!("m{number}"), 1.0, &[])).collect();
     payload(&[], &metrics)
 }
@@ -230,7 +237,7 @@ fn series_stay_within_memory_budget() {
     let (telemetry, _) = subscribed(100_000);
     let id = |number: u8| Uuid([number + 1; 16]);
     for number in 0..30 {
-        let metrics = many(100, 0);
+        let metrics = payload_with_gauges(100, 0);
         assert_eq!(subscribe_and_push(&telemetry, id(number), Codec::Gzip, &metrics, u64::from(number)), Ok(()));
         assert!(telemetry.usage().series_bytes <= 100_000, "{:?}", telemetry.usage());
     }
@@ -245,7 +252,7 @@ fn series_stay_within_memory_budget() {
     // A greedy client gets only its share of the budget.
     let greedy = Uuid([99; 16]);
     for round in 0..4 {
-        let metrics = many(1000, round * 1000);
+        let metrics = payload_with_gauges(1000, round * 1000);
         assert_eq!(
             subscribe_and_push(&telemetry, greedy, Codec::Zstd, &metrics, 100_000 + round as u64 * 1000),
             Ok(())
@@ -254,21 +261,27 @@ fn series_stay_within_memory_budget() {
     }
     let greedy = telemetry.usage();
     assert_eq!((greedy.clients, greedy.dropped.evicted), (1, 3000));
-    assert_eq!(greedy.series as u64 + greedy.dropped.limit, 4000);
+    assert_eq!(greedy.series as u64 + greedy.dropped.over_limit, 4000);
 
     let (telemetry, _) = subscribed(0);
-    assert_eq!(subscribe_and_push(&telemetry, ID, Codec::Zstd, &many(10, 0), 0), Ok(()));
-    assert_eq!((telemetry.usage().series_bytes, telemetry.usage().dropped.limit), (0, 10));
+    assert_eq!(subscribe_and_push(&telemetry, ID, Codec::Zstd, &payload_with_gauges(10, 0), 0), Ok(()));
+    assert_eq!((telemetry.usage().series_bytes, telemetry.usage().dropped.over_limit), (0, 10));
 
     let (telemetry, _) = subscribed(64 << 20);
     for round in 0..4 {
         assert_eq!(
-            subscribe_and_push(&telemetry, ID, Codec::Zstd, &many(1000, round * 1000), round as u64 * 1000),
+            subscribe_and_push(
+                &telemetry,
+                ID,
+                Codec::Zstd,
+                &payload_with_gauges(1000, round * 1000),
+                round as u64 * 1000
+            ),
             Ok(())
         );
     }
     assert_eq!(
-        (telemetry.usage().series, telemetry.usage().dropped.limit),
+        (telemetry.usage().series, telemetry.usage().dropped.over_limit),
         (2000, 2000),
         "the per-client series limit"
     );
@@ -278,8 +291,8 @@ fn series_stay_within_memory_budget() {
 fn names_and_labels_are_bounded_and_a_name_has_one_kind() {
     let (telemetry, _) = subscribed(BUDGET_BYTES);
     let (long, longer) = ("l".repeat(64), "x".repeat(300));
-    let many: Vec<_> = (0..30).map(|number| (format!("n{number:02}"), "v")).collect();
-    let many: Vec<_> = many.iter().map(|(name, value)| (name.as_str(), *value)).collect();
+    let many_labels: Vec<_> = (0..30).map(|number| (format!("n{number:02}"), "v")).collect();
+    let many_labels: Vec<_> = many_labels.iter().map(|(name, value)| (name.as_str(), *value)).collect();
     let metrics = [
         gauge("a.total", 1.0, &[(&long, &longer), (&longer, "v")]),
         delta("a", 1.0, &[]),
@@ -287,7 +300,7 @@ fn names_and_labels_are_bounded_and_a_name_has_one_kind() {
         gauge("b.total", 1.0, &[]),
         gauge(&longer, 1.0, &[]),
         gauge("", 1.0, &[]),
-        gauge("c", 1.0, &many),
+        gauge("c", 1.0, &many_labels),
         gauge("é\n{", 1.0, &[("1a", "ä".repeat(200).as_str()), ("none", "")]),
     ];
     assert_eq!(subscribe_and_push(&telemetry, ID, Codec::Lz4, &payload(&[], &metrics), 0), Ok(()));
@@ -299,7 +312,7 @@ fn names_and_labels_are_bounded_and_a_name_has_one_kind() {
         sample("gauge ottla_client_c", ID, &sixteen.join(",")),
     ];
     assert_eq!(exported(&telemetry).into_keys().collect::<Vec<_>>(), expected);
-    assert_eq!(telemetry.usage().dropped, Dropped { name: 4, ..Dropped::default() });
+    assert_eq!(telemetry.usage().dropped, Dropped { invalid_name: 4, ..Dropped::default() });
     let hundred: Vec<_> = vec![("k", "v"); 100];
     let too_many = payload(&[], &[gauge("g", 1.0, &hundred)]);
     assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &too_many, 1000), Err(ErrorCode::INVALID_RECORD));
@@ -352,7 +365,7 @@ fn non_finite_delta_is_dropped() {
     let nothing = payload(&[], &[delta("d", f64::NAN, &[]), delta("e", -5.0, &[])]);
     assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &nothing, 0), Ok(()));
     assert_eq!(exported(&telemetry), BTreeMap::from([(sample("counter ottla_client_e_total", ID, ""), 0.0)]));
-    assert_eq!(telemetry.usage().dropped, Dropped { kind: 1, ..Dropped::default() });
+    assert_eq!(telemetry.usage().dropped, Dropped { unsupported_kind: 1, ..Dropped::default() });
 }
 
 /// Every payload is either decoded or rejected, and the exported text stays valid for Prometheus.

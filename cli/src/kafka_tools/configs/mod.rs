@@ -10,7 +10,7 @@ use client::Cluster;
 use security::escape;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::admin::{groups, nodes, topics};
 use crate::failure::{Failure, Outcome};
@@ -19,7 +19,7 @@ use crate::properties::Properties;
 
 /// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
 /// entity, and its config resource type.
-const ENTITIES: [(&str, &str, &str, Option<ResourceType>); 8] = [
+const ENTITY_TYPES: [(&str, &str, &str, Option<ResourceType>); 8] = [
     ("topics", "topic", "", Some(ResourceType::Topic)),
     ("clients", "client", "client-defaults", None),
     ("users", "user", "user-defaults", None),
@@ -63,22 +63,22 @@ struct SelectedEntity<'a> {
     /// The `--entity-type` name.
     entity_type: &'static str,
     /// `None` for quota entities.
-    kind: Option<ResourceType>,
+    resource_type: Option<ResourceType>,
     /// Empty for the default entity; `None` for all entities of the type.
     name: Option<&'a str>,
 }
 
 /// The config resource to describe or alter.
-struct Entity<'a> {
+struct ConfigEntity<'a> {
     /// The `--entity-type` name.
     entity_type: &'static str,
-    kind: ResourceType,
+    resource_type: ResourceType,
     /// Empty for the cluster-wide broker defaults; `None` for all entities of the type.
     name: Option<&'a str>,
 }
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let action = one_action(parsed, &["alter", "describe"], "--describe, --alter")?;
+    let action = require_one_action(parsed, &["alter", "describe"], "--describe, --alter")?;
     if parsed.has("bootstrap-controller") {
         return Err(Failure::Input(match parsed.has("bootstrap-server") {
             true => "Only one of --bootstrap-server or --bootstrap-controller can be specified".into(),
@@ -87,28 +87,28 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     }
     let selected_entities = selected_entities(parsed)?;
     if quotas::has_quota_entity(&selected_entities) {
-        return explain(run_for_quotas(parsed, &selected_entities, action == "alter").await);
+        return print_args_on_broker_error(run_for_quotas(parsed, &selected_entities, action == "alter").await);
     }
     let entity = entity(&selected_entities)?;
     if action == "describe" {
         parsed.excludes("describe", &["add-config", "add-config-file", "delete-config"])?;
-        if entity.name == Some("") && entity.kind != ResourceType::Broker {
+        if entity.name == Some("") && entity.resource_type != ResourceType::Broker {
             let entity_type = entity.entity_type;
             return Err(Failure::Input(format!(
                 "--entity-default must not be specified with --describe of {entity_type}"
             )));
         }
-        if entity.kind == ResourceType::BrokerLogger && entity.name.is_none() {
+        if entity.resource_type == ResourceType::BrokerLogger && entity.name.is_none() {
             return Err(Failure::Input(format!(
                 "An entity name must be specified with --describe of {}",
                 entity.entity_type
             )));
         }
         let cluster = connect(parsed).await?;
-        return explain(describe(&cluster, &entity, parsed.has("all")).await);
+        return print_args_on_broker_error(describe(&cluster, &entity, parsed.has("all")).await);
     }
-    let Some(name) = entity.name.filter(|name| !name.is_empty() || entity.kind == ResourceType::Broker) else {
-        return Err(Failure::Input(match entity.kind {
+    let Some(name) = entity.name.filter(|name| !name.is_empty() || entity.resource_type == ResourceType::Broker) else {
+        return Err(Failure::Input(match entity.resource_type {
             ResourceType::Broker => {
                 "An entity-name or default entity must be specified with --alter of users, clients, brokers or ips"
                     .into()
@@ -118,11 +118,11 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     };
     let changes = changes(parsed)?;
     let cluster = connect(parsed).await?;
-    explain(alter(&cluster, &entity, name, changes).await)
+    print_args_on_broker_error(alter(&cluster, &entity, name, changes).await)
 }
 
 async fn run_for_quotas(parsed: &ParsedArgs, selected_entities: &[SelectedEntity<'_>], is_alter: bool) -> Outcome {
-    quotas::check(selected_entities, is_alter)?;
+    quotas::validate_entities(selected_entities, is_alter)?;
     if is_alter {
         let changes = changes(parsed)?;
         return quotas::alter(&connect(parsed).await?, selected_entities, changes).await;
@@ -132,7 +132,7 @@ async fn run_for_quotas(parsed: &ParsedArgs, selected_entities: &[SelectedEntity
 }
 
 /// Like Kafka's tool, prints the command's arguments when the broker returns an error.
-fn explain(outcome: Outcome) -> Outcome {
+fn print_args_on_broker_error(outcome: Outcome) -> Outcome {
     outcome.map_err(|failure| match failure {
         Failure::Client(error) if error.code().is_some() => {
             eprintln!("Error while executing config command with args '{}'", arguments());
@@ -156,11 +156,11 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
     let entity_types: Vec<&str> = parsed.values("entity-type").collect();
     let (mut selected_entities, mut default_entities): (Vec<SelectedEntity<'_>>, Vec<SelectedEntity<'_>>) =
         (Vec::new(), Vec::new());
-    for (entity_type, flag, defaults, kind) in ENTITIES {
+    for (entity_type, flag, default_flag, resource_type) in ENTITY_TYPES {
         if parsed.has(flag) {
-            selected_entities.push(SelectedEntity { entity_type, kind, name: parsed.value(flag)? });
-        } else if !defaults.is_empty() && parsed.has(defaults) {
-            default_entities.push(SelectedEntity { entity_type, kind, name: Some("") });
+            selected_entities.push(SelectedEntity { entity_type, resource_type, name: parsed.value(flag)? });
+        } else if !default_flag.is_empty() && parsed.has(default_flag) {
+            default_entities.push(SelectedEntity { entity_type, resource_type, name: Some("") });
         }
     }
     selected_entities.append(&mut default_entities);
@@ -169,14 +169,15 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
     {
         return Err(Failure::Input(format!("Duplicate entity type(s) specified: {entity_type}")));
     }
-    let is_long = !entity_types.is_empty() || parsed.has("entity-name") || parsed.has("entity-default");
-    if is_long && !selected_entities.is_empty() {
+    let uses_entity_flags = !entity_types.is_empty() || parsed.has("entity-name") || parsed.has("entity-default");
+    if uses_entity_flags && !selected_entities.is_empty() {
         return Err(input("--entity-{type,name,default} should not be used in conjunction with specific entity flags"));
     }
     let names: Vec<_> = parsed.values_in_order(&["entity-name", "entity-default"]).collect();
     for (index, entity_type) in entity_types.iter().enumerate() {
-        let Some((entity_type, _, _, kind)) = ENTITIES.into_iter().find(|entity| entity.0 == *entity_type) else {
-            let known = ENTITIES.map(|entity| entity.0).join(", ");
+        let Some((entity_type, _, _, resource_type)) = ENTITY_TYPES.into_iter().find(|entity| entity.0 == *entity_type)
+        else {
+            let known = ENTITY_TYPES.map(|entity| entity.0).join(", ");
             return Err(Failure::Input(format!(
                 "Invalid entity type {entity_type}, the entity type must be one of {known} with a --bootstrap-server or \
                  --bootstrap-controller argument"
@@ -188,7 +189,7 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
             // Names are paired with types by position.
             _ => names.get(index).map(|name| name.unwrap_or_default()),
         };
-        selected_entities.push(SelectedEntity { entity_type, kind, name });
+        selected_entities.push(SelectedEntity { entity_type, resource_type, name });
     }
     if selected_entities.is_empty() {
         return Err(input("At least one entity type must be specified"));
@@ -202,17 +203,17 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
     Ok(selected_entities)
 }
 
-fn entity<'a>(selected_entities: &[SelectedEntity<'a>]) -> Result<Entity<'a>, Failure> {
-    let [SelectedEntity { entity_type, kind: Some(kind), name }] = selected_entities[..] else {
+fn entity<'a>(selected_entities: &[SelectedEntity<'a>]) -> Result<ConfigEntity<'a>, Failure> {
+    let [SelectedEntity { entity_type, resource_type: Some(resource_type), name }] = selected_entities[..] else {
         return Err(Failure::Input("Only 'users' and 'clients' entity types may be specified together".into()));
     };
-    let is_broker = matches!(kind, ResourceType::Broker | ResourceType::BrokerLogger);
+    let is_broker = matches!(resource_type, ResourceType::Broker | ResourceType::BrokerLogger);
     if let Some(name) = name.filter(|name| is_broker && !name.is_empty() && name.parse::<i32>().is_err()) {
         return Err(Failure::Input(format!(
             "The entity name for {entity_type} must be a valid integer broker id, but it is: {name}"
         )));
     }
-    Ok(Entity { entity_type, kind, name })
+    Ok(ConfigEntity { entity_type, resource_type, name })
 }
 
 fn changes(parsed: &ParsedArgs) -> Result<Vec<Change>, Failure> {
@@ -263,8 +264,8 @@ fn parse_config_list(list: &str) -> Result<Vec<Change>, Failure> {
     parts.iter().filter(|part| !part.trim().is_empty()).map(setting).collect()
 }
 
-async fn alter(cluster: &Cluster, entity: &Entity<'_>, name: &str, changes: Vec<Change>) -> Outcome {
-    configs::alter(cluster, entity.kind, name, changes, false).await?;
+async fn alter(cluster: &Cluster, entity: &ConfigEntity<'_>, name: &str, changes: Vec<Change>) -> Outcome {
+    configs::alter(cluster, entity.resource_type, name, changes, false).await?;
     match name {
         "" => print_text(&format!("Completed updating default config for {} in the cluster.\n", entity.entity_type)),
         name => print_text(&format!("Completed updating config for {} {name}.\n", singular(entity.entity_type))),
@@ -276,8 +277,8 @@ fn singular(entity_type: &str) -> &str {
 }
 
 /// Returns the config source code of values that are set directly on this entity.
-fn own_source(kind: ResourceType, name: &str) -> i8 {
-    match kind {
+fn direct_config_source(resource_type: ResourceType, name: &str) -> i8 {
+    match resource_type {
         ResourceType::Topic => 1,
         ResourceType::Broker if name.is_empty() => 3,
         ResourceType::Broker => 2,
@@ -287,8 +288,8 @@ fn own_source(kind: ResourceType, name: &str) -> i8 {
     }
 }
 
-async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome {
-    let names: Vec<String> = match (entity.name, entity.kind) {
+async fn describe(cluster: &Cluster, entity: &ConfigEntity<'_>, all: bool) -> Outcome {
+    let names: Vec<String> = match (entity.name, entity.resource_type) {
         (Some(name), _) => vec![name.into()],
         (None, ResourceType::Topic) => topics::list(cluster).await?.into_iter().map(|topic| topic.name).collect(),
         (None, ResourceType::Broker | ResourceType::BrokerLogger) => {
@@ -299,10 +300,10 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
         (None, ResourceType::ClientMetrics) => configs::list(cluster, ResourceType::ClientMetrics).await?,
     };
     if let Some(name) = entity.name.filter(|_| !all)
-        && !exists(cluster, entity.kind, name).await?
+        && !exists(cluster, entity.resource_type, name).await?
     {
-        let kind = singular(entity.entity_type);
-        return print_text(&format!("The {kind} '{name}' doesn't exist and doesn't have dynamic config.\n"));
+        let type_label = singular(entity.entity_type);
+        return print_text(&format!("The {type_label} '{name}' doesn't exist and doesn't have dynamic config.\n"));
     }
     for name in names {
         print_text(&match (&*escape::line(&name), all) {
@@ -310,11 +311,11 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
             (name, true) => format!("All configs for {} {name} are:\n", singular(entity.entity_type)),
             (name, false) => format!("Dynamic configs for {} {name} are:\n", singular(entity.entity_type)),
         })?;
-        let own = own_source(entity.kind, &name);
-        let described = configs::describe(cluster, entity.kind, &name).await?;
+        let direct_source = direct_config_source(entity.resource_type, &name);
+        let described = configs::describe(cluster, entity.resource_type, &name).await?;
         let mut text = String::new();
         let or_null = |value: &Option<String>| escape::line(value.as_deref().unwrap_or("null")).into_owned();
-        for config in described.configs.iter().filter(|config| all || config.config_source == own) {
+        for config in described.configs.iter().filter(|config| all || config.config_source == direct_source) {
             let synonyms: Vec<String> = config
                 .synonyms
                 .iter()
@@ -336,15 +337,15 @@ async fn describe(cluster: &Cluster, entity: &Entity<'_>, all: bool) -> Outcome 
 }
 
 /// Returns whether the entity exists or has dynamic configs.
-async fn exists(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<bool, Failure> {
-    Ok(match kind {
+async fn exists(cluster: &Cluster, resource_type: ResourceType, name: &str) -> Result<bool, Failure> {
+    Ok(match resource_type {
         ResourceType::Topic => topics::list(cluster).await?.iter().any(|topic| topic.name == name),
         ResourceType::Broker if name.is_empty() => true,
         ResourceType::Broker | ResourceType::BrokerLogger => {
             nodes::describe(cluster).await?.brokers.iter().any(|broker| broker.broker_id.to_string() == name)
         }
         ResourceType::Group => group_ids(cluster).await?.contains(name),
-        ResourceType::ClientMetrics => configs::list(cluster, kind).await?.iter().any(|other| other == name),
+        ResourceType::ClientMetrics => configs::list(cluster, resource_type).await?.iter().any(|other| other == name),
     })
 }
 

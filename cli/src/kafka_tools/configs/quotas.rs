@@ -29,7 +29,7 @@ fn to_wire(entity_type: &str) -> Option<&'static str> {
 }
 
 /// Rejects invalid entity combinations, with Kafka's error messages.
-pub(super) fn check(entities: &[SelectedEntity<'_>], is_alter: bool) -> Result<(), Failure> {
+pub(super) fn validate_entities(entities: &[SelectedEntity<'_>], is_alter: bool) -> Result<(), Failure> {
     let input = |text: String| Err(Failure::Input(text));
     let is_pair = |one: &str, other: &str| {
         entities.len() == 2 && entities[0].entity_type == one && entities[1].entity_type == other
@@ -53,9 +53,9 @@ pub(super) fn check(entities: &[SelectedEntity<'_>], is_alter: bool) -> Result<(
 }
 
 pub(super) async fn describe(cluster: &Cluster, entities: &[SelectedEntity<'_>]) -> Outcome {
-    let wanted: Vec<_> =
+    let filter: Vec<_> =
         entities.iter().filter_map(|entity| Some((to_wire(entity.entity_type)?, entity.name))).collect();
-    for described in quotas::describe(cluster, &wanted).await? {
+    for described in quotas::describe(cluster, &filter).await? {
         let part = |(_, kind, label): (&str, &str, &str)| {
             let name = described.entity.get(kind)?;
             Some(name.as_ref().map_or_else(|| format!("the default {label}"), |name| format!("{label} '{name}'")))
@@ -79,20 +79,20 @@ pub(super) async fn alter(cluster: &Cluster, entities: &[SelectedEntity<'_>], ch
         scram_credentials::alter(cluster, user, changes).await?;
         return print_completed(entities);
     }
-    let wanted: Vec<_> = parts.iter().map(|(kind, name)| (*kind, Some(*name))).collect();
-    let old = quotas::describe(cluster, &wanted).await?.into_iter().next();
+    let filter: Vec<_> = parts.iter().map(|(kind, name)| (*kind, Some(*name))).collect();
+    let old = quotas::describe(cluster, &filter).await?.into_iter().next();
     let exists = |key: &String| old.as_ref().is_some_and(|old| old.values.contains_key(key));
     let missing: Vec<&str> =
         changes.iter().filter(|(key, value)| value.is_none() && !exists(key)).map(|(key, _)| key.as_str()).collect();
     if !missing.is_empty() {
         return Err(Failure::Input(format!("Invalid config(s): {}", missing.join(","))));
     }
-    let number = |(key, value): Change| match value.map(|text| (text.parse().ok(), text)) {
+    let parse_limit = |(key, value): Change| match value.map(|text| (text.parse().ok(), text)) {
         None => Ok((key, None)),
         Some((Some(limit), _)) => Ok((key, Some(limit))),
         Some((None, text)) => Err(Failure::Input(format!("Cannot parse quota configuration value for {key}: {text}"))),
     };
-    let changes = changes.into_iter().map(number).collect::<Result<Vec<_>, Failure>>()?;
+    let changes = changes.into_iter().map(parse_limit).collect::<Result<Vec<_>, Failure>>()?;
     quotas::alter(cluster, &parts, changes).await?;
     print_completed(entities)
 }
@@ -117,7 +117,7 @@ fn check_keys(entities: &[SelectedEntity<'_>], changes: &[Change]) -> Result<(),
     };
     let is_unknown =
         |key: &&str| !(known.contains(key) || type_name == "users" && scram_credentials::is_credential(key));
-    for (done, is_added) in [("added", true), ("deleted", false)] {
+    for (action, is_added) in [("added", true), ("deleted", false)] {
         let keys = changes.iter().filter(|(_, value)| value.is_some() == is_added).map(|(key, _)| key.as_str());
         let unknown: Vec<&str> = keys.filter(is_unknown).collect();
         if !unknown.is_empty() {
@@ -126,7 +126,7 @@ fn check_keys(entities: &[SelectedEntity<'_>], changes: &[Change]) -> Result<(),
                 _ => format!("Set({})", unknown.join(", ")),
             };
             return Err(Failure::Input(format!(
-                "Only {label} configs can be {done} for '{type_name}' using --bootstrap-server. Unexpected config names: {unknown}"
+                "Only {label} configs can be {action} for '{type_name}' using --bootstrap-server. Unexpected config names: {unknown}"
             )));
         }
     }

@@ -5,14 +5,14 @@ use security::{Mechanism, Secret};
 
 use super::SelectedEntity;
 use crate::admin::configs::Change;
-use crate::admin::scram::{self, ITERATIONS, Password};
+use crate::admin::scram::{self, ITERATIONS, NewCredential};
 use crate::failure::{Failure, Outcome};
 use crate::kafka_tools::{errors, joined};
 use crate::output::{print_line, print_text};
 
 /// Returns whether a config key names a SCRAM mechanism.
 pub(super) fn is_credential(key: &str) -> bool {
-    scram::mechanism(key).is_some()
+    scram::parse_mechanism(key).is_some()
 }
 
 /// Sets or deletes a user's SCRAM credentials.
@@ -34,7 +34,7 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: Vec<Change>) -
     }
     let (mut passwords, mut removed) = (Vec::new(), Vec::new());
     for (key, value) in changes {
-        let Some(mechanism) = scram::mechanism(&key) else { continue };
+        let Some(mechanism) = scram::parse_mechanism(&key) else { continue };
         match value {
             Some(text) => passwords.push(password(mechanism, &text)?),
             None => removed.push(mechanism),
@@ -45,7 +45,7 @@ pub(super) async fn alter(cluster: &Cluster, user: &str, changes: Vec<Change>) -
 
 /// Parses `iterations=8192,password=secret`. `iterations` is optional, and the password is everything after
 /// `password=`.
-fn password(mechanism: Mechanism, text: &str) -> Result<Password, Failure> {
+fn password(mechanism: Mechanism, text: &str) -> Result<NewCredential, Failure> {
     // The error omits the input, because it may contain the password.
     let invalid = || {
         let name = mechanism.name();
@@ -60,14 +60,14 @@ fn password(mechanism: Mechanism, text: &str) -> Result<Password, Failure> {
     }
     let iterations = match iterations.parse::<i64>().map_err(|_| invalid())? {
         -1 => ITERATIONS,
-        few if few < i64::from(ITERATIONS) => {
+        count if count < i64::from(ITERATIONS) => {
             return Err(Failure::Input(format!(
-                "Iterations {few} is less than the minimum {ITERATIONS} required for {mechanism}"
+                "Iterations {count} is less than the minimum {ITERATIONS} required for {mechanism}"
             )));
         }
-        many => u32::try_from(many).map_err(|_| invalid())?,
+        count => u32::try_from(count).map_err(|_| invalid())?,
     };
-    Ok(Password { mechanism, password: Secret::new(password), iterations })
+    Ok(NewCredential { mechanism, password: Secret::new(password), iterations })
 }
 
 /// Prints the credentials of the selected users. Does nothing unless `users` is the only entity type.

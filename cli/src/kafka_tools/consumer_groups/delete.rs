@@ -40,42 +40,42 @@ pub(super) async fn groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 pub(super) async fn offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let id = parsed.required("group")?;
     // The topic, partition and error of each row.
-    let mut lines: Vec<(String, String, Option<String>)> = Vec::new();
+    let mut rows: Vec<(String, String, Option<String>)> = Vec::new();
     let mut wanted = Vec::new();
     for text in parsed.values("topic") {
         match partition_args::parse(text)? {
             (_, Some(_)) => wanted.extend(partition_args::resolve(cluster, std::iter::once(text)).await?),
             (topic, None) => match topics::partitions(cluster, topic).await {
                 Ok(found) => wanted.extend(found),
-                Err(error) => lines.push((topic.into(), NO_PARTITION.into(), Some(exception(&error)))),
+                Err(error) => rows.push((topic.into(), NO_PARTITION.into(), Some(exception(&error)))),
             },
         }
     }
-    let mut failure = None;
+    let mut error_code = None;
     if !wanted.is_empty() {
         match groups::delete_offsets(cluster, id, &wanted).await {
             Ok(results) => {
                 for (topic_partition, result) in results {
                     let error = result.err();
-                    failure = failure.or(error.as_ref().and_then(client::ClientError::code));
+                    error_code = error_code.or(error.as_ref().and_then(client::ClientError::code));
                     let message = error.as_ref().map(exception);
-                    lines.push((topic_partition.topic.to_string(), topic_partition.partition.to_string(), message));
+                    rows.push((topic_partition.topic.to_string(), topic_partition.partition.to_string(), message));
                 }
             }
             Err(error) => {
-                failure = error.code();
-                if failure.is_none() {
+                error_code = error.code();
+                if error_code.is_none() {
                     return Err(Failure::Client(error));
                 }
                 let message = exception(&error);
                 let line = |topic_partition: client::TopicPartition| {
                     (topic_partition.topic.to_string(), topic_partition.partition.to_string(), Some(message.clone()))
                 };
-                lines.extend(wanted.into_iter().map(line));
+                rows.extend(wanted.into_iter().map(line));
             }
         }
     }
-    match failure {
+    match error_code {
         None => print_text(&format!("Request succeeded for deleting offsets from group {id}.\n"))?,
         Some(
             code @ (ErrorCode::INVALID_GROUP_ID
@@ -91,10 +91,10 @@ pub(super) async fn offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         Some(code) => print_group_error(&format!("Encountered some unknown error: {code}"))?,
     }
     // Like Kafka's tool, sort by the topic name concatenated with the partition number.
-    lines.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
-    let topic = lines.iter().map(|line| line.0.len()).max().unwrap_or(0).max(15);
+    rows.sort_by_cached_key(|(topic, partition, _)| format!("{topic}{}", partition.replace(NO_PARTITION, "-1")));
+    let topic = rows.iter().map(|line| line.0.len()).max().unwrap_or(0).max(15);
     let mut text = format!("\n{:<topic$} {:<10} {:<15}", "TOPIC", "PARTITION", "STATUS");
-    for (name, partition, message) in lines {
+    for (name, partition, message) in rows {
         let status = message.map_or_else(|| "Successful".into(), |message| format!("Error: {message}"));
         text.push_str(&format!("\n{name:<topic$} {partition:<10} {status:<15}"));
     }

@@ -16,9 +16,9 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{commas, print_text};
 
 /// The minimum column width.
-const WIDTH: usize = 15;
+const MIN_WIDTH: usize = 15;
 /// The minimum width of an assignment column.
-const PARTITIONS_WIDTH: usize = 20;
+const MIN_ASSIGNMENT_WIDTH: usize = 20;
 /// The placeholder for a missing value.
 const MISSING: &str = "-";
 
@@ -33,11 +33,11 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
             group => group?,
         };
         let text = if parsed.has("members") {
-            show_members(&group, verbose)
+            format_members(&group, verbose)
         } else if parsed.has("state") {
-            show_state(cluster, &group, verbose).await?
+            format_state(cluster, &group, verbose).await?
         } else {
-            show_offsets(cluster, &group, verbose).await?
+            format_offsets(cluster, &group, verbose).await?
         };
         described.push((group, text));
     }
@@ -66,20 +66,21 @@ struct Row<'a> {
     member: Option<&'a Member>,
 }
 
-async fn show_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
+async fn format_offsets(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
     let committed = fetch_committed(cluster, &group.id, None).await?;
     let assigned: Vec<(TopicPartition, &Member)> = members_by_partition_count(group)
         .into_iter()
         .flat_map(|member| sorted_partitions(member).map(move |topic_partition| (topic_partition, member)))
         .collect();
-    let read: BTreeSet<&TopicPartition> = assigned.iter().map(|(topic_partition, _)| topic_partition).collect();
+    let assigned_partitions: BTreeSet<&TopicPartition> =
+        assigned.iter().map(|(topic_partition, _)| topic_partition).collect();
     // Assigned partitions come first, then unassigned ones. A member without partitions has no row.
     let mut rows: Vec<Row<'_>> =
         assigned.iter().map(|(topic_partition, member)| Row { topic_partition, member: Some(member) }).collect();
     rows.extend(
         committed
             .keys()
-            .filter(|topic_partition| !read.contains(topic_partition))
+            .filter(|topic_partition| !assigned_partitions.contains(topic_partition))
             .map(|topic_partition| Row { topic_partition, member: None }),
     );
     if rows.is_empty() {
@@ -115,17 +116,17 @@ fn offsets_table(
     ends: &BTreeMap<TopicPartition, i64>,
     verbose: bool,
 ) -> String {
-    let width = |texts: &mut dyn Iterator<Item = &str>| texts.map(str::len).max().unwrap_or(0).max(WIDTH);
-    let topic = width(&mut rows.iter().map(|row| &*row.topic_partition.topic));
-    let consumer = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.id.as_str()));
-    let host = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.host.as_str()));
-    let name = group.id.len().max(WIDTH);
+    let width = |texts: &mut dyn Iterator<Item = &str>| texts.map(str::len).max().unwrap_or(0).max(MIN_WIDTH);
+    let topic_width = width(&mut rows.iter().map(|row| &*row.topic_partition.topic));
+    let consumer_width = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.id.as_str()));
+    let host_width = width(&mut rows.iter().filter_map(|row| row.member).map(|member| member.host.as_str()));
+    let group_width = group.id.len().max(MIN_WIDTH);
     let line = |cells: [&str; 10]| {
         let [group, topic_name, partition, epoch, current, end, lag, member, address, client] = cells.map(escape::line);
         let epoch = if verbose { format!("{epoch:<15} ") } else { String::new() };
         format!(
-            "\n{group:<name$} {topic_name:<topic$} {partition:<10} {epoch}{current:<15} {end:<15} {lag:<15} \
-             {member:<consumer$} {address:<host$} {client}"
+            "\n{group:<group_width$} {topic_name:<topic_width$} {partition:<10} {epoch}{current:<15} {end:<15} {lag:<15} \
+             {member:<consumer_width$} {address:<host_width$} {client}"
         )
     };
     let mut text = line([
@@ -140,7 +141,7 @@ fn offsets_table(
         "HOST",
         "CLIENT-ID",
     ]);
-    let shown = |number: Option<i64>| number.map_or_else(|| MISSING.into(), |number| number.to_string());
+    let or_missing = |number: Option<i64>| number.map_or_else(|| MISSING.into(), |number| number.to_string());
     for row in rows {
         let found = committed.get(row.topic_partition);
         let (current, end) = (found.map(|found| found.offset), ends.get(row.topic_partition).copied());
@@ -149,10 +150,10 @@ fn offsets_table(
             &group.id,
             &row.topic_partition.topic,
             &row.topic_partition.partition.to_string(),
-            &shown(epoch),
-            &shown(current),
-            &shown(end),
-            &shown(current.zip(end).map(|(current, end)| end - current)),
+            &or_missing(epoch),
+            &or_missing(current),
+            &or_missing(end),
+            &or_missing(current.zip(end).map(|(current, end)| end - current)),
             row.member.map_or(MISSING, |member| &member.id),
             row.member.map_or(MISSING, |member| &member.host),
             row.member.map_or(MISSING, |member| &member.client_id),
@@ -178,15 +179,15 @@ impl MemberCells<'_> {
         MemberCells {
             member,
             epoch: target.map_or_else(|| MISSING.into(), |target| target.member_epoch.to_string()),
-            assigned: assignment(&member.assigned),
-            target: target.map_or_else(|| MISSING.into(), |target| assignment(&target.assigned)),
+            assigned: format_assignment(&member.assigned),
+            target: target.map_or_else(|| MISSING.into(), |target| format_assignment(&target.assigned)),
             upgraded: upgraded.map_or_else(|| MISSING.into(), |is_upgraded| is_upgraded.to_string()),
         }
     }
 }
 
 /// Formats an assignment as `topic:0,1;other:2`.
-fn assignment(assigned: &Assignment) -> String {
+fn format_assignment(assigned: &Assignment) -> String {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut partitions = partitions.clone();
         partitions.sort_unstable();
@@ -197,31 +198,35 @@ fn assignment(assigned: &Assignment) -> String {
     if topics.is_empty() { MISSING.into() } else { topics.join(";") }
 }
 
-fn show_members(group: &Group, verbose: bool) -> String {
+fn format_members(group: &Group, verbose: bool) -> String {
     let cells: Vec<MemberCells<'_>> = members_by_partition_count(group).into_iter().map(MemberCells::new).collect();
     let width = |text: fn(&MemberCells<'_>) -> usize, min_width: usize| {
         cells.iter().map(text).max().unwrap_or(0).max(min_width)
     };
-    let instance_of = |member: &Member| member.instance_id.clone().unwrap_or_default();
+    let instance_id_text = |member: &Member| member.instance_id.clone().unwrap_or_default();
     let has_instances = group.members.iter().any(|member| member.instance_id.is_some());
-    let name = if cells.is_empty() { WIDTH } else { group.id.len().max(WIDTH) };
-    let consumer = width(|cells| cells.member.id.len(), WIDTH);
-    let instance = width(|cells| cells.member.instance_id.as_ref().map_or(0, String::len), 17);
-    let host = width(|cells| cells.member.host.len(), WIDTH);
-    let client = width(|cells| cells.member.client_id.len(), WIDTH);
-    let current = width(|cells| cells.assigned.len(), PARTITIONS_WIDTH);
-    let target = width(|cells| cells.target.len(), PARTITIONS_WIDTH);
+    let group_width = if cells.is_empty() { MIN_WIDTH } else { group.id.len().max(MIN_WIDTH) };
+    let consumer_width = width(|cells| cells.member.id.len(), MIN_WIDTH);
+    let instance_width = width(|cells| cells.member.instance_id.as_ref().map_or(0, String::len), 17);
+    let host_width = width(|cells| cells.member.host.len(), MIN_WIDTH);
+    let client_width = width(|cells| cells.member.client_id.len(), MIN_WIDTH);
+    let current_width = width(|cells| cells.assigned.len(), MIN_ASSIGNMENT_WIDTH);
+    let target_width = width(|cells| cells.target.len(), MIN_ASSIGNMENT_WIDTH);
     // A group has members of both protocols while it is migrating between them.
     let is_mixed = ["true", "false"].iter().all(|known| cells.iter().any(|cells| cells.upgraded == *known));
-    let line = |member_columns: [&str; 6], more: [&str; 5]| {
+    let line = |member_columns: [&str; 6], verbose_columns: [&str; 5]| {
         let [group, id, instance_id, address, client_id, count] = member_columns.map(escape::line);
-        let [epoch, assigned, target_epoch, target_assigned, upgraded] = more.map(escape::line);
-        let instance_id = if has_instances { format!("{instance_id:<instance$} ") } else { String::new() };
-        let mut line =
-            format!("{group:<name$} {id:<consumer$} {instance_id}{address:<host$} {client_id:<client$} {count:<15} ");
+        let [epoch, assigned, target_epoch, target_assigned, upgraded] = verbose_columns.map(escape::line);
+        let instance_id = if has_instances { format!("{instance_id:<instance_width$} ") } else { String::new() };
+        let mut line = format!(
+            "{group:<group_width$} {id:<consumer_width$} {instance_id}{address:<host_width$} {client_id:<client_width$} {count:<15} "
+        );
         if verbose {
             // Writing to a string cannot fail.
-            let _ = write!(line, "{epoch:<15} {assigned:<current$} {target_epoch:<15} {target_assigned:<target$}");
+            let _ = write!(
+                line,
+                "{epoch:<15} {assigned:<current_width$} {target_epoch:<15} {target_assigned:<target_width$}"
+            );
             line.push_str(&if is_mixed { format!(" {upgraded}") } else { String::new() });
         }
         line.push('\n');
@@ -237,14 +242,14 @@ fn show_members(group: &Group, verbose: bool) -> String {
         let member = cells.member;
         let count = count(&member.assigned).to_string();
         text.push_str(&line(
-            [&group.id, &member.id, &instance_of(member), &member.host, &member.client_id, &count],
+            [&group.id, &member.id, &instance_id_text(member), &member.host, &member.client_id, &count],
             [&cells.epoch, &cells.assigned, &target_epoch, &cells.target, &cells.upgraded],
         ));
     }
     text
 }
 
-async fn show_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
+async fn format_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
     let brokers = nodes::describe(cluster).await?.brokers;
     let is_coordinator = |broker: &protocol::messages::describe_cluster::DescribeClusterBroker| {
         let host = if broker.host.contains(':') { format!("[{}]", broker.host) } else { broker.host.clone() };
@@ -253,11 +258,11 @@ async fn show_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<S
     let id = brokers.iter().find(|broker| is_coordinator(broker)).map_or(-1, |broker| broker.broker_id);
     let coordinator = format!("{}  ({id})", group.coordinator);
     let coordinator_width = coordinator.len().max(25);
-    let name = group.id.len().max(WIDTH);
+    let group_width = group.id.len().max(MIN_WIDTH);
     let line = |cells: [&str; 7]| {
         let [group, address, assignor, state, epoch, target_epoch, members] = cells.map(escape::line);
         let epochs = if verbose { format!("{epoch:<15} {target_epoch:<25} ") } else { String::new() };
-        format!("\n{group:<name$} {address:<coordinator_width$} {assignor:<20} {state:<20} {epochs}{members}")
+        format!("\n{group:<group_width$} {address:<coordinator_width$} {assignor:<20} {state:<20} {epochs}{members}")
     };
     let assignor = if group.assignor.is_empty() { MISSING } else { &group.assignor };
     let members = group.members.len().to_string();

@@ -4,7 +4,7 @@ use client::Cluster;
 use protocol::messages::list_groups::ListedGroup;
 use security::escape;
 
-use super::super::flags::{ParsedArgs, split};
+use super::super::flags::{ParsedArgs, java_split};
 use crate::admin::groups;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
@@ -40,12 +40,12 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
         line.push('\n');
         line
     };
-    let row = |group: &ListedGroup| line(&group.group_id, &capitalised(&group.group_type), &group.group_state);
+    let row = |group: &ListedGroup| line(&group.group_id, &capitalize(&group.group_type), &group.group_state);
     print_text(&std::iter::once(line("GROUP", "TYPE", "STATE")).chain(found.iter().map(row)).collect::<String>())
 }
 
 /// Capitalizes a group type, because its case differs between broker releases.
-fn capitalised(kind: &str) -> String {
+fn capitalize(kind: &str) -> String {
     let (first, rest) = kind.split_at(kind.len().min(1));
     format!("{}{rest}", first.to_uppercase())
 }
@@ -53,7 +53,7 @@ fn capitalised(kind: &str) -> String {
 /// Returns a filter's values in lower case. An empty list matches everything.
 fn filter_values(parsed: &ParsedArgs, flag: &str, label: &str, known: &[&str]) -> Result<Vec<String>, Failure> {
     let Some(list) = parsed.value(flag)? else { return Ok(Vec::new()) };
-    let filter_values: Vec<String> = split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();
+    let filter_values: Vec<String> = java_split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();
     match filter_values.iter().all(|word| known.iter().any(|known| known.to_lowercase() == *word)) {
         true => Ok(filter_values),
         false => Err(Failure::Usage(format!("Invalid {label} list '{list}'. Valid {flag}s are: {}", known.join(", ")))),

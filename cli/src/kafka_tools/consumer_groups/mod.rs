@@ -10,7 +10,7 @@ use client::Cluster;
 
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, one_action};
+use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::groups;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
@@ -58,11 +58,11 @@ pub(crate) const FLAGS: &[Flag] = &[
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let actions = ["list", "describe", "delete", "reset-offsets", "delete-offsets", "validate-regex"];
     let listed = "--list, --describe, --delete, --reset-offsets, --delete-offsets, --validate-regex";
-    let action = one_action(parsed, &actions, listed)?;
+    let action = require_one_action(parsed, &actions, listed)?;
     if action == "validate-regex" {
-        return validate(parsed.required("validate-regex")?);
+        return validate_regex(parsed.required("validate-regex")?);
     }
-    check(parsed, action)?;
+    validate_options(parsed, action)?;
     match execute(parsed, action).await {
         // Kafka's tool writes these errors to standard output and exits with 0.
         Err(Failure::Client(error)) if error.code().is_some() => {
@@ -80,14 +80,14 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             }
             Ok(())
         }
-        done => done,
+        result => result,
     }
 }
 
 async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
     // Validate the numbers before connecting.
-    for number in ["to-offset", "shift-by", "timeout"] {
-        parsed.number::<i64>(number)?;
+    for flag in ["to-offset", "shift-by", "timeout"] {
+        parsed.number::<i64>(flag)?;
     }
     let cluster = connect(parsed).await?;
     match action {
@@ -100,7 +100,7 @@ async fn execute(parsed: &ParsedArgs, action: &str) -> Outcome {
 }
 
 /// Runs `--validate-regex` offline. Like Kafka's tool, exits with 0 even if the expression is invalid.
-fn validate(text: &str) -> Outcome {
+fn validate_regex(text: &str) -> Outcome {
     match re2::Pattern::new(text) {
         Ok(_) => print_text(&format!("The regular expression `{text}` is valid.\n")),
         Err(error) => print_text(&format!("The regular expression `{text}` is invalid: {error}.\n")),
@@ -108,7 +108,7 @@ fn validate(text: &str) -> Outcome {
 }
 
 /// Validates the combination of options.
-fn check(parsed: &ParsedArgs, action: &'static str) -> Outcome {
+fn validate_options(parsed: &ParsedArgs, action: &'static str) -> Outcome {
     let usage = |text: String| Err(Failure::Usage(text));
     parsed.ensure_present("bootstrap-server")?;
     let allowed_actions = [
@@ -118,7 +118,9 @@ fn check(parsed: &ParsedArgs, action: &'static str) -> Outcome {
         ("state", &["describe", "list"]),
         ("type", &["list"]),
     ];
-    if let Some((flag, _)) = allowed_actions.iter().find(|(flag, with)| parsed.has(flag) && !with.contains(&action)) {
+    if let Some((flag, _)) =
+        allowed_actions.iter().find(|(flag, actions)| parsed.has(flag) && !actions.contains(&action))
+    {
         return usage(format!("Option(s) [{flag}] are unavailable given other options on the command line"));
     }
     let has_groups = parsed.has("group") || parsed.has("all-groups");

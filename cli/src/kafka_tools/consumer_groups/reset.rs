@@ -68,14 +68,15 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
 
 fn table(plans: &BTreeMap<String, Plan>) -> String {
     let partitions = || plans.values().flat_map(BTreeMap::keys);
-    let group = plans.keys().map(String::len).max().unwrap_or(0).max(15);
-    let topic = partitions().map(|topic_partition| topic_partition.topic.len()).max().unwrap_or(0).max(15);
-    let mut text = format!("\n{:<group$} {:<topic$} {:<10} {}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
+    let group_width = plans.keys().map(String::len).max().unwrap_or(0).max(15);
+    let topic_width = partitions().map(|topic_partition| topic_partition.topic.len()).max().unwrap_or(0).max(15);
+    let mut text =
+        format!("\n{:<group_width$} {:<topic_width$} {:<10} {}", "GROUP", "TOPIC", "PARTITION", "NEW-OFFSET");
     for (id, plan) in plans {
         let id = escape::line(id);
         for (topic_partition, offset) in plan {
             text.push_str(&format!(
-                "\n{id:<group$} {:<topic$} {:<10} {offset}",
+                "\n{id:<group_width$} {:<topic_width$} {:<10} {offset}",
                 topic_partition.topic, topic_partition.partition
             ));
         }
@@ -117,10 +118,10 @@ async fn plan(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -> Result<Plan, 
         )
         .await;
     }
-    if let Some(by) = parsed.number::<i64>("shift-by")? {
+    if let Some(shift) = parsed.number::<i64>("shift-by")? {
         let committed = fetch_committed(cluster, id, None).await?;
         let shifted = |topic_partition: TopicPartition| match committed.get(&topic_partition) {
-            Some(found) => Ok((topic_partition, found.offset.saturating_add(by))),
+            Some(found) => Ok((topic_partition, found.offset.saturating_add(shift))),
             None => Err(Failure::Usage(format!(
                 "Cannot shift offset for partition {topic_partition} since there is no current committed offset"
             ))),
@@ -129,13 +130,13 @@ async fn plan(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -> Result<Plan, 
     }
     if parsed.has("to-current") {
         let committed = fetch_committed(cluster, id, None).await?;
-        let fresh: Vec<TopicPartition> =
+        let uncommitted: Vec<TopicPartition> =
             partitions.iter().filter(|topic_partition| !committed.contains_key(*topic_partition)).cloned().collect();
-        let mut plan = list_offsets(cluster, &fresh, StartOffset::Latest).await?;
-        let known = partitions
+        let mut plan = list_offsets(cluster, &uncommitted, StartOffset::Latest).await?;
+        let committed_offsets = partitions
             .into_iter()
             .filter_map(|topic_partition| committed.get(&topic_partition).map(|found| (topic_partition, found.offset)));
-        plan.extend(known.collect::<Vec<_>>());
+        plan.extend(committed_offsets.collect::<Vec<_>>());
         return Ok(plan);
     }
     let timestamp_ms = match (parsed.value("to-datetime")?, parsed.value("by-duration")?) {
@@ -221,9 +222,9 @@ async fn clamp_to_log_range(cluster: &Cluster, mut plan: Plan) -> Result<Plan, F
         let wanted = *offset;
         *offset = wanted.min(end).max(first);
         if *offset != wanted {
-            let (which, than) = if wanted > end { ("higher", "latest") } else { ("lower", "earliest") };
+            let (comparison, bound) = if wanted > end { ("higher", "latest") } else { ("lower", "earliest") };
             eprintln!(
-                "New offset ({wanted}) is {which} than {than} offset for topic partition {topic_partition}. \
+                "New offset ({wanted}) is {comparison} than {bound} offset for topic partition {topic_partition}. \
                  Value will be set to {offset}"
             );
         }

@@ -46,10 +46,10 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
         if is_first && is_header && matches_any(offset, &["offset", "new-offset"]) {
             continue;
         }
-        let no_number = |field: &str| invalid(&format!("the {field} must be an integer without separators"));
+        let not_an_integer = |field: &str| invalid(&format!("the {field} must be an integer without separators"));
         let topic_partition =
-            TopicPartition::new(topic.as_str(), partition.parse().map_err(|_| no_number("partition"))?);
-        let offset = offset.parse().map_err(|_| no_number("offset"))?;
+            TopicPartition::new(topic.as_str(), partition.parse().map_err(|_| not_an_integer("partition"))?);
+        let offset = offset.parse().map_err(|_| not_an_integer("offset"))?;
         if plans
             .entry(group.into())
             .or_default()
@@ -75,7 +75,7 @@ fn cells(line: &str, separator: char) -> Option<Vec<String>> {
     let (mut cells, mut rest) = (Vec::new(), Some(line));
     while let Some(text) = rest.map(|text| text.trim_start_matches(is_padding)) {
         let (cell, after) = match text.strip_prefix('"') {
-            Some(inside) => quoted(inside)?,
+            Some(inside) => parse_quoted_cell(inside)?,
             None => {
                 let (cell, after) = text.split_at(text.find(separator).unwrap_or(text.len()));
                 (cell.trim_end().to_owned(), after)
@@ -92,7 +92,7 @@ fn cells(line: &str, separator: char) -> Option<Vec<String>> {
 }
 
 /// Parses a quoted cell, starting after its opening quote. Returns the cell and the text after its closing quote.
-fn quoted(mut text: &str) -> Option<(String, &str)> {
+fn parse_quoted_cell(mut text: &str) -> Option<(String, &str)> {
     let mut cell = String::new();
     loop {
         let (part, after) = text.split_once('"')?;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn an_export_is_read_back() {
+    fn exported_csv_round_trips() {
         for group in ["g", "a,b", "a;b;c", " \"x\" "] {
             let plans = [(group.to_owned(), plan()), ("z".to_owned(), plan())].into();
             assert_eq!(read(&write(&plans, true), None), Ok(plans));

@@ -58,19 +58,19 @@ impl Decoder {
     ///
     /// # Errors
     /// Fails if the record is invalid for the selected decoder.
-    pub(super) fn show(&self, record: &Record<'_>) -> Result<(Option<String>, Option<String>), Failure> {
+    pub(super) fn decode(&self, record: &Record<'_>) -> Result<(Option<String>, Option<String>), Failure> {
         match self {
             Decoder::Plain { key, value } => {
                 let shown =
-                    |class: &DecoderClass, bytes: Option<&[u8]>| bytes.map(|bytes| class.show(bytes)).transpose();
+                    |class: &DecoderClass, bytes: Option<&[u8]>| bytes.map(|bytes| class.decode(bytes)).transpose();
                 Ok((shown(key, record.key)?, shown(value, record.value)?))
             }
-            Decoder::Coordinator(coordinator) => coordinator_record(*coordinator, record),
+            Decoder::Coordinator(coordinator) => decode_coordinator_record(*coordinator, record),
         }
     }
 }
 
-fn coordinator_record(
+fn decode_coordinator_record(
     coordinator: Coordinator,
     record: &Record<'_>,
 ) -> Result<(Option<String>, Option<String>), Failure> {
@@ -82,12 +82,12 @@ fn coordinator_record(
     };
     let value = record.value.map(Bytes::copy_from_slice);
     Ok(match coordinator.read(&key, value.as_ref(), true) {
-        Ok(Some(printed)) => {
-            let value = match printed.value {
+        Ok(Some(decoded)) => {
+            let value = match decoded.value {
                 Some((version, data)) => format!(r#"{{"version":"{version}","data":{data}}}"#),
                 None => "<DELETE>".into(),
             };
-            (Some(format!(r#"{{"type":"{}","data":{}}}"#, printed.key_type, printed.key)), Some(value))
+            (Some(format!(r#"{{"type":"{}","data":{}}}"#, decoded.key_type, decoded.key)), Some(value))
         }
         Ok(None) => {
             let key_type = internal::version_of(&key).unwrap_or(-1);
@@ -110,12 +110,12 @@ impl DecoderClass {
         }
     }
 
-    fn show(self, bytes: &[u8]) -> Result<String, Failure> {
-        let short = || Failure::Input(format!("cannot decode {} bytes as {self:?}", bytes.len()));
+    fn decode(self, bytes: &[u8]) -> Result<String, Failure> {
+        let too_short = || Failure::Input(format!("cannot decode {} bytes as {self:?}", bytes.len()));
         Ok(match self {
             DecoderClass::Text => String::from_utf8_lossy(bytes).into_owned(),
-            DecoderClass::Integer => i32::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),
-            DecoderClass::Long => i64::from_be_bytes(*bytes.first_chunk().ok_or_else(short)?).to_string(),
+            DecoderClass::Integer => i32::from_be_bytes(*bytes.first_chunk().ok_or_else(too_short)?).to_string(),
+            DecoderClass::Long => i64::from_be_bytes(*bytes.first_chunk().ok_or_else(too_short)?).to_string(),
         })
     }
 }

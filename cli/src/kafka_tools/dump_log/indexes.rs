@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use protocol::records::Batch;
 
-use super::segment::absolute;
+use super::segment::absolute_path;
 use super::{Problems, base_offset_from_name};
 use crate::failure::{Failure, Outcome, io_error_at};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
@@ -37,22 +37,27 @@ struct TimeEntry {
 }
 
 /// Dumps an offset index.
-pub(super) fn dump_offsets(out: &mut impl Write, path: &Path, check: &IndexCheck, problems: &mut Problems) -> Outcome {
-    let base = base_offset_from_name(path)?;
+pub(super) fn dump_offset_index(
+    out: &mut impl Write,
+    path: &Path,
+    check: &IndexCheck,
+    problems: &mut Problems,
+) -> Outcome {
+    let base_offset = base_offset_from_name(path)?;
     let log = sibling(path, "log");
     let bytes = read(path)?;
     std::fs::metadata(&log).map_err(io_error_at(&log))?;
-    let entries = offset_entries(&bytes, base);
+    let entries = offset_entries(&bytes, base_offset);
     let Some(last) = entries.last() else { return Ok(writeln!(out, "{} is empty.", path.display())?) };
     if check.sanity_only {
-        check_offsets(path, &bytes, base, last.offset)?;
+        sanity_check_offset_index(path, &bytes, base_offset, last.offset)?;
         return Ok(writeln!(out, "{} passed sanity check.", path.display())?);
     }
     let mut mismatches = Vec::new();
     let mut outcome = Ok(());
     for (entry_index, entry) in entries.iter().enumerate() {
         // An index that was not trimmed because of a crash ends in zeros.
-        if entry_index > 0 && entry.offset == base {
+        if entry_index > 0 && entry.offset == base_offset {
             break;
         }
         let found =
@@ -75,39 +80,44 @@ pub(super) fn dump_offsets(out: &mut impl Write, path: &Path, check: &IndexCheck
         }
     }
     mismatches.reverse();
-    add_problems(problems, &format!("Mismatches in :{}", absolute(path)), &mismatches, |(index, log)| {
+    add_problems(problems, &format!("Mismatches in :{}", absolute_path(path)), &mismatches, |(index, log)| {
         format!("  Index offset: {index}, log offset: {log}")
     });
     outcome
 }
 
-fn check_offsets(path: &Path, bytes: &[u8], base: i64, last: i64) -> Outcome {
-    if last < base {
+fn sanity_check_offset_index(path: &Path, bytes: &[u8], base_offset: i64, last: i64) -> Outcome {
+    if last < base_offset {
         return Err(Failure::Input(format!(
             "Corrupt index found, index file {} has non-zero size but the last offset is {last} which is less than the \
-             base offset {base}",
-            absolute(path)
+             base offset {base_offset}",
+            absolute_path(path)
         )));
     }
     check_length(path, bytes, OFFSET_ENTRY_BYTES, "Index file")
 }
 
 /// Dumps a time index.
-pub(super) fn dump_times(out: &mut impl Write, path: &Path, check: &IndexCheck, problems: &mut Problems) -> Outcome {
-    let base = base_offset_from_name(path)?;
+pub(super) fn dump_time_index(
+    out: &mut impl Write,
+    path: &Path,
+    check: &IndexCheck,
+    problems: &mut Problems,
+) -> Outcome {
+    let base_offset = base_offset_from_name(path)?;
     let (log, index) = (sibling(path, "log"), sibling(path, "index"));
     let bytes = read(path)?;
     std::fs::metadata(&log).map_err(io_error_at(&log))?;
-    let positions = offset_entries(&read(&index)?, base);
-    let entries = time_entries(&bytes, base);
+    let positions = offset_entries(&read(&index)?, base_offset);
+    let entries = time_entries(&bytes, base_offset);
     if check.sanity_only {
-        check_times(path, &bytes, base, &entries)?;
+        sanity_check_time_index(path, &bytes, base_offset, &entries)?;
         return Ok(writeln!(out, "{} passed sanity check.", path.display())?);
     }
-    let (mut wrong, mut unordered, mut absent) = (Vec::new(), Vec::new(), Vec::new());
-    let mut before = -1;
+    let (mut mismatches, mut unordered, mut absent) = (Vec::new(), Vec::new(), Vec::new());
+    let mut previous_timestamp = -1;
     for (entry_index, entry) in entries.iter().enumerate() {
-        if entry_index > 0 && entry.offset == base {
+        if entry_index > 0 && entry.offset == base_offset {
             break;
         }
         let indexed = positions.partition_point(|found| found.offset <= entry.offset);
@@ -116,10 +126,10 @@ pub(super) fn dump_times(out: &mut impl Write, path: &Path, check: &IndexCheck, 
         match find_batch(&log, position, entry.offset)? {
             Some((last, timestamp)) if last == entry.offset => {
                 if timestamp != entry.timestamp {
-                    wrong.push((entry.timestamp, timestamp));
+                    mismatches.push((entry.timestamp, timestamp));
                 }
-                if before >= entry.timestamp {
-                    unordered.push((entry.timestamp, before));
+                if previous_timestamp >= entry.timestamp {
+                    unordered.push((entry.timestamp, previous_timestamp));
                 }
             }
             found => absent.push((entry.offset, found.map_or(-1, |(last, _)| last))),
@@ -127,15 +137,20 @@ pub(super) fn dump_times(out: &mut impl Write, path: &Path, check: &IndexCheck, 
         if !check.verify_only {
             writeln!(out, "timestamp: {} offset: {}", entry.timestamp, entry.offset)?;
         }
-        before = entry.timestamp;
+        previous_timestamp = entry.timestamp;
     }
-    let name = absolute(path);
-    add_problems(problems, &format!("Found timestamp mismatch in :{name}"), &wrong, |(index, log)| {
+    let name = absolute_path(path);
+    add_problems(problems, &format!("Found timestamp mismatch in :{name}"), &mismatches, |(index, log)| {
         format!("  Index timestamp: {index}, log timestamp: {log}")
     });
-    add_problems(problems, &format!("Found out of order timestamp in :{name}"), &unordered, |(index, before)| {
-        format!("  Index timestamp: {index}, Previously indexed timestamp: {before}")
-    });
+    add_problems(
+        problems,
+        &format!("Found out of order timestamp in :{name}"),
+        &unordered,
+        |(index, previous_timestamp)| {
+            format!("  Index timestamp: {index}, Previously indexed timestamp: {previous_timestamp}")
+        },
+    );
     add_problems(
         problems,
         &format!("The following indexed offsets are not found in :{name}"),
@@ -145,9 +160,9 @@ pub(super) fn dump_times(out: &mut impl Write, path: &Path, check: &IndexCheck, 
     Ok(())
 }
 
-fn check_times(path: &Path, bytes: &[u8], base: i64, entries: &[TimeEntry]) -> Outcome {
+fn sanity_check_time_index(path: &Path, bytes: &[u8], base_offset: i64, entries: &[TimeEntry]) -> Outcome {
     let prefix =
-        format!("Corrupt time index found, time index file ({}) has non-zero size but the last", absolute(path));
+        format!("Corrupt time index found, time index file ({}) has non-zero size but the last", absolute_path(path));
     if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
         let (from, to) = (first.timestamp, last.timestamp);
         if to < from {
@@ -155,10 +170,10 @@ fn check_times(path: &Path, bytes: &[u8], base: i64, entries: &[TimeEntry]) -> O
                 "{prefix} timestamp is {to} which is less than the first timestamp {from}"
             )));
         }
-        if last.offset < base {
+        if last.offset < base_offset {
             let offset = last.offset;
             return Err(Failure::Input(format!(
-                "{prefix} offset is {offset} which is less than the first offset {base}"
+                "{prefix} offset is {offset} which is less than the first offset {base_offset}"
             )));
         }
     }
@@ -171,7 +186,7 @@ fn check_length(path: &Path, bytes: &[u8], entry_bytes: usize, prefix: &str) -> 
     }
     Err(Failure::Input(format!(
         "{prefix} {} is corrupt, found {} bytes which is neither positive nor a multiple of {entry_bytes}",
-        absolute(path),
+        absolute_path(path),
         bytes.len()
     )))
 }
@@ -186,11 +201,11 @@ fn find_batch(log: &Path, position: u64, offset: i64) -> Result<Option<(i64, i64
             continue;
         }
         let invalid = |error: protocol::records::BatchError| Failure::Input(format!("{}: {error}", log.display()));
-        let mut newest = -1;
+        let mut max_timestamp = -1;
         for record in batch.records(BATCH_MAX_BYTES).map_err(invalid)?.iter() {
-            newest = newest.max(record.map_err(invalid)?.timestamp);
+            max_timestamp = max_timestamp.max(record.map_err(invalid)?.timestamp);
         }
-        return Ok(Some((batch.last_offset(), newest)));
+        return Ok(Some((batch.last_offset(), max_timestamp)));
     }
     Ok(None)
 }
@@ -220,18 +235,18 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     std::fs::read(path).map_err(io_error_at(path))
 }
 
-fn offset_entries(bytes: &[u8], base: i64) -> Vec<OffsetEntry> {
+fn offset_entries(bytes: &[u8], base_offset: i64) -> Vec<OffsetEntry> {
     let entry = |row: &[u8; OFFSET_ENTRY_BYTES]| {
         let [offset, position] = [&row[..4], &row[4..]].map(number);
-        OffsetEntry { offset: base.saturating_add(offset), position: u64::try_from(position).unwrap_or(0) }
+        OffsetEntry { offset: base_offset.saturating_add(offset), position: u64::try_from(position).unwrap_or(0) }
     };
     bytes.as_chunks().0.iter().map(entry).collect()
 }
 
-fn time_entries(bytes: &[u8], base: i64) -> Vec<TimeEntry> {
+fn time_entries(bytes: &[u8], base_offset: i64) -> Vec<TimeEntry> {
     let entry = |row: &[u8; TIME_ENTRY_BYTES]| TimeEntry {
         timestamp: row[..8].iter().fold(0, |number, byte| number << 8 | i64::from(*byte)),
-        offset: base.saturating_add(number(&row[8..])),
+        offset: base_offset.saturating_add(number(&row[8..])),
     };
     bytes.as_chunks().0.iter().map(entry).collect()
 }

@@ -47,9 +47,9 @@ pub(crate) fn run(parsed: &ParsedArgs) -> Outcome {
         ["print-data-log", "key-decoder-class", "value-decoder-class"].iter().any(|flag| parsed.has(flag));
     let data = data_requested || !decoder.is_plain();
     let options = DumpOptions {
-        records: data || parsed.has("deep-iteration"),
-        data,
-        metadata: !parsed.has("skip-record-metadata"),
+        print_records: data || parsed.has("deep-iteration"),
+        print_data: data,
+        print_metadata: !parsed.has("skip-record-metadata"),
         max_bytes: parsed.number("max-bytes")?.unwrap_or(NO_LIMIT),
         decoder,
     };
@@ -79,8 +79,8 @@ fn dump(
     let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     match name.rsplit_once('.').map(|(_, suffix)| suffix) {
         Some("log" | "checkpoint") => segment::dump(out, path, &name, options, problems),
-        Some("index") => indexes::dump_offsets(out, path, check, problems),
-        Some("timeindex") => indexes::dump_times(out, path, check, problems),
+        Some("index") => indexes::dump_offset_index(out, path, check, problems),
+        Some("timeindex") => indexes::dump_time_index(out, path, check, problems),
         Some("txnindex") => state_files::dump_aborted_transactions(out, path),
         Some("snapshot") => state_files::dump_producers(out, path, problems),
         // Kafka's tool ignores this file.

@@ -13,9 +13,9 @@ use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The options for dumping a segment.
 pub(super) struct DumpOptions {
-    pub(super) records: bool,
-    pub(super) data: bool,
-    pub(super) metadata: bool,
+    pub(super) print_records: bool,
+    pub(super) print_data: bool,
+    pub(super) print_metadata: bool,
     pub(super) max_bytes: u64,
     pub(super) decoder: Decoder,
 }
@@ -28,13 +28,13 @@ pub(super) fn dump(
     options: &DumpOptions,
     problems: &mut Problems,
 ) -> Outcome {
-    heading(out, path, name)?;
+    write_heading(out, path, name)?;
     let mut batches = BatchReader::open(path, 0, options.max_bytes)?;
     let (mut position, mut last_offset, mut gaps) = (0, None, Vec::new());
     while let Some(bytes) = batches.next().map_err(io_error_at(path))? {
         let Ok(batch) = Batch::parse(&bytes) else { break };
         write_batch(out, &batch, position)?;
-        if options.records {
+        if options.print_records {
             let invalid = |error: protocol::records::BatchError| {
                 Failure::Input(format!("{} at position {position}: {error}", path.display()))
             };
@@ -49,7 +49,7 @@ pub(super) fn dump(
         position += batch.size_bytes() as u64;
     }
     if !gaps.is_empty() {
-        let mut text = format!("Non-consecutive offsets in {}\n", absolute(path));
+        let mut text = format!("Non-consecutive offsets in {}\n", absolute_path(path));
         let _ = gaps.iter().rev().try_for_each(|(last, next)| writeln!(text, "  {last} is followed by {next}"));
         problems.push(text);
     }
@@ -60,7 +60,7 @@ pub(super) fn dump(
     Ok(())
 }
 
-fn heading(out: &mut impl Write, path: &Path, name: &str) -> Outcome {
+fn write_heading(out: &mut impl Write, path: &Path, name: &str) -> Outcome {
     let Some(snapshot) = name.strip_suffix(".checkpoint") else {
         return Ok(writeln!(out, "Log starting offset: {}", base_offset_from_name(path)?)?);
     };
@@ -76,7 +76,7 @@ fn heading(out: &mut impl Write, path: &Path, name: &str) -> Outcome {
 }
 
 /// The equivalent of Java's `getAbsolutePath`.
-pub(super) fn absolute(path: &Path) -> String {
+pub(super) fn absolute_path(path: &Path) -> String {
     std::path::absolute(path).unwrap_or_else(|_| path.into()).display().to_string()
 }
 
@@ -119,7 +119,7 @@ fn timestamp_type_name(batch: &Batch<'_>) -> &'static str {
 
 fn write_record(out: &mut impl Write, batch: &Batch<'_>, record: &Record<'_>, options: &DumpOptions) -> Outcome {
     let mut line = String::new();
-    if options.metadata {
+    if options.print_metadata {
         let size = |bytes: Option<&[u8]>| bytes.map_or(-1, |bytes| bytes.len() as i64);
         let keys: Vec<_> = record.headers.iter().map(|header| String::from_utf8_lossy(header.key)).collect();
         let sequence = match batch.base_sequence() {
@@ -138,11 +138,11 @@ fn write_record(out: &mut impl Write, batch: &Batch<'_>, record: &Record<'_>, op
             keys.join(",")
         );
         if batch.is_control() {
-            line.push_str(&control(batch));
+            line.push_str(&format_control_record(batch));
         }
     }
-    if options.data && !batch.is_control() {
-        let (key, payload) = match options.decoder.show(record) {
+    if options.print_data && !batch.is_control() {
+        let (key, payload) = match options.decoder.decode(record) {
             Ok(shown) => shown,
             Err(failure) => {
                 // Print the record's metadata first, to show which record failed.
@@ -160,7 +160,7 @@ fn write_record(out: &mut impl Write, batch: &Batch<'_>, record: &Record<'_>, op
     Ok(writeln!(out, "{line}")?)
 }
 
-fn control(batch: &Batch<'_>) -> String {
+fn format_control_record(batch: &Batch<'_>) -> String {
     if let Some(marker) = batch.end_txn_marker() {
         let label = if marker.committed { "COMMIT" } else { "ABORT" };
         return format!(" endTxnMarker: {label} coordinatorEpoch: {}", marker.coordinator_epoch);

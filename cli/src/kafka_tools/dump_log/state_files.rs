@@ -7,10 +7,10 @@ use super::{Problems, base_offset_from_name};
 use crate::failure::{Failure, Outcome, io_error_at};
 
 /// An entry is the version, producer ID, first offset, last offset and last stable offset.
-const ABORTED_BYTES: usize = 34;
+const ABORTED_ENTRY_BYTES: usize = 34;
 /// The header is the version, CRC and producer count.
 const SNAPSHOT_HEADER_BYTES: usize = 10;
-const PRODUCER_BYTES: usize = 46;
+const PRODUCER_ENTRY_BYTES: usize = 46;
 /// The only producer snapshot version that exists.
 const SNAPSHOT_VERSION: i16 = 1;
 /// The maximum file size, enough for more than a million producers.
@@ -20,7 +20,7 @@ const FILE_MAX_BYTES: u64 = 64 << 20;
 pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Outcome {
     base_offset_from_name(path)?;
     let bytes = read(path)?;
-    let (rows, rest) = bytes.as_chunks::<ABORTED_BYTES>();
+    let (rows, rest) = bytes.as_chunks::<ABORTED_ENTRY_BYTES>();
     if let Some(row) = rows.iter().find(|row| row[0] as i8 > 0) {
         return Err(Failure::Input(format!(
             "Unexpected aborted transaction version {} in transaction index {}, current version is 0",
@@ -48,7 +48,7 @@ pub(super) fn dump_aborted_transactions(out: &mut impl Write, path: &Path) -> Ou
 
 /// Dumps a producer `.snapshot` file.
 pub(super) fn dump_producers(out: &mut impl Write, path: &Path, problems: &mut Problems) -> Outcome {
-    match producers(&read(path)?) {
+    match format_producers(&read(path)?) {
         Ok(lines) => Ok(out.write_all(lines.as_bytes())?),
         Err(reason) => {
             problems.push(format!("{reason}\n"));
@@ -58,27 +58,27 @@ pub(super) fn dump_producers(out: &mut impl Write, path: &Path, problems: &mut P
 }
 
 /// Formats one line per producer. Like Kafka, ignores any data after the producer entries.
-fn producers(file: &[u8]) -> Result<String, String> {
-    let short = || "Snapshot failed schema validation: the file is truncated".to_string();
-    let (header, rows) = file.split_first_chunk::<SNAPSHOT_HEADER_BYTES>().ok_or_else(short)?;
+fn format_producers(file: &[u8]) -> Result<String, String> {
+    let truncated = || "Snapshot failed schema validation: the file is truncated".to_string();
+    let (header, rows) = file.split_first_chunk::<SNAPSHOT_HEADER_BYTES>().ok_or_else(truncated)?;
     let version = i16::from_be_bytes([header[0], header[1]]);
     if version != SNAPSHOT_VERSION {
         return Err(format!("Snapshot failed schema validation: Snapshot contained an unknown file version {version}"));
     }
     let stored = u32::from_be_bytes([header[2], header[3], header[4], header[5]]);
     let count = i32::from_be_bytes([header[6], header[7], header[8], header[9]]);
-    let rows = rows.as_chunks::<PRODUCER_BYTES>().0;
-    let count = usize::try_from(count).ok().filter(|count| *count <= rows.len()).ok_or_else(short)?;
+    let rows = rows.as_chunks::<PRODUCER_ENTRY_BYTES>().0;
+    let count = usize::try_from(count).ok().filter(|count| *count <= rows.len()).ok_or_else(truncated)?;
     let computed = crc32c::crc32c(&file[6..]);
     if stored != computed {
         return Err(format!(
             "Snapshot is corrupt (CRC is no longer valid). Stored crc: {stored}. Computed crc: {computed}"
         ));
     }
-    Ok(rows.iter().take(count).map(producer).collect())
+    Ok(rows.iter().take(count).map(format_producer).collect())
 }
 
-fn producer(row: &[u8; PRODUCER_BYTES]) -> String {
+fn format_producer(row: &[u8; PRODUCER_ENTRY_BYTES]) -> String {
     let number = |from: usize, bytes: usize| {
         let unsigned = row[from..from + bytes].iter().fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
         // Sign-extend to 64 bits.

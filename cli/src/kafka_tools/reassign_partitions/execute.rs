@@ -8,31 +8,31 @@ use protocol::ErrorCode;
 use super::super::flags::ParsedArgs;
 use super::super::{cluster_endpoint, connect, to_java_failure};
 use super::plan::{self, PartitionAssignment};
-use super::{LogDirs, clear_throttles, current_replicas, joined, log_dirs, missing, throttles};
+use super::{LogDirs, clear_throttles, current_replicas, java_exception_failure, joined, log_dirs, throttles};
 use crate::admin::reassignments;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::small_file::read_text;
 
-const ALREADY_MOVING: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to \
+const REASSIGNMENT_IN_PROGRESS_MESSAGE: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to \
     override this and create a new partition assignment in addition to the existing one. The --additional flag can also \
     be used to change the throttle by resubmitting the current reassignment.";
 
-const RUN_VERIFY: &str = "Warning: You must run --verify periodically, until the reassignment completes, to ensure the \
+const RUN_VERIFY_WARNING: &str = "Warning: You must run --verify periodically, until the reassignment completes, to ensure the \
     throttle is removed.\n";
 
-type Outcomes = BTreeMap<TopicPartition, Result<(), ClientError>>;
+type PartitionResults = BTreeMap<TopicPartition, Result<(), ClientError>>;
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     // A negative value means no throttle.
     let limit = |flag| Ok::<_, Failure>(parsed.number::<i64>(flag)?.filter(|limit| *limit >= 0));
     let (broker_throttle, log_dir_throttle) = (limit("throttle")?, limit("replica-alter-log-dirs-throttle")?);
     let planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
-    plan::check(&planned)?;
+    plan::validate(&planned)?;
     let endpoint = cluster_endpoint(parsed).await?;
     let ongoing = reassignments::list(&endpoint, None).await.map_err(to_java_failure)?;
     if !parsed.has("additional") && !ongoing.is_empty() {
-        print_text(&format!("{ALREADY_MOVING}\n"))?;
+        print_text(&format!("{REASSIGNMENT_IN_PROGRESS_MESSAGE}\n"))?;
         return Err(Failure::AlreadyReported);
     }
     let is_registered = |id: &i32| endpoint.cluster.brokers.iter().any(|broker| broker.broker_id == *id);
@@ -45,7 +45,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let partitions: BTreeSet<&TopicPartition> = planned.iter().map(|planned| &planned.topic_partition).collect();
     if let Some(unknown) = partitions.iter().find(|partition| !current.contains_key(partition)) {
         let text = format!("Unable to find partition: {unknown}");
-        return Err(missing(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, text));
+        return Err(java_exception_failure(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, text));
     }
     current.retain(|partition, _| partitions.contains(partition));
     let dirs = log_dirs(&cluster, &current).await?;
@@ -56,21 +56,24 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         plan::to_json(&current, &dirs)?
     ))?;
     if broker_throttle.or(log_dir_throttle).is_some() {
-        print_text(RUN_VERIFY)?;
+        print_text(RUN_VERIFY_WARNING)?;
     }
     if let Some(limit) = broker_throttle {
         throttles::set(&cluster, limit, &planned, &current, &ongoing).await?;
     }
     if let Some(limit) = log_dir_throttle {
-        throttles::set_for_directories(&cluster, limit, &planned).await?;
+        throttles::set_for_log_dirs(&cluster, limit, &planned).await?;
     }
     let moves =
         planned.iter().map(|planned| (planned.topic_partition.clone(), Some(planned.replicas.clone()))).collect();
     let allow_factor_change = !parsed.has("disallow-replication-factor-change");
     let outcomes = reassignments::alter(&endpoint, &moves, allow_factor_change).await.map_err(to_java_failure)?;
-    check_all(&outcomes, "Error reassigning partition(s):")?;
-    let s = if partitions.len() == 1 { "" } else { "s" };
-    print_text(&format!("Successfully started partition reassignment{s} for {}\n", joined(partitions.iter(), ",")))?;
+    require_all_succeeded(&outcomes, "Error reassigning partition(s):")?;
+    let plural = if partitions.len() == 1 { "" } else { "s" };
+    print_text(&format!(
+        "Successfully started partition reassignment{plural} for {}\n",
+        joined(partitions.iter(), ",")
+    ))?;
     planned.iter().try_for_each(|planned| {
         planned.log_dirs.iter().try_for_each(|(broker, dir)| {
             let partition = &planned.topic_partition;
@@ -96,7 +99,7 @@ fn check_log_dirs(planned: &[PartitionAssignment], dirs: &LogDirs) -> Outcome {
     }
 }
 
-fn check_all(outcomes: &Outcomes, heading: &str) -> Outcome {
+fn require_all_succeeded(outcomes: &PartitionResults, heading: &str) -> Outcome {
     let failed =
         outcomes.iter().filter_map(|(partition, outcome)| outcome.as_ref().err().map(|error| (partition, error)));
     let failed: Vec<String> =
@@ -119,12 +122,12 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
     if ongoing.is_empty() {
         print_text("None of the specified partition reassignments are active.\n")?;
     } else {
-        let s = if ongoing.len() == 1 { "" } else { "s" };
+        let plural = if ongoing.len() == 1 { "" } else { "s" };
         let cancelled = ongoing.keys().map(|partition| (partition.clone(), None)).collect();
         let outcomes = reassignments::alter(&endpoint, &cancelled, true).await.map_err(to_java_failure)?;
-        check_all(&outcomes, &format!("Error cancelling partition reassignment{s} for:"))?;
+        require_all_succeeded(&outcomes, &format!("Error cancelling partition reassignment{plural} for:"))?;
         print_text(&format!(
-            "Successfully cancelled partition reassignment{s} for: {}\n",
+            "Successfully cancelled partition reassignment{plural} for: {}\n",
             joined(ongoing.keys(), ",")
         ))?;
     }

@@ -14,12 +14,12 @@ use crate::output::print_text;
 use crate::small_file::read_text;
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let wanted = brokers(parsed.required("broker-list")?)?;
+    let broker_ids = brokers(parsed.required("broker-list")?)?;
     let topics = plan::read_topics(&read_text(parsed.required("topics-to-move-json-file")?)?)?;
     let cluster = connect(parsed).await?;
     let current = current_replicas(&cluster, &topics.iter().map(String::as_str).collect()).await?;
     let mut available_brokers = nodes::describe(&cluster).await?.brokers;
-    available_brokers.retain(|broker| wanted.contains(&broker.broker_id));
+    available_brokers.retain(|broker| broker_ids.contains(&broker.broker_id));
     if !parsed.has("disable-rack-aware")
         && available_brokers.iter().any(|broker| broker.rack != available_brokers[0].rack)
     {

@@ -53,7 +53,7 @@ pub(crate) const FLAGS: &[Flag] = &[
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
 /// Each action with its required and optional flags.
-const PERMITTED: [(&str, &[&str], &[&str]); 5] = [
+const FLAGS_BY_ACTION: [(&str, &[&str], &[&str]); 5] = [
     ("generate", &["topics-to-move-json-file", "broker-list"], &["bootstrap-server", "disable-rack-aware"]),
     (
         "execute",
@@ -71,17 +71,17 @@ const PERMITTED: [(&str, &[&str], &[&str]); 5] = [
     ("cancel", &["reassignment-json-file"], &["bootstrap-server", "preserve-throttles", "timeout"]),
     ("list", &[], &["bootstrap-server", "bootstrap-controller"]),
 ];
-const LEADER_RATE: &str = "leader.replication.throttled.rate";
-const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
-const DIRECTORY_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
-const BROKER_THROTTLES: [&str; 3] = [LEADER_RATE, FOLLOWER_RATE, DIRECTORY_RATE];
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
-const TOPIC_THROTTLES: [&str; 2] = [LEADER_REPLICAS, FOLLOWER_REPLICAS];
+const LEADER_RATE_KEY: &str = "leader.replication.throttled.rate";
+const FOLLOWER_RATE_KEY: &str = "follower.replication.throttled.rate";
+const LOG_DIR_RATE_KEY: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+const BROKER_THROTTLES: [&str; 3] = [LEADER_RATE_KEY, FOLLOWER_RATE_KEY, LOG_DIR_RATE_KEY];
+const LEADER_REPLICAS_KEY: &str = "leader.replication.throttled.replicas";
+const FOLLOWER_REPLICAS_KEY: &str = "follower.replication.throttled.replicas";
+const TOPIC_THROTTLES: [&str; 2] = [LEADER_REPLICAS_KEY, FOLLOWER_REPLICAS_KEY];
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
-    let action = check(parsed)?;
-    let done = match action {
+    let action = validate_options(parsed)?;
+    let result = match action {
         "generate" => generate::run(parsed).await,
         "execute" => execute::run(parsed).await,
         "verify" => verify::run(parsed).await,
@@ -90,20 +90,20 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     };
     // Kafka's tool prints the error to standard output. Ottla's remedy goes to standard error to keep that output
     // compatible.
-    match done {
+    match result {
         Err(failure @ (Failure::Input(_) | Failure::Client(_) | Failure::Exception(_))) => {
             print_text(&format!("Error: {}\n", errors::message(&failure)))?;
             eprint!("{}", failure.remedy_line());
             Err(Failure::AlreadyReported)
         }
-        done => done,
+        result => result,
     }
 }
 
 /// Validates the combination of options and returns the action.
-fn check(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
+fn validate_options(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
     let listed = ACTIONS.map(|action| format!("--{action}")).join(", ");
-    let action = super::one_action(parsed, &ACTIONS, &listed)?;
+    let action = super::require_one_action(parsed, &ACTIONS, &listed)?;
     match (parsed.has("bootstrap-server"), parsed.has("bootstrap-controller")) {
         (true, true) => {
             return Err(Failure::Usage(
@@ -115,11 +115,11 @@ fn check(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
         }
         _ => {}
     }
-    let permitted = PERMITTED.iter().find(|(name, ..)| *name == action);
-    let (_, required, others) = permitted.expect("every action has a row");
+    let permitted = FLAGS_BY_ACTION.iter().find(|(name, ..)| *name == action);
+    let (_, required, optional) = permitted.expect("every action has a row");
     required.iter().try_for_each(|flag| parsed.required(flag).map(|_| ()))?;
     let is_permitted =
-        |name: &str| name == action || name == "command-config" || required.contains(&name) || others.contains(&name);
+        |name: &str| name == action || name == "command-config" || required.contains(&name) || optional.contains(&name);
     match FLAGS.iter().find(|flag| parsed.has(flag.name) && !is_permitted(flag.name)) {
         Some(flag) => {
             let name = flag.name;
@@ -154,7 +154,9 @@ async fn current_replicas(
     let mut replicas = BTreeMap::new();
     for name in topics {
         let topic = cluster.topic(name).await.map_err(|error| match error.code() {
-            Some(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => missing(code, format!("Topic {name} not found.")),
+            Some(code @ ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => {
+                java_exception_failure(code, format!("Topic {name} not found."))
+            }
             _ => to_java_failure(error),
         })?;
         let partitions = topic.partitions.iter();
@@ -165,7 +167,7 @@ async fn current_replicas(
     Ok(replicas)
 }
 
-fn missing(code: ErrorCode, message: String) -> Failure {
+fn java_exception_failure(code: ErrorCode, message: String) -> Failure {
     let error = ClientError::Kafka { what: String::new(), code, message: Some(message) };
     Failure::Input(errors::exception(&error))
 }
@@ -196,12 +198,12 @@ async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssign
     let mut brokers: BTreeSet<i32> =
         nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
     brokers.extend(assignments.iter().flat_map(|assignments| &assignments.replicas));
-    let s = |count: usize| if count == 1 { "" } else { "s" };
-    let named = joined(brokers.iter(), ",");
-    print_text(&format!("Clearing broker-level throttles on broker{} {named}\n", s(brokers.len())))?;
-    let cleared = |keys: &[&str]| keys.iter().map(|key| (key.to_string(), None)).collect::<Vec<configs::Change>>();
+    let plural = |count: usize| if count == 1 { "" } else { "s" };
+    let broker_list = joined(brokers.iter(), ",");
+    print_text(&format!("Clearing broker-level throttles on broker{} {broker_list}\n", plural(brokers.len())))?;
+    let deletions = |keys: &[&str]| keys.iter().map(|key| (key.to_string(), None)).collect::<Vec<configs::Change>>();
     for broker in &brokers {
-        let changes = cleared(&BROKER_THROTTLES);
+        let changes = deletions(&BROKER_THROTTLES);
         configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
             .await
             .map_err(to_java_failure)?;
@@ -212,9 +214,9 @@ async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssign
             topics.push(&assignments.topic_partition.topic);
         }
     }
-    print_text(&format!("Clearing topic-level throttles on topic{} {}\n", s(topics.len()), topics.join(",")))?;
+    print_text(&format!("Clearing topic-level throttles on topic{} {}\n", plural(topics.len()), topics.join(",")))?;
     for topic in topics {
-        configs::alter(cluster, ResourceType::Topic, topic, cleared(&TOPIC_THROTTLES), false)
+        configs::alter(cluster, ResourceType::Topic, topic, deletions(&TOPIC_THROTTLES), false)
             .await
             .map_err(to_java_failure)?;
     }

@@ -12,7 +12,7 @@ use crate::json_file;
 use crate::output::commas;
 
 /// The log directory value that lets the broker choose.
-const ANY: &str = "any";
+const ANY_LOG_DIR: &str = "any";
 
 /// The target assignment of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ struct Partition {
 }
 
 #[derive(Deserialize)]
-struct Topics {
+struct TopicsToMove {
     #[serde(default = "first_version")]
     version: i32,
     #[serde(default)]
@@ -75,7 +75,7 @@ pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
     let planned = |partition: Partition| {
         let Partition { topic, partition, replicas, log_dirs } = partition;
         let topic_partition = TopicPartition::new(topic, partition);
-        let log_dirs = log_dirs.unwrap_or_else(|| vec![ANY.into(); replicas.len()]);
+        let log_dirs = log_dirs.unwrap_or_else(|| vec![ANY_LOG_DIR.into(); replicas.len()]);
         if log_dirs.len() != replicas.len() {
             return Err(Failure::Input(format!(
                 "Size of replicas list [{}] is different from size of log dirs list [{}] for partition {topic_partition}",
@@ -83,7 +83,7 @@ pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
                 log_dirs.join(", ")
             )));
         }
-        let chosen = replicas.iter().copied().zip(log_dirs).filter(|(_, dir)| dir != ANY);
+        let chosen = replicas.iter().copied().zip(log_dirs).filter(|(_, dir)| dir != ANY_LOG_DIR);
         Ok(PartitionAssignment { topic_partition, log_dirs: chosen.collect(), replicas })
     };
     plan.partitions.into_iter().map(planned).collect()
@@ -92,7 +92,7 @@ pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
 /// Parses the topic names in `--topics-to-move-json-file`. Fails if the file is invalid or lists a topic twice.
 pub(super) fn read_topics(text: &str) -> Result<Vec<String>, Failure> {
     json_file::check_keys(text, "topics", &["topic"])?;
-    let topics: Topics = serde_json::from_str(text).map_err(|error| invalid_json(&error))?;
+    let topics: TopicsToMove = serde_json::from_str(text).map_err(|error| invalid_json(&error))?;
     check_version(topics.version)?;
     let names: Vec<String> = topics.topics.into_iter().map(|topic| topic.topic).collect();
     match duplicates(names.iter()) {
@@ -118,7 +118,7 @@ pub(super) fn duplicates<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> 
 }
 
 /// Rejects a plan that is invalid regardless of the cluster's state.
-pub(super) fn check(planned: &[PartitionAssignment]) -> Outcome {
+pub(super) fn validate(planned: &[PartitionAssignment]) -> Outcome {
     let invalid = |text: String| Err(Failure::Input(text));
     if planned.is_empty() {
         return invalid("Partition reassignment list cannot be empty".into());
@@ -131,9 +131,9 @@ pub(super) fn check(planned: &[PartitionAssignment]) -> Outcome {
         let repeated = joined(repeated.iter(), ",");
         return invalid(format!("Partition reassignment contains duplicate topic partitions: {repeated}"));
     }
-    let brokers =
+    let duplicate_replicas =
         planned.iter().map(|planned| (&planned.topic_partition, duplicates(planned.replicas.iter().copied())));
-    let brokers: Vec<String> = brokers
+    let duplicate_replicas: Vec<String> = duplicate_replicas
         .filter(|(_, duplicates)| !duplicates.is_empty())
         .map(|(topic_partition, duplicates)| {
             format!(
@@ -142,16 +142,19 @@ pub(super) fn check(planned: &[PartitionAssignment]) -> Outcome {
             )
         })
         .collect();
-    match brokers.is_empty() {
+    match duplicate_replicas.is_empty() {
         true => Ok(()),
-        false => invalid(format!("Partition replica lists may not contain duplicate entries: {}", brokers.join(". "))),
+        false => invalid(format!(
+            "Partition replica lists may not contain duplicate entries: {}",
+            duplicate_replicas.join(". ")
+        )),
     }
 }
 
 /// Formats an assignment as a reassignment plan. Serialization does not fail in practice.
 pub(super) fn to_json(replicas: &BTreeMap<TopicPartition, Vec<i32>>, dirs: &LogDirs) -> Result<String, Failure> {
     let partition = |(topic_partition, replicas): (&TopicPartition, &Vec<i32>)| {
-        let dir = |id: &i32| dirs.get(&(topic_partition.clone(), *id)).cloned().unwrap_or_else(|| ANY.into());
+        let dir = |id: &i32| dirs.get(&(topic_partition.clone(), *id)).cloned().unwrap_or_else(|| ANY_LOG_DIR.into());
         Partition {
             topic: topic_partition.topic.to_string(),
             partition: topic_partition.partition,
@@ -187,7 +190,7 @@ mod tests {
     #[test]
     fn invalid_plans_are_rejected() {
         let error_for = |partitions: &str| {
-            let planned = read(&format!(r#"{{"partitions":[{partitions}]}}"#)).and_then(|planned| check(&planned));
+            let planned = read(&format!(r#"{{"partitions":[{partitions}]}}"#)).and_then(|planned| validate(&planned));
             planned.unwrap_err().to_string()
         };
         let one = r#"{"topic":"t","partition":0,"replicas":[1]}"#;

@@ -7,19 +7,19 @@ use protocol::messages::list_partition_reassignments::OngoingPartitionReassignme
 
 use super::super::to_java_failure;
 use super::plan::PartitionAssignment;
-use super::{DIRECTORY_RATE, FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS};
+use super::{FOLLOWER_RATE_KEY, FOLLOWER_REPLICAS_KEY, LEADER_RATE_KEY, LEADER_REPLICAS_KEY, LOG_DIR_RATE_KEY};
 use crate::admin::configs::{self, ResourceType};
 use crate::failure::Outcome;
 use crate::output::print_text;
 
-/// The brokers that a partition is copied from and to.
+/// The source and destination brokers of a partition reassignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Move {
+struct ReplicaMove {
     sources: BTreeSet<i32>,
     destinations: BTreeSet<i32>,
 }
 
-type Moves = BTreeMap<TopicPartition, Move>;
+type Moves = BTreeMap<TopicPartition, ReplicaMove>;
 
 /// Sets the throttle on every broker involved in the planned or ongoing reassignments.
 pub(super) async fn set(
@@ -31,7 +31,8 @@ pub(super) async fn set(
 ) -> Outcome {
     let moves = moves(planned, current, ongoing);
     for (topic, [leaders, followers]) in replicas(&moves) {
-        let changes = vec![(LEADER_REPLICAS.into(), Some(leaders)), (FOLLOWER_REPLICAS.into(), Some(followers))];
+        let changes =
+            vec![(LEADER_REPLICAS_KEY.into(), Some(leaders)), (FOLLOWER_REPLICAS_KEY.into(), Some(followers))];
         configs::alter(cluster, ResourceType::Topic, &topic, changes, false).await.map_err(to_java_failure)?;
     }
     let brokers: BTreeSet<i32> = moves
@@ -40,7 +41,7 @@ pub(super) async fn set(
         .copied()
         .collect();
     for broker in brokers {
-        let changes = [LEADER_RATE, FOLLOWER_RATE].map(|key| (key.into(), Some(bytes_per_second.to_string())));
+        let changes = [LEADER_RATE_KEY, FOLLOWER_RATE_KEY].map(|key| (key.into(), Some(bytes_per_second.to_string())));
         let changed = configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes.into(), false).await;
         changed.map_err(to_java_failure)?;
     }
@@ -49,14 +50,14 @@ pub(super) async fn set(
 
 /// Sets the log directory throttle on brokers whose replicas have an explicit directory. Those replicas never move,
 /// but the brokers store the setting as Kafka's do.
-pub(super) async fn set_for_directories(
+pub(super) async fn set_for_log_dirs(
     cluster: &Cluster,
     bytes_per_second: i64,
     planned: &[PartitionAssignment],
 ) -> Outcome {
     let brokers: BTreeSet<i32> = planned.iter().flat_map(|planned| planned.log_dirs.keys()).copied().collect();
     for broker in brokers {
-        let changes = vec![(DIRECTORY_RATE.into(), Some(bytes_per_second.to_string()))];
+        let changes = vec![(LOG_DIR_RATE_KEY.into(), Some(bytes_per_second.to_string()))];
         configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
             .await
             .map_err(to_java_failure)?;
@@ -72,14 +73,14 @@ fn moves(
     let in_progress = |(topic_partition, reassignment): (&TopicPartition, &OngoingPartitionReassignment)| {
         let destinations: BTreeSet<i32> = reassignment.adding_replicas.iter().copied().collect();
         let sources = reassignment.replicas.iter().copied().filter(|replica| !destinations.contains(replica)).collect();
-        (topic_partition.clone(), Move { sources, destinations })
+        (topic_partition.clone(), ReplicaMove { sources, destinations })
     };
     let mut moves: Moves = ongoing.iter().map(in_progress).collect();
     for PartitionAssignment { topic_partition, replicas, .. } in planned {
         let known = moves.get(topic_partition).map(|known| known.sources.clone());
         let sources = known.unwrap_or_else(|| current.get(topic_partition).into_iter().flatten().copied().collect());
         let destinations = replicas.iter().copied().filter(|replica| !sources.contains(replica)).collect();
-        moves.insert(topic_partition.clone(), Move { sources, destinations });
+        moves.insert(topic_partition.clone(), ReplicaMove { sources, destinations });
     }
     moves
 }
@@ -88,14 +89,14 @@ fn moves(
 /// a leader, because any of them may become the leader during the move.
 fn replicas(moves: &Moves) -> BTreeMap<String, [String; 2]> {
     let mut topics: BTreeMap<String, [BTreeSet<String>; 2]> = BTreeMap::new();
-    for (topic_partition, Move { sources, destinations }) in moves {
+    for (topic_partition, ReplicaMove { sources, destinations }) in moves {
         let [leaders, followers] = topics.entry(topic_partition.topic.to_string()).or_default();
-        let named = |broker: &i32| format!("{}:{broker}", topic_partition.partition);
-        leaders.extend(sources.iter().map(named));
-        followers.extend(destinations.iter().map(named));
+        let entry = |broker: &i32| format!("{}:{broker}", topic_partition.partition);
+        leaders.extend(sources.iter().map(entry));
+        followers.extend(destinations.iter().map(entry));
     }
     let joined = |names: BTreeSet<String>| names.into_iter().collect::<Vec<_>>().join(",");
-    topics.into_iter().map(|(topic, ends)| (topic, ends.map(joined))).collect()
+    topics.into_iter().map(|(topic, replica_sets)| (topic, replica_sets.map(joined))).collect()
 }
 
 #[cfg(test)]

@@ -36,27 +36,27 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
             Err(error) => return Err(Failure::Client(error)),
         }
     }
-    let as_given = planned.clone();
+    let in_file_order = planned.clone();
     planned.sort_by(|a, b| a.topic_partition.cmp(&b.topic_partition));
     print_text("Status of partition reassignment:\n")?;
     for planned in &planned {
         let actual = current.get(&planned.topic_partition).map(Vec::as_slice).unwrap_or_default();
-        print_text(&state(planned, actual, ongoing.contains_key(&planned.topic_partition)))?;
+        print_text(&reassignment_status(planned, actual, ongoing.contains_key(&planned.topic_partition)))?;
     }
     let dirs = match planned.iter().any(|planned| !planned.log_dirs.is_empty()) {
         true => log_dirs(&cluster, &current).await?,
         false => LogDirs::new(),
     };
-    let in_dirs: String = planned.iter().map(|planned| log_dir_status(planned, &dirs)).collect();
-    print_text(if in_dirs.is_empty() { "\n" } else { &in_dirs })?;
+    let log_dir_lines: String = planned.iter().map(|planned| log_dir_status(planned, &dirs)).collect();
+    print_text(if log_dir_lines.is_empty() { "\n" } else { &log_dir_lines })?;
     let is_complete = !planned.iter().any(|planned| ongoing.contains_key(&planned.topic_partition));
     match is_complete && !parsed.has("preserve-throttles") {
-        true => clear_throttles(&cluster, &as_given).await,
+        true => clear_throttles(&cluster, &in_file_order).await,
         false => Ok(()),
     }
 }
 
-fn state(planned: &PartitionAssignment, actual: &[i32], is_moving: bool) -> String {
+fn reassignment_status(planned: &PartitionAssignment, actual: &[i32], is_moving: bool) -> String {
     let PartitionAssignment { topic_partition, replicas, .. } = planned;
     if is_moving {
         format!("Reassignment of partition {topic_partition} is still in progress.\n")
@@ -97,9 +97,12 @@ mod tests {
             replicas: vec![2],
             log_dirs: BTreeMap::new(),
         };
-        assert_eq!(state(&planned, &[2], false), "Reassignment of partition t-0 is completed.\n");
-        assert_eq!(state(&planned, &[1, 2], true), "Reassignment of partition t-0 is still in progress.\n");
-        let message = state(&planned, &[1, 3], false);
+        assert_eq!(reassignment_status(&planned, &[2], false), "Reassignment of partition t-0 is completed.\n");
+        assert_eq!(
+            reassignment_status(&planned, &[1, 2], true),
+            "Reassignment of partition t-0 is still in progress.\n"
+        );
+        let message = reassignment_status(&planned, &[1, 3], false);
         assert_eq!(
             message,
             "There is no active reassignment of partition t-0, but replica set is 1,3 rather than 2.\n"

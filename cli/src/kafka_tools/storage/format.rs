@@ -6,21 +6,22 @@ use std::path::Path;
 use protocol::Uuid;
 use raft::QuorumConfig;
 
-use super::{Config, MetaProperties, required_flag, scram};
-use crate::broker_settings::BrokerSettings;
+use super::{BrokerConfig, MetaProperties, required_flag, scram};
+use crate::broker_settings::BrokerSettingsLoader;
 use crate::failure::{Failure, Outcome};
 use crate::kafka_tools::flags::ParsedArgs;
-use crate::kafka_tools::release_features::{self, FEATURES, LATEST_LEVEL, METADATA_VERSION};
+use crate::kafka_tools::release_features::{self, FEATURES, LATEST_STABLE_LEVEL, METADATA_VERSION};
 use crate::output::print_text;
 
 /// The node ID if none is configured.
 const DEFAULT_NODE_ID: i32 = 1;
 /// The mutually exclusive options that define the initial quorum, with their short forms.
-const QUORUMS: [(&str, char); 3] = [("standalone", 's'), ("no-initial-controllers", 'N'), ("initial-controllers", 'I')];
+const QUORUM_FLAGS: [(&str, char); 3] =
+    [("standalone", 's'), ("no-initial-controllers", 'N'), ("initial-controllers", 'I')];
 
-pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
-    let users = parsed.values("add-scram").map(scram::user).collect::<Result<Vec<_>, Failure>>()?;
-    let config = Config::read(parsed, settings)?;
+pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Outcome {
+    let users = parsed.values("add-scram").map(scram::parse_user).collect::<Result<Vec<_>, Failure>>()?;
+    let config = BrokerConfig::read(parsed, settings)?;
     let cluster_id = required_flag(parsed, "cluster-id", 't')?;
     check_quorum(parsed, &config)?;
     check_cluster_id(&config, cluster_id)?;
@@ -28,8 +29,8 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
     let controllers = initial_controllers(parsed, &config)?;
     let own_directory_id = controllers.iter().find(|(id, _)| *id == node_id).map(|(_, directory_id)| *directory_id);
     let release = release(parsed)?;
-    let mut new = Vec::new();
-    let (mut used, mut unreadable) = (None, 0);
+    let mut unformatted_dirs = Vec::new();
+    let (mut formatted_dir, mut unreadable) = (None, 0);
     for dir in config.dirs() {
         if dir.exists() && !dir.is_dir() {
             unreadable += 1;
@@ -37,27 +38,27 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
             continue;
         }
         match MetaProperties::read(&dir)? {
-            None => new.push(dir),
+            None => unformatted_dirs.push(dir),
             Some(meta) => {
-                check_owner(&dir, &meta, cluster_id, node_id)?;
-                used.get_or_insert(dir);
+                check_identity(&dir, &meta, cluster_id, node_id)?;
+                formatted_dir.get_or_insert(dir);
             }
         }
     }
-    if let Some(used) = used.as_ref().filter(|_| !parsed.has("ignore-formatted")) {
+    if let Some(formatted_dir) = formatted_dir.as_ref().filter(|_| !parsed.has("ignore-formatted")) {
         return Err(Failure::Input(format!(
             "Log directory {} is already formatted. Use --ignore-formatted to ignore this directory and format the others.",
-            used.display()
+            formatted_dir.display()
         )));
     }
-    match (new.is_empty(), &used, unreadable) {
+    match (unformatted_dirs.is_empty(), &formatted_dir, unreadable) {
         (true, None, 1..) => return Err(Failure::Input("No available log directories to format.".into())),
         (true, ..) => return print_text("All of the log directories are already formatted.\n"),
         (false, ..) => {}
     }
     let metadata_dir = config.metadata_dir();
     let mut users = Some(users).filter(|users| !users.is_empty());
-    for dir in new {
+    for dir in unformatted_dirs {
         let is_metadata_dir = metadata_dir.as_deref() == Some(&dir);
         let kind = match is_metadata_dir {
             false => "data directory",
@@ -66,14 +67,14 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
             true => "metadata directory",
         };
         print_text(&format!("Formatting {kind} {} with {METADATA_VERSION} {release}.\n", dir.display()))?;
-        let owner = QuorumConfig { cluster_id: Some(cluster_id.into()), ..QuorumConfig::new(&dir, node_id) };
+        let quorum_config = QuorumConfig { cluster_id: Some(cluster_id.into()), ..QuorumConfig::new(&dir, node_id) };
         let formatted = match own_directory_id.filter(|_| is_metadata_dir) {
-            Some(directory_id) => raft::format_as(&owner, directory_id),
-            None => raft::format(&owner),
+            Some(directory_id) => raft::format_as(&quorum_config, directory_id),
+            None => raft::format(&quorum_config),
         };
         formatted.map_err(|error| Failure::Input(error.to_string()))?;
         if let Some(users) = users.take_if(|_| is_metadata_dir) {
-            raft::write_initial_users(&owner, users).map_err(|error| Failure::Input(error.to_string()))?;
+            raft::write_initial_users(&quorum_config, users).map_err(|error| Failure::Input(error.to_string()))?;
         }
     }
     match users {
@@ -87,12 +88,12 @@ pub(super) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
 }
 
 /// Parses the node and directory IDs in `--initial-controllers`. All nodes must be formatted with the same list.
-fn initial_controllers(parsed: &ParsedArgs, config: &Config) -> Result<Vec<(i32, Uuid)>, Failure> {
+fn initial_controllers(parsed: &ParsedArgs, config: &BrokerConfig) -> Result<Vec<(i32, Uuid)>, Failure> {
     let Some(list) = parsed.value("initial-controllers")? else { return Ok(Vec::new()) };
     let mut controllers: Vec<(i32, Uuid)> = Vec::new();
     for entry in list.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
         let malformed = || Failure::Input(format!("{entry} is not in the format id@host:port:directory-id"));
-        let (id, directory_id) = controller(entry).ok_or_else(malformed)?;
+        let (id, directory_id) = parse_controller(entry).ok_or_else(malformed)?;
         if controllers.iter().any(|(known, _)| *known == id) {
             return Err(Failure::Input(format!("Node id {id} was specified more than once.")));
         }
@@ -109,7 +110,7 @@ fn initial_controllers(parsed: &ParsedArgs, config: &Config) -> Result<Vec<(i32,
     Ok(controllers)
 }
 
-fn controller(entry: &str) -> Option<(i32, Uuid)> {
+fn parse_controller(entry: &str) -> Option<(i32, Uuid)> {
     let (id, endpoint) = entry.split_once('@')?;
     let (address, directory_id) = endpoint.rsplit_once(':')?;
     let (host, port) = address.rsplit_once(':')?;
@@ -118,8 +119,8 @@ fn controller(entry: &str) -> Option<(i32, Uuid)> {
 }
 
 /// Checks that the voters are defined either in the config file or on the command line (KIP-853).
-fn check_quorum(parsed: &ParsedArgs, config: &Config) -> Outcome {
-    let mut chosen = QUORUMS.iter().filter(|(flag, _)| parsed.has(flag));
+fn check_quorum(parsed: &ParsedArgs, config: &BrokerConfig) -> Outcome {
+    let mut chosen = QUORUM_FLAGS.iter().filter(|(flag, _)| parsed.has(flag));
     let first = chosen.next();
     if let (Some((first, first_letter)), Some((second, letter))) = (first, chosen.next()) {
         return Err(Failure::Usage(format!(
@@ -154,7 +155,7 @@ fn check_quorum(parsed: &ParsedArgs, config: &Config) -> Outcome {
 }
 
 /// Checks the configured cluster ID, because a broker does not start on another cluster's directory.
-fn check_cluster_id(config: &Config, cluster_id: &str) -> Outcome {
+fn check_cluster_id(config: &BrokerConfig, cluster_id: &str) -> Outcome {
     match config.text("ottla.cluster.id").filter(|configured| *configured != cluster_id) {
         None => Ok(()),
         Some(configured) => Err(Failure::Input(format!(
@@ -164,7 +165,7 @@ fn check_cluster_id(config: &Config, cluster_id: &str) -> Outcome {
     }
 }
 
-fn node_id(config: &Config) -> Result<i32, Failure> {
+fn node_id(config: &BrokerConfig) -> Result<i32, Failure> {
     let parsed = |key: &str| {
         let text = config.text(key)?;
         let wrong =
@@ -172,12 +173,12 @@ fn node_id(config: &Config) -> Result<i32, Failure> {
         Some(text.parse::<i32>().ok().filter(|id| *id >= 0).ok_or_else(wrong))
     };
     // `broker.id` is the older name. A value of -1 means that it is unset.
-    let old = || parsed("broker.id").filter(|_| config.text("broker.id") != Some("-1"));
-    parsed("node.id").or_else(old).unwrap_or(Ok(DEFAULT_NODE_ID))
+    let from_broker_id = || parsed("broker.id").filter(|_| config.text("broker.id") != Some("-1"));
+    parsed("node.id").or_else(from_broker_id).unwrap_or(Ok(DEFAULT_NODE_ID))
 }
 
 /// Checks that a formatted directory belongs to this node and cluster.
-fn check_owner(dir: &Path, meta: &MetaProperties, cluster_id: &str, node_id: i32) -> Outcome {
+fn check_identity(dir: &Path, meta: &MetaProperties, cluster_id: &str, node_id: i32) -> Outcome {
     let path = dir.join(super::META_PROPERTIES);
     let path = path.display();
     if let Some(found) = meta.cluster_id.as_ref().filter(|found| *found != cluster_id) {
@@ -197,10 +198,10 @@ fn check_owner(dir: &Path, meta: &MetaProperties, cluster_id: &str, node_id: i32
 /// validated.
 fn release(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
     let requested = parsed.value("release-version")?;
-    let mut level =
-        requested.map_or(Ok(LATEST_LEVEL), |release| release_features::metadata_level(release, LATEST_LEVEL))?;
+    let mut level = requested
+        .map_or(Ok(LATEST_STABLE_LEVEL), |release| release_features::metadata_level(release, LATEST_STABLE_LEVEL))?;
     for feature in parsed.values("feature") {
-        let (name, wanted) = release_features::name_and_level(feature)?;
+        let (name, wanted) = release_features::parse_name_and_level(feature)?;
         if name == METADATA_VERSION {
             if requested.is_some() {
                 let text = "Use --release-version instead of --feature metadata.version=X to avoid ambiguity.";
@@ -227,7 +228,7 @@ mod tests {
     fn initial_controller_needs_node_id_address_and_directory_id() {
         let directory_id = "MvDxzVmcRsaTz33bUuRU6A";
         for endpoint in ["b:9093", "[::1]:9093", "b.example:1"] {
-            let found = controller(&format!("2@{endpoint}:{directory_id}"));
+            let found = parse_controller(&format!("2@{endpoint}:{directory_id}"));
             assert_eq!(found, Some((2, directory_id.parse().unwrap())), "{endpoint}");
         }
         for wrong in [
@@ -237,7 +238,7 @@ mod tests {
             "-2@b:1:MvDxzVmcRsaTz33bUuRU6A",
             "2@:1:MvDxzVmcRsaTz33bUuRU6A",
         ] {
-            assert_eq!(controller(wrong), None, "{wrong}");
+            assert_eq!(parse_controller(wrong), None, "{wrong}");
         }
     }
 }

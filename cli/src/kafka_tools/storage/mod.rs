@@ -11,7 +11,7 @@ use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{release_features, subcommand};
-use crate::broker_settings::BrokerSettings;
+use crate::broker_settings::BrokerSettingsLoader;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 use crate::properties::Properties;
@@ -21,7 +21,7 @@ const DEFAULT_LOG_DIR: &str = "ottla-data";
 /// The identity file that a broker writes to each of its directories.
 const META_PROPERTIES: &str = "meta.properties";
 /// The number of attempts to generate an ID that does not start with a hyphen. Each fails with probability 1/64.
-const TRIES: usize = 100;
+const UUID_ATTEMPTS: usize = 100;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("config", "file", "Broker configuration file").with_aliases(&["c"]),
@@ -55,18 +55,18 @@ pub(crate) const FLAGS: &[Flag] = &[
     .with_aliases(&["S"]),
 ];
 
-pub(crate) fn run(parsed: &ParsedArgs, settings: BrokerSettings) -> Outcome {
+pub(crate) fn run(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Outcome {
     match subcommand(parsed, &["info", "format", "version-mapping", "feature-dependencies", "random-uuid"])? {
         "random-uuid" => print_text(&format!("{}\n", random_uuid()?)),
         "format" => format::run(parsed, settings),
-        "info" => info(&Config::read(parsed, settings)?),
+        "info" => info(&BrokerConfig::read(parsed, settings)?),
         "version-mapping" => release_features::print_mapping(parsed),
         _ => release_features::print_dependencies(parsed),
     }
 }
 
 pub(super) fn random_uuid() -> Result<Uuid, Failure> {
-    for _ in 0..TRIES {
+    for _ in 0..UUID_ATTEMPTS {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|error| Failure::Input(format!("failed to get random bytes: {error}")))?;
         if let Some(id) = Uuid::from_random(bytes) {
@@ -81,11 +81,11 @@ fn required_flag<'a>(parsed: &'a ParsedArgs, flag: &'a str, letter: char) -> Res
 }
 
 /// The effective broker settings for the `--config` file. Environment variables override the file.
-struct Config(BTreeMap<String, String>);
+struct BrokerConfig(BTreeMap<String, String>);
 
-impl Config {
-    fn read(parsed: &ParsedArgs, settings: BrokerSettings) -> Result<Config, Failure> {
-        settings(Some(required_flag(parsed, "config", 'c')?.into())).map(Config).map_err(Failure::Input)
+impl BrokerConfig {
+    fn read(parsed: &ParsedArgs, settings: BrokerSettingsLoader) -> Result<BrokerConfig, Failure> {
+        settings(Some(required_flag(parsed, "config", 'c')?.into())).map(BrokerConfig).map_err(Failure::Input)
     }
 
     /// Returns a setting's trimmed value, or `None` if it is missing or blank.
@@ -126,16 +126,16 @@ impl MetaProperties {
         if !path.exists() {
             return Ok(None);
         }
-        let mut written = Properties::load(Some(&path.to_string_lossy()))?;
+        let mut properties = Properties::load(Some(&path.to_string_lossy()))?;
         Ok(Some(MetaProperties {
-            cluster_id: written.take("cluster.id"),
-            node_id: written.take("node.id"),
-            directory_id: written.take("directory.id"),
-            version: written.take("version").unwrap_or_else(|| "0".into()),
+            cluster_id: properties.take("cluster.id"),
+            node_id: properties.take("node.id"),
+            directory_id: properties.take("directory.id"),
+            version: properties.take("version").unwrap_or_else(|| "0".into()),
         }))
     }
 
-    fn shown(&self) -> String {
+    fn summary(&self) -> String {
         let found =
             [("cluster.id", &self.cluster_id), ("directory.id", &self.directory_id), ("node.id", &self.node_id)];
         let found = found.iter().filter_map(|(key, value)| value.as_ref().map(|value| format!("{key}={value}, ")));
@@ -143,7 +143,7 @@ impl MetaProperties {
     }
 }
 
-fn info(config: &Config) -> Outcome {
+fn info(config: &BrokerConfig) -> Outcome {
     let dirs = config.dirs();
     let (mut found, mut problems) = (Vec::new(), Vec::new());
     let mut first: Option<MetaProperties> = None;
@@ -171,7 +171,7 @@ fn info(config: &Config) -> Outcome {
         print_text(&format!("Found log director{}:\n{}\n", if found.len() == 1 { "y" } else { "ies" }, list(&found)))?;
     }
     if let Some(meta) = first {
-        print_text(&format!("Found metadata: {}\n\n", meta.shown()))?;
+        print_text(&format!("Found metadata: {}\n\n", meta.summary()))?;
     }
     if problems.is_empty() {
         return Ok(());

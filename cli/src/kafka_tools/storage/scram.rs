@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use raft::InitialUser;
 use security::{ScramCredential, Secret, base64};
 
-use crate::admin::scram::{ITERATIONS, mechanism};
+use crate::admin::scram::{ITERATIONS, parse_mechanism};
 use crate::failure::Failure;
 
 /// The iteration counts that Kafka accepts.
@@ -15,14 +15,14 @@ const ITERATIONS_RANGE: RangeInclusive<u32> = 4096..=16_384;
 const SALT_BYTES: usize = 24;
 
 /// Parses one `--add-scram` argument. Errors use Kafka's wording.
-pub(super) fn user(argument: &str) -> Result<InitialUser, Failure> {
+pub(super) fn parse_user(argument: &str) -> Result<InitialUser, Failure> {
     let input = |text: String| Failure::Input(text);
     let (name, text) = argument
         .trim()
         .split_once('=')
         .ok_or_else(|| input("Failed to find equals sign in SCRAM argument".to_owned()))?;
     let mechanism =
-        mechanism(name).ok_or_else(|| input(format!("The add-scram mechanism {name} is not supported.")))?;
+        parse_mechanism(name).ok_or_else(|| input(format!("The add-scram mechanism {name} is not supported.")))?;
     let text = text.strip_prefix('[').ok_or_else(|| input("Expected configuration string to start with [".into()))?;
     let text = text.strip_suffix(']').ok_or_else(|| input("Expected configuration string to end with ]".into()))?;
     let mut parts = BTreeMap::new();
@@ -34,8 +34,8 @@ pub(super) fn user(argument: &str) -> Result<InitialUser, Failure> {
                     .into(),
             )
         })?;
-        let bare = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
-        parts.insert(key, bare.unwrap_or(value));
+        let unquoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
+        parts.insert(key, unquoted.unwrap_or(value));
     }
     let name = parts.remove("name").ok_or_else(|| input("You must supply 'name' to add-scram".into()))?;
     let undecodable = |field: &str| input(format!("Failed to decode given {field}"));
@@ -88,7 +88,7 @@ mod tests {
 
     #[test]
     fn user_is_defined_by_password_or_salted_password() {
-        let parsed = user("SCRAM-SHA-512=[name=alice,iterations=8192,password=\"se=cret\"]").unwrap();
+        let parsed = parse_user("SCRAM-SHA-512=[name=alice,iterations=8192,password=\"se=cret\"]").unwrap();
         assert_eq!(
             (parsed.name.as_str(), parsed.mechanism, parsed.credential.iterations),
             ("alice", Mechanism::ScramSha512, 8192)
@@ -97,7 +97,7 @@ mod tests {
         let (salt, secret) = (b"some salt", Secret::new("secret"));
         let salted = base64::encode(&salted_password(Mechanism::ScramSha256, &secret, salt, 4096));
         let salt = base64::encode(salt);
-        let parsed = user(&format!("SCRAM-SHA-256=[name=bob,salt={salt},saltedpassword={salted}]")).unwrap();
+        let parsed = parse_user(&format!("SCRAM-SHA-256=[name=bob,salt={salt},saltedpassword={salted}]")).unwrap();
         assert!(parsed.credential.matches_password(Mechanism::ScramSha256, &secret));
     }
 
@@ -116,7 +116,7 @@ mod tests {
             ("SCRAM-SHA-256=[name=a,password=hunter2,iterations=99999]", "must be <= 16384"),
             ("SCRAM-SHA-256=[name=a,password=x,hunter2=c]", "Unknown SCRAM configurations"),
         ] {
-            let error = user(argument).err().unwrap().to_string();
+            let error = parse_user(argument).err().unwrap().to_string();
             assert!(error.contains(reason) && !error.contains("hunter2"), "{argument}: {error}");
         }
     }

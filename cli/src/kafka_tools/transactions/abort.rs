@@ -3,7 +3,7 @@
 use client::TopicPartition;
 
 use super::super::flags::ParsedArgs;
-use super::{connect, failed, number, topic_partition};
+use super::{connect, number, topic_partition, with_context};
 use crate::admin::transactions::{self, OpenTransaction, ProducerState};
 use crate::failure::{Failure, Outcome};
 
@@ -25,8 +25,8 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         TransactionSelector::StartOffset(offset) => {
             let found = transactions::partition_producers(&cluster, &partition, None).await;
             let context = format!("Failed to validate producer state for partition {partition}");
-            let found = found.map_err(|error| failed(&context, error))?;
-            open_at(&found, offset).ok_or_else(|| {
+            let found = found.map_err(|error| with_context(&context, error))?;
+            open_transaction_at(&found, offset).ok_or_else(|| {
                 let text = format!(
                     "Could not find any open transactions starting at offset {offset} on partition {partition}"
                 );
@@ -35,7 +35,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         }
     };
     let context = format!("Failed to abort transaction {}", format_abort_spec(&partition, open));
-    transactions::abort(&cluster, &partition, open).await.map_err(|error| failed(&context, error))
+    transactions::abort(&cluster, &partition, open).await.map_err(|error| with_context(&context, error))
 }
 
 fn selector(parsed: &ParsedArgs) -> Result<TransactionSelector, Failure> {
@@ -65,7 +65,7 @@ fn epoch_or_zero(coordinator_epoch: i32) -> i32 {
     coordinator_epoch.max(0)
 }
 
-fn open_at(producers: &[ProducerState], offset: i64) -> Option<OpenTransaction> {
+fn open_transaction_at(producers: &[ProducerState], offset: i64) -> Option<OpenTransaction> {
     let open = |producer: &&ProducerState| offset >= 0 && producer.current_txn_start_offset == offset;
     let found = producers.iter().find(open)?;
     Some(OpenTransaction {
@@ -117,9 +117,9 @@ mod tests {
             current_txn_start_offset: 40,
             ..Default::default()
         };
-        let found = open_at(&[idle.clone(), open], 40);
+        let found = open_transaction_at(&[idle.clone(), open], 40);
         assert_eq!(found, Some(OpenTransaction { producer_id: 2, producer_epoch: 3, coordinator_epoch: 0 }));
-        assert_eq!(open_at(std::slice::from_ref(&idle), 40), None);
-        assert_eq!(open_at(&[idle], -1), None, "offset -1 does not match an idle producer");
+        assert_eq!(open_transaction_at(std::slice::from_ref(&idle), 40), None);
+        assert_eq!(open_transaction_at(&[idle], -1), None, "offset -1 does not match an idle producer");
     }
 }

@@ -9,7 +9,7 @@ use protocol::messages::ListTransactionsRequest;
 
 use super::super::flags::ParsedArgs;
 use super::super::table::table;
-use super::{connect, failed, number, pending_partitions};
+use super::{connect, number, pending_partitions, with_context};
 use crate::admin::transactions::{self, ANY_DURATION, ProducerState};
 use crate::clock::now_ms;
 use crate::failure::{Failure, Outcome};
@@ -17,7 +17,7 @@ use crate::output::print_text;
 
 const MINUTE_MS: i64 = 60_000;
 /// The default of `transaction.max.timeout.ms`, in minutes.
-const DEFAULT_MAX_TIMEOUT_MIN: i32 = 15;
+const DEFAULT_MAX_TIMEOUT_MINUTES: i32 = 15;
 /// The maximum number of partitions per request, so that one request does not tie up a large broker.
 const BATCH_PARTITIONS: usize = 500;
 
@@ -38,8 +38,8 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let cluster = connect(parsed).await?;
     let partitions_in_scope = partitions_in_scope(&cluster, &scope).await?;
     let candidates = candidates(&cluster, &scope, &partitions_in_scope).await?;
-    let coordinated = coordinated(&cluster, &candidates).await?;
-    print_text(&format_table(&hanging(candidates, &coordinated), now_ms()))
+    let partitions_by_producer = partitions_by_producer(&cluster, &candidates).await?;
+    print_text(&format_table(&hanging(candidates, &partitions_by_producer), now_ms()))
 }
 
 fn scope(parsed: &ParsedArgs) -> Result<Scope<'_>, Failure> {
@@ -48,7 +48,7 @@ fn scope(parsed: &ParsedArgs) -> Result<Scope<'_>, Failure> {
         topic: parsed.value("topic")?,
         partition: number(parsed, "partition")?,
         max_timeout_ms: MINUTE_MS
-            * i64::from(number(parsed, "max-transaction-timeout")?.unwrap_or(DEFAULT_MAX_TIMEOUT_MIN)),
+            * i64::from(number(parsed, "max-transaction-timeout")?.unwrap_or(DEFAULT_MAX_TIMEOUT_MINUTES)),
     };
     match &scope {
         Scope { broker: None, topic: None, .. } => Err(Failure::Input(
@@ -67,11 +67,11 @@ async fn partitions_in_scope(cluster: &Cluster, scope: &Scope<'_>) -> Result<Vec
         (Some(topic), Some(partition)) => return Ok(vec![TopicPartition::new(topic, partition)]),
         (Some(topic), None) => {
             let topic = cluster.topic(topic).await;
-            vec![topic.map_err(|error| failed("Failed to describe 1 topics", error))?]
+            vec![topic.map_err(|error| with_context("Failed to describe 1 topics", error))?]
         }
         (None, _) => {
             let topics = cluster.topics(None).await.and_then(|topics| topics.into_iter().collect());
-            topics.map_err(|error| failed("Failed to list topics", error))?
+            topics.map_err(|error| with_context("Failed to list topics", error))?
         }
     };
     let mut partitions_in_scope = Vec::new();
@@ -96,32 +96,33 @@ async fn candidates(
     for batch in partitions_in_scope.chunks(BATCH_PARTITIONS) {
         let context = format!("Failed to describe producers for {} partitions on {source}", batch.len());
         let found = transactions::producers(cluster, batch, scope.broker).await;
-        let found = found.map_err(|error| failed(&context, error))?;
+        let found = found.map_err(|error| with_context(&context, error))?;
         let now_ms = now_ms();
         for (topic_partition, producers) in found {
-            let producers = producers.map_err(|error| failed(&context, error))?;
-            let old = producers.into_iter().filter(|producer| is_old(producer, scope.max_timeout_ms, now_ms));
-            candidates.extend(old.map(|producer| (topic_partition.clone(), producer)));
+            let producers = producers.map_err(|error| with_context(&context, error))?;
+            let timed_out =
+                producers.into_iter().filter(|producer| exceeds_timeout(producer, scope.max_timeout_ms, now_ms));
+            candidates.extend(timed_out.map(|producer| (topic_partition.clone(), producer)));
         }
     }
     Ok(candidates)
 }
 
-fn is_old(producer: &ProducerState, max_timeout_ms: i64, now_ms: i64) -> bool {
+fn exceeds_timeout(producer: &ProducerState, max_timeout_ms: i64, now_ms: i64) -> bool {
     producer.current_txn_start_offset >= 0 && now_ms.saturating_sub(producer.last_timestamp) > max_timeout_ms
 }
 
 /// For each producer with a transactional ID, returns the partitions in which its coordinator will complete the
 /// transaction.
-async fn coordinated(
+async fn partitions_by_producer(
     cluster: &Cluster,
     candidates: &[Candidate],
 ) -> Result<BTreeMap<i64, BTreeSet<TopicPartition>>, Failure> {
     let producer_ids: BTreeSet<i64> = candidates.iter().map(|(_, producer)| producer.producer_id).collect();
-    let mut coordinated = BTreeMap::new();
+    let mut partitions_by_producer = BTreeMap::new();
     // An empty filter would list all transactions.
     if producer_ids.is_empty() {
-        return Ok(coordinated);
+        return Ok(partitions_by_producer);
     }
     let filter = ListTransactionsRequest {
         producer_id_filters: producer_ids.iter().copied().collect(),
@@ -130,26 +131,31 @@ async fn coordinated(
     };
     let listed = transactions::list(cluster, &filter).await;
     let context = format!("Failed to list transactions for {} producers", producer_ids.len());
-    let listed = listed.map_err(|error| failed(&context, error))?;
+    let listed = listed.map_err(|error| with_context(&context, error))?;
     let context = format!("Failed to describe {} transactions", listed.len());
     for (_, transaction) in listed {
         match transactions::describe(cluster, &transaction.transactional_id).await {
             Ok((_, described)) => {
-                coordinated.insert(transaction.producer_id, pending_partitions(&described).collect());
+                partitions_by_producer.insert(transaction.producer_id, pending_partitions(&described).collect());
             }
             // The transactional ID expired after it was listed.
             Err(error) if error.code() == Some(ErrorCode::TRANSACTIONAL_ID_NOT_FOUND) => {}
-            Err(error) => return Err(failed(&context, error)),
+            Err(error) => return Err(with_context(&context, error)),
         }
     }
-    Ok(coordinated)
+    Ok(partitions_by_producer)
 }
 
 /// Keeps the candidates whose producer is unknown to the coordinators, or whose transaction does not include the
 /// partition.
-fn hanging(mut candidates: Vec<Candidate>, coordinated: &BTreeMap<i64, BTreeSet<TopicPartition>>) -> Vec<Candidate> {
+fn hanging(
+    mut candidates: Vec<Candidate>,
+    partitions_by_producer: &BTreeMap<i64, BTreeSet<TopicPartition>>,
+) -> Vec<Candidate> {
     candidates.retain(|(topic_partition, producer)| {
-        !coordinated.get(&producer.producer_id).is_some_and(|partitions| partitions.contains(topic_partition))
+        !partitions_by_producer
+            .get(&producer.producer_id)
+            .is_some_and(|partitions| partitions.contains(topic_partition))
     });
     candidates
 }
@@ -202,11 +208,11 @@ mod tests {
 
     #[test]
     fn only_open_transactions_can_exceed_the_timeout() {
-        assert!(is_old(&open(1, 1_000), 500, 1_501));
-        assert!(!is_old(&open(1, 1_000), 500, 1_500));
+        assert!(exceeds_timeout(&open(1, 1_000), 500, 1_501));
+        assert!(!exceeds_timeout(&open(1, 1_000), 500, 1_500));
         let ended = ProducerState { current_txn_start_offset: -1, ..open(1, 0) };
-        assert!(!is_old(&ended, 500, 1_000_000));
-        assert!(is_old(&open(1, i64::MIN), 500, i64::MAX), "extreme producer timestamps do not overflow");
+        assert!(!exceeds_timeout(&ended, 500, 1_000_000));
+        assert!(exceeds_timeout(&open(1, i64::MIN), 500, i64::MAX), "extreme producer timestamps do not overflow");
     }
 
     #[test]
@@ -217,8 +223,9 @@ mod tests {
             (partitions[1].clone(), open(1, 0)),
             (partitions[2].clone(), open(2, 0)),
         ];
-        let coordinated = BTreeMap::from([(1, BTreeSet::from([partitions[0].clone(), partitions[2].clone()]))]);
-        let left: Vec<_> = hanging(candidates, &coordinated)
+        let partitions_by_producer =
+            BTreeMap::from([(1, BTreeSet::from([partitions[0].clone(), partitions[2].clone()]))]);
+        let left: Vec<_> = hanging(candidates, &partitions_by_producer)
             .into_iter()
             .map(|(topic_partition, open)| (topic_partition, open.producer_id))
             .collect();
@@ -227,9 +234,8 @@ mod tests {
 
     #[test]
     fn hanging_transaction_is_shown_with_its_age_in_minutes() {
-        let format_table =
-            format_table(&[(TopicPartition::new("t", 1), open(5, 60_000))], 60_000 + 17 * MINUTE_MS + 59_999);
-        let cells: Vec<&str> = format_table.lines().nth(1).unwrap().split('\t').map(str::trim).collect();
+        let text = format_table(&[(TopicPartition::new("t", 1), open(5, 60_000))], 60_000 + 17 * MINUTE_MS + 59_999);
+        let cells: Vec<&str> = text.lines().nth(1).unwrap().split('\t').map(str::trim).collect();
         assert_eq!(cells, ["t", "1", "5", "0", "0", "9", "60000", "17", ""]);
     }
 }

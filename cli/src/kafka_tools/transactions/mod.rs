@@ -76,8 +76,8 @@ fn command(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
     if let Some(flag) = parsed.first_unknown(&known) {
         return Err(Failure::Usage(format!("error: unrecognized arguments: '--{flag}'")));
     }
-    if let Some(word) = parsed.positional.get(1) {
-        return Err(Failure::Usage(format!("error: unrecognized arguments: '{word}'")));
+    if let Some(argument) = parsed.positional.get(1) {
+        return Err(Failure::Usage(format!("error: unrecognized arguments: '{argument}'")));
     }
     required(parsed, "bootstrap-server")?;
     Ok(command)
@@ -94,8 +94,9 @@ fn missing(name: &str) -> Failure {
 
 /// Like [`ParsedArgs::number`], with the error wording of Kafka's tools that have subcommands.
 fn number<T: FromStr>(parsed: &ParsedArgs, name: &str) -> Result<Option<T>, Failure> {
-    let wrong = |text| Failure::Usage(format!("error: argument --{name}: '{text}' is not a number in the valid range"));
-    parsed.value(name)?.map(|text| text.parse().map_err(|_| wrong(text))).transpose()
+    let not_a_number =
+        |text| Failure::Usage(format!("error: argument --{name}: '{text}' is not a number in the valid range"));
+    parsed.value(name)?.map(|text| text.parse().map_err(|_| not_a_number(text))).transpose()
 }
 
 /// Returns the partition given by the required `--topic` and `--partition`.
@@ -106,7 +107,7 @@ fn topic_partition(parsed: &ParsedArgs) -> Result<TopicPartition, Failure> {
 }
 
 /// Prefixes a broker error with the failed operation. Connection errors keep the wording shared by all tools.
-fn failed(context: &str, error: impl Into<Failure>) -> Failure {
+fn with_context(context: &str, error: impl Into<Failure>) -> Failure {
     match error.into() {
         Failure::Client(error) if error.code().is_some() => {
             Failure::Input(format!("{context}: {}.", error.kafka_message().trim_end_matches('.')))
@@ -123,7 +124,7 @@ async fn list(parsed: &ParsedArgs) -> Outcome {
     };
     let cluster = connect(parsed).await?;
     let listed = transactions::list(&cluster, &filter).await;
-    let listed = listed.map_err(|error| failed("Failed to list transactions", error))?;
+    let listed = listed.map_err(|error| with_context("Failed to list transactions", error))?;
     let mut rows = vec![["TransactionalId", "Coordinator", "ProducerId", "TransactionState"].map(str::to_owned)];
     rows.extend(listed.into_iter().map(|(coordinator, listing)| {
         [listing.transactional_id, coordinator.to_string(), listing.producer_id.to_string(), listing.transaction_state]
@@ -136,11 +137,11 @@ async fn describe(parsed: &ParsedArgs) -> Outcome {
     let cluster = connect(parsed).await?;
     let described = transactions::describe(&cluster, id).await;
     let context = format!("Failed to describe transaction state of transactional-id `{id}`");
-    let (coordinator, described) = described.map_err(|error| failed(&context, error))?;
-    print_text(&description(coordinator, &described, now_ms()))
+    let (coordinator, described) = described.map_err(|error| with_context(&context, error))?;
+    print_text(&format_description(coordinator, &described, now_ms()))
 }
 
-fn description(coordinator: i32, described: &TransactionDescription, now_ms: i64) -> String {
+fn format_description(coordinator: i32, described: &TransactionDescription, now_ms: i64) -> String {
     let columns = [
         "CoordinatorId",
         "TransactionalId",
@@ -152,7 +153,7 @@ fn description(coordinator: i32, described: &TransactionDescription, now_ms: i64
         "TransactionDurationMs",
         "TopicPartitions",
     ];
-    let (started, lasted) = match described.transaction_start_time_ms {
+    let (started, duration) = match described.transaction_start_time_ms {
         ..0 => (NONE.to_string(), NONE.to_string()),
         started_ms => (started_ms.to_string(), now_ms.saturating_sub(started_ms).to_string()),
     };
@@ -164,7 +165,7 @@ fn description(coordinator: i32, described: &TransactionDescription, now_ms: i64
         described.transaction_state.clone(),
         described.transaction_timeout_ms.to_string(),
         started,
-        lasted,
+        duration,
         joined(pending_partitions(described), ","),
     ];
     table(&[columns.map(str::to_owned), row])
@@ -181,7 +182,7 @@ async fn terminate(parsed: &ParsedArgs) -> Outcome {
     let id = required(parsed, "transactionalId")?;
     let cluster = connect(parsed).await?;
     let context = format!("Failed to force terminate transactionalId `{id}`");
-    transactions::terminate(&cluster, id).await.map_err(|error| failed(&context, error))
+    transactions::terminate(&cluster, id).await.map_err(|error| with_context(&context, error))
 }
 
 #[cfg(test)]
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_is_described_in_columns() {
+    fn transaction_description_has_one_cell_per_column() {
         let idle = TransactionDescription {
             transactional_id: "a".into(),
             transaction_state: "Empty".into(),
@@ -239,7 +240,7 @@ mod tests {
         let cells = |text: String| -> Vec<Vec<String>> {
             text.lines().map(|line| line.split('\t').map(|cell| cell.trim_end().to_owned()).collect()).collect()
         };
-        let shown = cells(description(1, &idle, 5_000));
+        let shown = cells(format_description(1, &idle, 5_000));
         assert_eq!(shown[0].len(), shown[1].len());
         assert_eq!(shown[1], ["1", "a", "7", "0", "Empty", "60000", "None", "None", "", ""]);
         let topics = vec![
@@ -247,6 +248,6 @@ mod tests {
             TopicData { topic: "u".into(), partitions: vec![1] },
         ];
         let open = TransactionDescription { transaction_start_time_ms: 4_000, topics, ..idle };
-        assert_eq!(cells(description(1, &open, 5_000))[1][6..], ["4000", "1000", "t-0,t-2,u-1", ""]);
+        assert_eq!(cells(format_description(1, &open, 5_000))[1][6..], ["4000", "1000", "t-0,t-2,u-1", ""]);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::super::flags::ParsedArgs;
 use super::super::table::table;
-use super::{NONE, connect, failed, number, topic_partition};
+use super::{NONE, connect, number, topic_partition, with_context};
 use crate::admin::transactions::{self, ProducerState};
 use crate::failure::Outcome;
 use crate::output::print_text;
@@ -13,7 +13,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let cluster = connect(parsed).await?;
     let found = transactions::partition_producers(&cluster, &partition, broker).await.map_err(|error| {
         let source = broker.map_or_else(|| "leader".to_owned(), |id| format!("broker {id}"));
-        failed(&format!("Failed to describe producers for partition {partition} on {source}"), error)
+        with_context(&format!("Failed to describe producers for partition {partition} on {source}"), error)
     })?;
     print_text(&format_table(&found))
 }
@@ -53,9 +53,8 @@ mod tests {
     fn producer_without_an_open_transaction_has_no_start_offset() {
         let idle = ProducerState { producer_id: 3, coordinator_epoch: -1, ..Default::default() };
         let open = ProducerState { last_sequence: 4, last_timestamp: 99, current_txn_start_offset: 0, ..idle };
-        let format_table = format_table(&[idle, open]);
-        let cells =
-            |line: usize| -> Vec<&str> { format_table.lines().nth(line).unwrap().split('\t').map(str::trim).collect() };
+        let text = format_table(&[idle, open]);
+        let cells = |line: usize| -> Vec<&str> { text.lines().nth(line).unwrap().split('\t').map(str::trim).collect() };
         assert_eq!(cells(1), ["3", "0", "-1", "-1", "-1", "None", ""]);
         assert_eq!(cells(2), ["3", "0", "-1", "4", "99", "0", ""]);
     }

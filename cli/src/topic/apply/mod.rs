@@ -55,7 +55,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &TopicApplyArgs) -> Outcome {
     for topic in topics {
         let entry = apply(cluster, &topic, args.dry_run).await;
         if is_text {
-            report(&entry, args.dry_run)?;
+            print_result(&entry, args.dry_run)?;
         }
         applied.push(entry);
     }
@@ -82,10 +82,11 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
     for found in declared::read(&sources) {
         match found {
             ParsedTopic::Topic(topic) => topics.push(topic),
-            ParsedTopic::Skipped { description: name, location } => eprintln!("ottla: skipped {name} ({location})"),
-            ParsedTopic::Invalid { description: name, location, reason } => {
+            ParsedTopic::Skipped { description, location } => eprintln!("ottla: skipped {description} ({location})"),
+            ParsedTopic::Invalid { description, location, reason } => {
                 let (result, source) = (ApplyStatus::Failed, location.to_string());
-                let entry = ApplyResult { topic: name, source, result, changes: Vec::new(), error: Some(reason) };
+                let entry =
+                    ApplyResult { topic: description, source, result, changes: Vec::new(), error: Some(reason) };
                 if args.output.output == Format::Table {
                     print_failure(&entry);
                 }
@@ -130,7 +131,7 @@ fn initial_settings(topic: &DeclaredTopic) -> Vec<Change> {
 }
 
 /// Prints a topic's result on one line, followed by a diff in a dry run.
-fn report(entry: &ApplyResult, dry_run: bool) -> Outcome {
+fn print_result(entry: &ApplyResult, dry_run: bool) -> Outcome {
     let name = &entry.topic;
     let changes = entry.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     match (entry.result, dry_run) {

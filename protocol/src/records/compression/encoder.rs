@@ -20,7 +20,7 @@ pub(in super::super) enum Encoder {
     CountOnly(usize),
 }
 
-const IN_MEMORY: &str = "writing into memory does not fail";
+const INFALLIBLE_WRITE: &str = "writing into memory does not fail";
 
 impl Encoder {
     /// Creates an encoder that appends to `out`. Exactly `size_bytes` of input must be written.
@@ -40,11 +40,11 @@ impl Encoder {
     pub(in super::super) fn write(&mut self, data: &[u8]) {
         match self {
             Encoder::None(out) => out.extend_from_slice(data),
-            Encoder::Gzip(encoder) => encoder.write_all(data).expect(IN_MEMORY),
+            Encoder::Gzip(encoder) => encoder.write_all(data).expect(INFALLIBLE_WRITE),
             Encoder::Snappy(encoder) => encoder.write(data),
-            Encoder::Lz4(encoder) => encoder.write_all(data).expect(IN_MEMORY),
+            Encoder::Lz4(encoder) => encoder.write_all(data).expect(INFALLIBLE_WRITE),
             Encoder::Lz4High(encoder) => encoder.write(data),
-            Encoder::Zstd(encoder) => encoder.write_all(data).expect(IN_MEMORY),
+            Encoder::Zstd(encoder) => encoder.write_all(data).expect(INFALLIBLE_WRITE),
             Encoder::CountOnly(count) => *count += data.len(),
         }
     }
@@ -67,9 +67,9 @@ impl Encoder {
     pub(in super::super) fn finish(self) -> Vec<u8> {
         match self {
             Encoder::None(out) => out,
-            Encoder::Gzip(encoder) => encoder.finish().expect(IN_MEMORY),
+            Encoder::Gzip(encoder) => encoder.finish().expect(INFALLIBLE_WRITE),
             Encoder::Snappy(encoder) => encoder.finish(),
-            Encoder::Lz4(encoder) => encoder.finish().expect(IN_MEMORY),
+            Encoder::Lz4(encoder) => encoder.finish().expect(INFALLIBLE_WRITE),
             Encoder::Lz4High(encoder) => encoder.finish(),
             Encoder::Zstd(encoder) => encoder.finish().expect("the input has the pledged size"),
             Encoder::CountOnly(_) => Vec::new(),

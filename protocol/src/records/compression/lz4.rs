@@ -9,7 +9,7 @@ use std::io::Write;
 
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
-use super::sequences::SequenceWriter;
+use super::sequence_writer::SequenceWriter;
 use super::xxh32::{Xxh32, xxh32};
 use super::{Codec, CodecError, Output};
 
@@ -65,7 +65,7 @@ pub(super) struct Lz4Decoder<'a> {
     block_left: usize,
     /// The number of output bytes that the next sequence may refer to.
     referable_bytes: usize,
-    content: Xxh32,
+    content_hasher: Xxh32,
     content_bytes: u64,
     frame_count: usize,
     has_trailing_bytes: bool,
@@ -81,7 +81,7 @@ impl<'a> Lz4Decoder<'a> {
             block: &[],
             block_left: 0,
             referable_bytes: 0,
-            content: Xxh32::new(),
+            content_hasher: Xxh32::new(),
             content_bytes: 0,
             frame_count: 0,
             has_trailing_bytes: false,
@@ -146,7 +146,7 @@ impl<'a> Lz4Decoder<'a> {
         };
         self.is_linked |= frame.is_linked;
         self.has_old_checksum |= frame.has_old_checksum;
-        (self.content, self.content_bytes, self.referable_bytes) = (Xxh32::new(), 0, 0);
+        (self.content_hasher, self.content_bytes, self.referable_bytes) = (Xxh32::new(), 0, 0);
         self.frame = Some(frame);
         self.frame_count += 1;
         Ok(true)
@@ -158,7 +158,7 @@ impl<'a> Lz4Decoder<'a> {
         self.content_bytes += written as u64;
         if self.frame.as_ref().is_some_and(|frame| frame.has_content_checksum) {
             let all = out.as_slice();
-            self.content.update(&all[all.len() - written..]);
+            self.content_hasher.update(&all[all.len() - written..]);
         }
         Ok(())
     }
@@ -168,7 +168,7 @@ impl<'a> Lz4Decoder<'a> {
         if frame.content_bytes.is_some_and(|declared| declared != self.content_bytes) {
             return Err(CORRUPT);
         }
-        if frame.has_content_checksum && u32::from_le_bytes(self.input.array()?) != self.content.finish() {
+        if frame.has_content_checksum && u32::from_le_bytes(self.input.array()?) != self.content_hasher.finish() {
             return Err(CORRUPT);
         }
         Ok(())
@@ -230,10 +230,10 @@ fn append_part(
     referable_bytes: usize,
     out: &mut Output,
 ) -> Result<usize, CodecError> {
-    let possible = block.len().saturating_mul(MAX_EXPANSION).min(max_bytes);
-    let part = match out.space_with_history(possible, referable_bytes) {
-        Ok(_) if possible <= PIECE_BYTES => {
-            BlockPart { input_bytes: block.len(), output_bytes: possible, is_last: true }
+    let max_output_bytes = block.len().saturating_mul(MAX_EXPANSION).min(max_bytes);
+    let part = match out.space_with_history(max_output_bytes, referable_bytes) {
+        Ok(_) if max_output_bytes <= PIECE_BYTES => {
+            BlockPart { input_bytes: block.len(), output_bytes: max_output_bytes, is_last: true }
         }
         _ => BlockPart::find(block)?,
     };

@@ -98,23 +98,28 @@ struct Match {
 /// Hash chains for finding matches within a block.
 struct HashChains {
     /// For each hash of four bytes, the latest position with that hash plus one, or 0 for none.
-    last: Vec<u32>,
+    heads: Vec<u32>,
     /// For each position, the distance to the previous position with the same hash, or 0 for none.
-    back: Vec<u16>,
+    previous_distances: Vec<u16>,
     /// The number of leading positions that have been inserted.
     inserted: usize,
     /// The maximum number of candidates to try per match.
-    attempts: usize,
+    max_attempts: usize,
 }
 
 impl HashChains {
-    fn new(attempts: usize) -> HashChains {
-        HashChains { last: vec![0; 1 << HASH_BITS], back: vec![0; BLOCK_BYTES], inserted: 0, attempts }
+    fn new(max_attempts: usize) -> HashChains {
+        HashChains {
+            heads: vec![0; 1 << HASH_BITS],
+            previous_distances: vec![0; BLOCK_BYTES],
+            inserted: 0,
+            max_attempts,
+        }
     }
 
     /// Appends the sequences of a block.
     fn compress(&mut self, block: &[u8], out: &mut Vec<u8>) {
-        self.last.fill(0);
+        self.heads.fill(0);
         self.inserted = 0;
         let (mut at, mut written) = (0, 0);
         while at + LAST_MATCH <= block.len() {
@@ -140,12 +145,12 @@ impl HashChains {
         self.insert_up_to(block, at);
         let end = block.len() - LAST_LITERALS;
         let (mut best, mut position) = (Match { length: MIN_MATCH - 1, distance: 0 }, at);
-        for _ in 0..self.attempts {
-            let back = usize::from(self.back[position]);
-            if back == 0 || at + best.length >= end {
+        for _ in 0..self.max_attempts {
+            let distance = usize::from(self.previous_distances[position]);
+            if distance == 0 || at + best.length >= end {
                 break;
             }
-            position -= back;
+            position -= distance;
             // A candidate can be longer only if it also matches the byte after the best match.
             if block[position + best.length] == block[at + best.length] {
                 let length = common_length(&block[position..], &block[at..end]);
@@ -164,8 +169,8 @@ impl HashChains {
                 u32::from_le_bytes([block[position], block[position + 1], block[position + 2], block[position + 3]]);
             let hash = four.wrapping_mul(0x9e37_79b1) >> (32 - HASH_BITS);
             let here = position as u32 + 1;
-            let before = replace(&mut self.last[hash as usize], here);
-            self.back[position] = if before == 0 { 0 } else { (here - before) as u16 };
+            let before = replace(&mut self.heads[hash as usize], here);
+            self.previous_distances[position] = if before == 0 { 0 } else { (here - before) as u16 };
         }
         self.inserted = self.inserted.max(at + 1);
     }

@@ -9,7 +9,7 @@ mod inflate;
 mod lz4;
 mod lz4_hc;
 mod output;
-mod sequences;
+mod sequence_writer;
 mod snappy;
 mod stream;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::CodecError;
-use super::sequences::SLACK_BYTES;
+use super::sequence_writer::SLACK_BYTES;
 
 /// When streaming, the retained history is moved to the front once the buffer exceeds this size.
 const COMPACT_THRESHOLD_BYTES: usize = 192 * 1024;

@@ -20,11 +20,11 @@ fn every_codec_round_trips() {
         for sample in samples() {
             for level in [None, Some(i32::MIN), Some(-1), Some(0), Some(3), Some(i32::MAX)] {
                 if level == Some(i32::MAX) && sample.len() > 100_000 {
-                    continue; // the slowest level, on the largest samples
+                    continue; // The highest level is too slow for the largest samples.
                 }
-                let packed = compress(codec, level, &sample);
+                let compressed = compress(codec, level, &sample);
                 assert!(
-                    decompress(codec, &packed, MAX_BYTES) == Ok(sample.clone()),
+                    decompress(codec, &compressed, MAX_BYTES) == Ok(sample.clone()),
                     "{codec:?} {level:?} {}",
                     sample.len()
                 );
@@ -52,11 +52,11 @@ fn lz4_flex_decodes_high_compression_output() {
         let data: Vec<u8> = (0..length).map(|_| b'a' + random.u8(..) / 100).collect();
         for level in [1, 4, 12] {
             let mut read = Vec::new();
-            let packed = compress(Codec::Lz4, Some(level), &data);
-            FrameDecoder::new(&packed[..]).read_to_end(&mut read).unwrap();
+            let compressed = compress(Codec::Lz4, Some(level), &data);
+            FrameDecoder::new(&compressed[..]).read_to_end(&mut read).unwrap();
             assert!(read == data, "{length} bytes at level {level}");
             assert!(
-                decompress(Codec::Lz4, &packed, MAX_BYTES).as_ref() == Ok(&data),
+                decompress(Codec::Lz4, &compressed, MAX_BYTES).as_ref() == Ok(&data),
                 "{length} bytes at level {level}"
             );
         }
@@ -67,11 +67,11 @@ fn lz4_flex_decodes_high_compression_output() {
 fn output_may_reach_but_not_exceed_the_limit() {
     for codec in Codec::ALL {
         for sample in samples() {
-            let packed = compress(codec, None, &sample);
-            assert_eq!(decompress(codec, &packed, sample.len()).as_ref(), Ok(&sample), "{codec:?}");
+            let compressed = compress(codec, None, &sample);
+            assert_eq!(decompress(codec, &compressed, sample.len()).as_ref(), Ok(&sample), "{codec:?}");
             for max_bytes in [0, sample.len() / 2, sample.len().saturating_sub(1)] {
                 if max_bytes < sample.len() {
-                    assert_eq!(decompress(codec, &packed, max_bytes), Err(CodecError::TooLarge { max_bytes }));
+                    assert_eq!(decompress(codec, &compressed, max_bytes), Err(CodecError::TooLarge { max_bytes }));
                 }
             }
         }
@@ -81,14 +81,14 @@ fn output_may_reach_but_not_exceed_the_limit() {
 #[test]
 fn truncated_streams_are_corrupt() {
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
-        let packed = compress(codec, None, &samples()[3][..5_000]);
-        for length in 1..packed.len() {
+        let compressed = compress(codec, None, &samples()[3][..5_000]);
+        for length in 1..compressed.len() {
             // Framed Snappy has no end marker, so its header alone is a valid empty stream.
             if codec == Codec::Snappy && length == 16 {
                 continue;
             }
             assert_eq!(
-                decompress(codec, &packed[..length], MAX_BYTES),
+                decompress(codec, &compressed[..length], MAX_BYTES),
                 Err(CodecError::Corrupt(codec)),
                 "{codec:?} {length}"
             );
@@ -101,8 +101,8 @@ fn concatenated_streams_decompress_as_one() {
     let (one, two) = (&samples()[3], &samples()[2]);
     let both = [one.as_slice(), two].concat();
     for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
-        let packed = [compress(codec, None, one), compress(codec, None, two)].concat();
-        assert!(decompress(codec, &packed, MAX_BYTES).as_ref() == Ok(&both), "{codec:?}");
+        let compressed = [compress(codec, None, one), compress(codec, None, two)].concat();
+        assert!(decompress(codec, &compressed, MAX_BYTES).as_ref() == Ok(&both), "{codec:?}");
     }
 }
 
@@ -131,8 +131,8 @@ fn every_lz4_frame_variant_is_decoded() {
                     .content_size(has(3).then_some(sample.len() as u64));
                 let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
                 encoder.write_all(&sample).unwrap();
-                let packed = encoder.finish().unwrap();
-                assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).as_ref() == Ok(&sample), "{bits:04b}");
+                let compressed = encoder.finish().unwrap();
+                assert!(decompress(Codec::Lz4, &compressed, MAX_BYTES).as_ref() == Ok(&sample), "{bits:04b}");
             }
         }
     }
@@ -143,10 +143,10 @@ fn lz4_checksums_are_checked() {
     let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_checksums(true).content_checksum(true);
     let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
     encoder.write_all(b"a few bytes that do not repeat").unwrap();
-    let packed = encoder.finish().unwrap();
-    assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).is_ok());
-    for at in 0..packed.len() {
-        let mut changed = packed.clone();
+    let compressed = encoder.finish().unwrap();
+    assert!(decompress(Codec::Lz4, &compressed, MAX_BYTES).is_ok());
+    for at in 0..compressed.len() {
+        let mut changed = compressed.clone();
         changed[at] ^= 1;
         assert_eq!(decompress(Codec::Lz4, &changed, MAX_BYTES), Err(CodecError::Corrupt(Codec::Lz4)), "{at}");
     }
@@ -154,13 +154,13 @@ fn lz4_checksums_are_checked() {
 
 #[test]
 fn lz4_legacy_header_checksum_is_accepted() {
-    let mut packed = compress(Codec::Lz4, None, b"from a producer of the old message format");
-    let proper = packed[6];
-    packed[6] = (xxh32::xxh32(&packed[..6]) >> 8) as u8;
-    assert_ne!(packed[6], proper);
-    assert!(decompress(Codec::Lz4, &packed, MAX_BYTES).is_ok());
-    packed[6] ^= 1;
-    assert_eq!(decompress(Codec::Lz4, &packed, MAX_BYTES), Err(CodecError::Corrupt(Codec::Lz4)));
+    let mut compressed = compress(Codec::Lz4, None, b"from a producer of the old message format");
+    let standard_checksum = compressed[6];
+    compressed[6] = (xxh32::xxh32(&compressed[..6]) >> 8) as u8;
+    assert_ne!(compressed[6], standard_checksum);
+    assert!(decompress(Codec::Lz4, &compressed, MAX_BYTES).is_ok());
+    compressed[6] ^= 1;
+    assert_eq!(decompress(Codec::Lz4, &compressed, MAX_BYTES), Err(CodecError::Corrupt(Codec::Lz4)));
 }
 
 #[test]
@@ -168,11 +168,11 @@ fn zstd_is_read_without_a_content_size() {
     for sample in samples() {
         let mut encoder = zstd::stream::write::Encoder::new(Vec::new(), 3).unwrap();
         encoder.write_all(&sample).unwrap();
-        let packed = encoder.finish().unwrap();
-        assert!(decompress(Codec::Zstd, &packed, MAX_BYTES).as_ref() == Ok(&sample));
+        let compressed = encoder.finish().unwrap();
+        assert!(decompress(Codec::Zstd, &compressed, MAX_BYTES).as_ref() == Ok(&sample));
         if !sample.is_empty() {
             let max_bytes = sample.len() - 1;
-            assert_eq!(decompress(Codec::Zstd, &packed, max_bytes), Err(CodecError::TooLarge { max_bytes }));
+            assert_eq!(decompress(Codec::Zstd, &compressed, max_bytes), Err(CodecError::TooLarge { max_bytes }));
         }
     }
 }

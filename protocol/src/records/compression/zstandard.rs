@@ -95,13 +95,13 @@ impl<'a> ZstdDecoder<'a> {
         }
         let mut output = OutBuffer::around(out.spare_space(PIECE_BYTES));
         let mut input = InBuffer { src: self.data, pos: self.at };
-        let expected = context.decompress_stream(&mut output, &mut input).map_err(|_| CORRUPT)?;
+        let size_hint = context.decompress_stream(&mut output, &mut input).map_err(|_| CORRUPT)?;
         let written = output.pos();
         // No progress despite free output space means that the input is truncated.
-        if expected != 0 && written == 0 && input.pos == self.at {
+        if size_hint != 0 && written == 0 && input.pos == self.at {
             return Err(CORRUPT);
         }
-        (self.at, self.in_frame) = (input.pos, expected != 0);
+        (self.at, self.in_frame) = (input.pos, size_hint != 0);
         out.commit(written)?;
         Ok(true)
     }

@@ -51,13 +51,13 @@ impl<'a> Message<'a> {
         };
         let fields = || -> Option<Message<'a>> {
             let mut cursor = Cursor { rest: body };
-            let crc = u32::from_be_bytes(array(&mut cursor)?);
-            let [_, attributes] = array(&mut cursor)?;
+            let crc = u32::from_be_bytes(read_array(&mut cursor)?);
+            let [_, attributes] = read_array(&mut cursor)?;
             let timestamp = match format {
                 MessageFormat::V0 => NO_TIMESTAMP,
-                MessageFormat::V1 => i64::from_be_bytes(array(&mut cursor)?),
+                MessageFormat::V1 => i64::from_be_bytes(read_array(&mut cursor)?),
             };
-            let (key, value) = (nullable(&mut cursor)?, nullable(&mut cursor)?);
+            let (key, value) = (read_nullable(&mut cursor)?, read_nullable(&mut cursor)?);
             let offset = i64::from_be_bytes(offset);
             cursor.rest.is_empty().then_some(Message { offset, format, attributes, timestamp, key, value, crc, bytes })
         };
@@ -162,13 +162,13 @@ fn split<const N: usize>(bytes: &[u8]) -> Option<([u8; N], &[u8])> {
     bytes.split_first_chunk().map(|(taken, rest)| (*taken, rest))
 }
 
-fn array<const N: usize>(cursor: &mut Cursor<'_>) -> Option<[u8; N]> {
+fn read_array<const N: usize>(cursor: &mut Cursor<'_>) -> Option<[u8; N]> {
     cursor.take(N)?.first_chunk().copied()
 }
 
 /// As in Kafka, any negative length means null.
-fn nullable<'a>(cursor: &mut Cursor<'a>) -> Option<Option<&'a [u8]>> {
-    match usize::try_from(i32::from_be_bytes(array(cursor)?)) {
+fn read_nullable<'a>(cursor: &mut Cursor<'a>) -> Option<Option<&'a [u8]>> {
+    match usize::try_from(i32::from_be_bytes(read_array(cursor)?)) {
         Ok(length) => cursor.take(length).map(Some),
         Err(_) => Some(None),
     }

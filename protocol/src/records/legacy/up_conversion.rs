@@ -59,10 +59,10 @@ pub fn up_convert(
             Some(Codec::Zstd) | None => {
                 return Err(MessageError::Invalid("the message format version does not support the compression codec"));
             }
-            Some(wrapped) => {
-                conversion.append_inner_messages(&message, wrapped)?;
+            Some(wrapper_codec) => {
+                conversion.append_inner_messages(&message, wrapper_codec)?;
                 if codec == Codec::None {
-                    codec = wrapped;
+                    codec = wrapper_codec;
                 }
             }
         }

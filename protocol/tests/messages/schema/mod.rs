@@ -22,7 +22,7 @@ pub(crate) struct Schema {
 #[derive(Clone, Debug)]
 pub(crate) struct SchemaField {
     pub(crate) name: String,
-    pub(crate) kind: Type,
+    pub(crate) kind: FieldType,
     pub(crate) versions: Versions,
     pub(crate) nullable: Versions,
     pub(crate) tag: Option<u32>,
@@ -31,9 +31,9 @@ pub(crate) struct SchemaField {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Type {
+pub(crate) enum FieldType {
     Primitive(String),
-    Array(Box<Type>),
+    Array(Box<FieldType>),
     Struct(String, Vec<SchemaField>),
 }
 
@@ -100,9 +100,9 @@ impl SchemaField {
             return Some(if optional { "None" } else { "Records(0 bytes)" }.to_owned());
         }
         let value = match &self.kind {
-            Type::Struct(..) => return None,
-            Type::Array(_) => "[]".to_owned(),
-            Type::Primitive(name) => match name.as_str() {
+            FieldType::Struct(..) => return None,
+            FieldType::Array(_) => "[]".to_owned(),
+            FieldType::Primitive(name) => match name.as_str() {
                 "string" => format!("{:?}", default.unwrap_or_default()),
                 "bytes" => "b\"\"".to_owned(),
                 "uuid" => "A".repeat(22),
@@ -115,9 +115,9 @@ impl SchemaField {
     }
 }
 
-impl Type {
+impl FieldType {
     fn is(&self, primitive: &str) -> bool {
-        matches!(self, Type::Primitive(name) if name == primitive)
+        matches!(self, FieldType::Primitive(name) if name == primitive)
     }
 }
 
@@ -181,15 +181,15 @@ fn read_fields(fields: &Value, structs: &BTreeMap<&str, &Value>) -> Vec<SchemaFi
         .collect()
 }
 
-fn read_type(name: &str, field: &Value, structs: &BTreeMap<&str, &Value>) -> Type {
+fn read_type(name: &str, field: &Value, structs: &BTreeMap<&str, &Value>) -> FieldType {
     if let Some(element) = name.strip_prefix("[]") {
-        return Type::Array(Box::new(read_type(element, field, structs)));
+        return FieldType::Array(Box::new(read_type(element, field, structs)));
     }
     if name.starts_with(|first: char| first.is_ascii_lowercase()) {
-        return Type::Primitive(name.to_owned());
+        return FieldType::Primitive(name.to_owned());
     }
     let fields = field.get("fields").or_else(|| structs.get(name).copied());
-    Type::Struct(name.to_owned(), read_fields(fields.unwrap_or_else(|| panic!("no struct {name}")), structs))
+    FieldType::Struct(name.to_owned(), read_fields(fields.unwrap_or_else(|| panic!("no struct {name}")), structs))
 }
 
 fn array(value: Option<&Value>) -> &[Value] {

@@ -40,8 +40,8 @@ fn controller(node_id: i32, index: u64) -> NodeReport {
     with_status(report(node_id, LogHealth::Intact, index), |status| status.is_active_controller = true)
 }
 
-fn decision(own: NodeReport, peers: &[NodeReport], is_grace_over: bool) -> Decision {
-    decide(&Evidence { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired: is_grace_over })
+fn decision(own: NodeReport, peers: &[NodeReport], grace_expired: bool) -> AdmissionDecision {
+    decide(&AdmissionInputs { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired })
 }
 
 #[test]
@@ -56,25 +56,25 @@ fn peer_that_saw_a_later_wal_position_proves_a_rollback() {
 #[test]
 fn an_intact_node_needs_a_majority_and_waits_briefly_for_the_rest() {
     let (own, peer) = (|| report(1, LogHealth::Intact, 5), |id| report(id, LogHealth::Intact, 5));
-    let resume = Decision::Resume { has_controller: false };
-    assert!(matches!(decision(own(), &[], true), Decision::Wait(_)));
-    assert_eq!(decision(own(), &[peer(2)], false), Decision::AwaitAbsent);
+    let resume = AdmissionDecision::Resume { has_controller: false };
+    assert!(matches!(decision(own(), &[], true), AdmissionDecision::Wait(_)));
+    assert_eq!(decision(own(), &[peer(2)], false), AdmissionDecision::AwaitAbsentPeers);
     assert_eq!(decision(own(), &[peer(2)], true), resume);
     assert_eq!(decision(own(), &[peer(2), peer(3)], false), resume);
-    assert_eq!(decision(own(), &[controller(2, 9)], false), Decision::Resume { has_controller: true });
+    assert_eq!(decision(own(), &[controller(2, 9)], false), AdmissionDecision::Resume { has_controller: true });
 }
 
 #[test]
 fn a_stale_node_never_forms_a_majority_with_one_other_voter() {
     let own = || report(1, LogHealth::Stale, 5);
-    assert!(matches!(decision(own(), &[report(2, LogHealth::Intact, 5)], true), Decision::Wait(_)));
-    assert_eq!(decision(own(), &[controller(2, 9)], false), Decision::Rejoin(member(2)));
+    assert!(matches!(decision(own(), &[report(2, LogHealth::Intact, 5)], true), AdmissionDecision::Wait(_)));
+    assert_eq!(decision(own(), &[controller(2, 9)], false), AdmissionDecision::Rejoin(member(2)));
 }
 
 #[test]
 fn a_stale_majority_follows_the_longest_log_of_all_voters() {
     let peers = [report(2, LogHealth::Stale, 9), report(3, LogHealth::Intact, 7)];
-    let expected = Decision::Rebuild { id: 1, member: member(1), term: 3, longest_log: log_id(2, 9) };
+    let expected = AdmissionDecision::Rebuild { id: 1, member: member(1), term: 3, longest_log: log_id(2, 9) };
     assert_eq!(decision(report(1, LogHealth::Stale, 5), &peers, false), expected);
 }
 
@@ -85,7 +85,10 @@ fn stale_majority_waits_for_an_operator_if_committed_entries_may_be_lost() {
         with_status(report(2, LogHealth::Lost, 0), |status| (status.last_log_id, status.committed) = (None, None));
     for peer in [damaged, lost] {
         let decision = decision(report(1, LogHealth::Stale, 5), &[peer, report(3, LogHealth::Intact, 7)], true);
-        assert!(matches!(&decision, Decision::Wait(reason) if reason.contains("cluster recover")), "{decision:?}");
+        assert!(
+            matches!(&decision, AdmissionDecision::Wait(reason) if reason.contains("cluster recover")),
+            "{decision:?}"
+        );
     }
 }
 
@@ -94,6 +97,9 @@ fn a_node_stops_if_the_controller_lacks_its_committed_entries() {
     let rewritten = with_status(controller(2, 9), |status| status.last_log_id = Some(log_id(3, 9)));
     for (health, controller) in [(LogHealth::Intact, controller(2, 8)), (LogHealth::Stale, rewritten)] {
         let decision = decision(report(1, health, 9), &[controller], false);
-        assert!(matches!(&decision, Decision::Stop(reason) if reason.contains("lost committed")), "{decision:?}");
+        assert!(
+            matches!(&decision, AdmissionDecision::Stop(reason) if reason.contains("lost committed")),
+            "{decision:?}"
+        );
     }
 }

@@ -7,13 +7,13 @@ pub(crate) struct TestRegistry {
     pub(crate) topic: Vec<Record>,
 }
 
-fn empty() -> Registry {
+fn empty_registry() -> Registry {
     Registry::new(Settings { cluster_id: "cluster".to_owned(), compatibility: CompatibilityLevel::Backward })
 }
 
 /// Builds a registry by replaying the topic from the start.
 pub(crate) fn replayed(topic: &[Record]) -> Registry {
-    let mut registry = empty();
+    let mut registry = empty_registry();
     for (offset, record) in topic.iter().enumerate() {
         registry.apply(offset.try_into().unwrap(), 0, &record.key, record.value.as_deref());
     }
@@ -50,7 +50,7 @@ impl TestRegistry {
     }
 
     pub(crate) fn new() -> TestRegistry {
-        TestRegistry { registry: empty(), topic: Vec::new() }
+        TestRegistry { registry: empty_registry(), topic: Vec::new() }
     }
 
     /// Sends a request, applies its records and returns the response.

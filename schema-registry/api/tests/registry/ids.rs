@@ -128,16 +128,16 @@ fn choosing_ids_needs_a_permission_on_the_whole_registry() {
         assert_eq!(on_registry("POST", path, &with_id(ID_MAX, &fixed(1))), [Operation::Write], "{path}");
     }
     // These need no such permission, and store nothing.
-    let unchosen = [
+    let rejected_requests = [
         ("/subjects/s/versions", fixed(1).replacen('{', r#"{"version":9,"#, 1)),
         ("/subjects/t/versions", with_id(7, &fixed(1))),
     ];
-    assert!(unchosen.iter().all(|(path, body)| on_registry("POST", path, body).is_empty()));
-    assert!(unchosen.iter().all(|(path, body)| node.send("POST", path, body).0 == 422));
+    assert!(rejected_requests.iter().all(|(path, body)| on_registry("POST", path, body).is_empty()));
+    assert!(rejected_requests.iter().all(|(path, body)| node.send("POST", path, body).0 == 422));
 }
 
 #[test]
-fn a_protobuf_text_that_an_earlier_release_printed_wrongly_keeps_its_id() {
+fn legacy_protobuf_text_keeps_its_id() {
     let source =
         |kind: &str, default: &str| protobuf(&format!("message M {{ optional {kind} a = 1 [default = {default}]; }}"));
     let stored = |kind: &str, default: &str| {

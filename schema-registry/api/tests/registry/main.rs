@@ -3,9 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod confluent_replay;
+mod foreign_topics_and_reads;
 mod fuzzed;
 mod harness;
 mod ids;
-mod reading;
 mod records;
 mod simulation;

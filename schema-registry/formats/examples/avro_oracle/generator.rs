@@ -70,7 +70,7 @@ impl Generator {
 
     /// Generates a schema that may refer to the types of earlier schemas.
     pub(crate) fn schema(&mut self) -> Value {
-        if self.rng.one_in(6) { self.any(None, 0) } else { self.record(None, 0) }
+        if self.rng.one_in(6) { self.any_type(None, 0) } else { self.record(None, 0) }
     }
 
     fn record(&mut self, namespace: Option<&str>, depth: usize) -> Value {
@@ -80,7 +80,7 @@ impl Generator {
         self.finish(members)
     }
 
-    fn any(&mut self, namespace: Option<&str>, depth: usize) -> Value {
+    fn any_type(&mut self, namespace: Option<&str>, depth: usize) -> Value {
         let choices = if depth > 3 { 6 } else { 16 };
         match self.rng.below(choices) {
             0..=3 => text(self.rng.pick(&PRIMITIVES)),
@@ -94,11 +94,11 @@ impl Generator {
                 self.finish(members)
             }
             10 | 11 => {
-                let items = self.any(namespace, depth + 1);
+                let items = self.any_type(namespace, depth + 1);
                 self.finish(vec![member("type", text("array")), member("items", items)])
             }
             12 => {
-                let values = self.any(namespace, depth + 1);
+                let values = self.any_type(namespace, depth + 1);
                 self.finish(vec![member("type", text("map")), member("values", values)])
             }
             _ => self.union(namespace, depth),
@@ -111,7 +111,7 @@ impl Generator {
             branches.push(text("null"));
         }
         for _ in 0..=self.rng.below(3) {
-            let branch = self.any(namespace, depth + 1);
+            let branch = self.any_type(namespace, depth + 1);
             if !matches!(branch, Value::Array(_)) && !branches.contains(&branch) || self.rng.one_in(50) {
                 branches.push(branch);
             }
@@ -126,11 +126,11 @@ impl Generator {
         }
         let simple = if self.rng.one_in(60) { "string".to_owned() } else { format!("T{}", self.count) };
         let mut members = vec![member("type", text(kind))];
-        let space = match self.rng.below(6) {
+        let namespace = match self.rng.below(6) {
             0 => {
-                let space = self.rng.pick(&["", "x", "x.y"]);
-                members.push(member("namespace", text(space)));
-                Some(space.to_owned()).filter(|space| !space.is_empty())
+                let namespace = self.rng.pick(&["", "x", "x.y"]);
+                members.push(member("namespace", text(namespace)));
+                Some(namespace.to_owned()).filter(|namespace| !namespace.is_empty())
             }
             1 => {
                 members.push(member("name", text(&format!("x.y.{simple}"))));
@@ -141,7 +141,7 @@ impl Generator {
         if !members.iter().any(|(name, _)| name == "name") {
             members.push(member("name", text(&simple)));
         }
-        self.names.push(space.as_ref().map_or(simple.clone(), |space| format!("{space}.{simple}")));
+        self.names.push(namespace.as_ref().map_or(simple.clone(), |namespace| format!("{namespace}.{simple}")));
         if self.rng.one_in(6) {
             members.push(member("doc", text(self.rng.pick(&TEXTS))));
         }
@@ -149,11 +149,11 @@ impl Generator {
             let aliases = ["Old", "x.Old", ".Old", "x.y.Old", "Old"].map(text);
             members.push(member("aliases", Value::Array(aliases[self.rng.below(5)..].to_vec())));
         }
-        (members, space)
+        (members, namespace)
     }
 
     fn field(&mut self, at: usize, namespace: Option<&str>, depth: usize) -> Value {
-        let field_type = self.any(namespace, depth + 1);
+        let field_type = self.any_type(namespace, depth + 1);
         let mut members = vec![member("name", text(&format!("f{at}")))];
         if self.rng.one_in(3) {
             let default = if self.rng.one_in(12) { self.value(2) } else { self.default(&field_type) };
@@ -183,14 +183,14 @@ impl Generator {
     }
 
     fn primitive(&mut self) -> Value {
-        let (field_type, logical) = [
+        let (base_type, logical) = [
             ("long", "timestamp-millis"),
             ("int", "date"),
             ("string", "uuid"),
             ("bytes", "decimal"),
             ("bytes", "unheard-of"),
         ][self.rng.below(5)];
-        let mut members = vec![member("type", text(field_type)), member("logicalType", text(logical))];
+        let mut members = vec![member("type", text(base_type)), member("logicalType", text(logical))];
         if logical == "decimal" {
             members.push(member("precision", Value::Number("9".to_owned())));
         }
@@ -206,7 +206,7 @@ impl Generator {
             at if at < self.names.len() => self.names[at].clone(),
             _ => format!("T{}", self.count + 1),
         };
-        match namespace.and_then(|space| name.strip_prefix(space)?.strip_prefix('.')) {
+        match namespace.and_then(|prefix| name.strip_prefix(prefix)?.strip_prefix('.')) {
             Some(simple) if self.rng.one_in(2) => text(simple),
             _ => text(&name),
         }

@@ -11,7 +11,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, ExitCode, Stdio};
 
 const SEEDS: u64 = 1500;
-const SHOWN_MAX: usize = 10;
+const PRINTED_MISMATCHES_MAX: usize = 10;
 
 struct Oracle {
     process: Child,
@@ -63,7 +63,7 @@ impl ComparisonStats {
             return;
         }
         self.mismatches += 1;
-        if self.mismatches <= SHOWN_MAX {
+        if self.mismatches <= PRINTED_MISMATCHES_MAX {
             println!(
                 "{kind}, seed {seed}\n  asked: {}\n  Java:  {java}\n  ours:  {ottla}",
                 request.join("\n         ")
@@ -89,13 +89,13 @@ fn main() -> ExitCode {
         compare_numbers(&mut oracle, &mut stats, seed, generator.bits());
     }
     drop(oracle.requests);
-    let ended = oracle.process.wait().is_ok_and(|status| status.success());
+    let exited_ok = oracle.process.wait().is_ok_and(|status| status.success());
     for (kind, (compared, non_empty)) in &stats.queries {
         println!("{kind}: {compared} compared, {non_empty} of them with something to tell");
     }
     let compared: usize = stats.queries.values().map(|(compared, _)| compared).sum();
     println!("{} passed, {} failed", compared - stats.mismatches, stats.mismatches);
-    if ended && compared > 0 && stats.mismatches == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if exited_ok && compared > 0 && stats.mismatches == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Compares the printed text of the first schema, and of the second with the first as its reference. A rejected schema
@@ -103,21 +103,21 @@ fn main() -> ExitCode {
 fn compare_texts(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, schemas: &[Value; 2]) {
     let [first, second] = schemas.each_ref().map(Value::to_string);
     let import = Import { name: "first".to_owned(), text: first.clone() };
-    for (word, strictness) in [("text", Strictness::New), ("known", Strictness::Stored)] {
+    for (query_kind, strictness) in [("text", Strictness::New), ("known", Strictness::Stored)] {
         for (text, imports) in [(&first, &[][..]), (&second, std::slice::from_ref(&import))] {
-            let mut request = vec![word, text.as_str()];
+            let mut request = vec![query_kind, text.as_str()];
             request.extend(imports.iter().map(|import| import.text.as_str()));
             let java = oracle.query(&request);
             // After a self-referencing import, the library fails on defaults that it accepted earlier.
             if java.as_ref().is_err_and(|error| !imports.is_empty() && error.contains("Schema fields not set yet")) {
                 continue;
             }
-            let java = java.map(|compare_texts| compare_texts.join("\n")).unwrap_or_default();
+            let java = java.map(|fields| fields.join("\n")).unwrap_or_default();
             let ottla = Schema::parse(SchemaKind::Avro, text, imports, strictness).map(|schema| {
                 let resolved = schema.formatted_text("resolved").unwrap_or_default();
                 format!("{}\n{resolved}", schema.text())
             });
-            stats.compare(word, seed, &request, &java, &ottla.unwrap_or_default());
+            stats.compare(query_kind, seed, &request, &java, &ottla.unwrap_or_default());
         }
     }
 }
@@ -129,9 +129,11 @@ fn parsed(schema: &Value) -> Option<(String, Schema)> {
 }
 
 fn compare_compatibility(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, reader: &Value, writer: &Value) {
-    let (Some((reader, reading)), Some((writer, writing))) = (parsed(reader), parsed(writer)) else { return };
+    let (Some((reader, reader_schema)), Some((writer, writer_schema))) = (parsed(reader), parsed(writer)) else {
+        return;
+    };
     let request = ["compare", reader.as_str(), writer.as_str()];
-    let ottla = reading.differences(&writing);
+    let ottla = reader_schema.differences(&writer_schema);
     let java = oracle.query(&request);
     // The library throws if a field matches several writer fields.
     let is_ambiguous = ottla.iter().any(|difference| difference.error_type == "AMBIGUOUS_FIELD");
@@ -174,8 +176,8 @@ fn compare_payloads(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64,
 
 /// Compares the formatting of a double and a float made from random bits.
 fn compare_numbers(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, bits: u64) {
-    let word = bits.cast_signed().to_string();
-    let request = ["numbers", word.as_str()];
+    let bits_text = bits.cast_signed().to_string();
+    let request = ["numbers", bits_text.as_str()];
     let java = oracle.query(&request).unwrap_or_else(|error| vec![error]);
     let shown = |kind: &str, payload: &[u8]| {
         let schema = Schema::parse(SchemaKind::Avro, kind, &[], Strictness::New).expect("a schema");

@@ -156,11 +156,11 @@ impl<'a> Checker<'a> {
                 // Skip a primitive union branch that does not match: errors name the whole union, not a branch.
                 Some(Step::Compare { reader, writer, .. })
                     if frame.combinator == Combinator::AnyBranch
-                        && matches!(self.reader[reader].shape, TypeKind::Primitive(_))
-                        && matches!(self.writer[writer].shape, TypeKind::Primitive(_)) => {}
+                        && matches!(self.reader[reader].kind, TypeKind::Primitive(_))
+                        && matches!(self.writer[writer].kind, TypeKind::Primitive(_)) => {}
                 Some(Step::Compare { reader, writer, segment }) => match self.pair_ids.get(&(reader, writer)) {
-                    Some(&pair_ids) => {
-                        let Pair { completion_order, is_incompatible, .. } = self.pairs[pair_ids];
+                    Some(&pair_id) => {
+                        let Pair { completion_order, is_incompatible, .. } = self.pairs[pair_id];
                         self.apply_result(frame, is_incompatible && completion_order.is_some());
                     }
                     None => {
@@ -170,7 +170,7 @@ impl<'a> Checker<'a> {
                 },
                 None => {
                     let pair = &mut self.pairs[frame.pair];
-                    // A compatible branch would have changed the rule to `All`.
+                    // A compatible branch would have changed the combinator to `All`.
                     pair.is_incompatible |= frame.combinator == Combinator::AnyBranch;
                     pair.completion_order = Some(self.completed);
                     self.completed += 1;
@@ -194,13 +194,14 @@ impl<'a> Checker<'a> {
         segment: PathSegment,
     ) -> Result<Frame, CompareError> {
         let types = self.reader;
-        if let TypeKind::Union(branches) = &types[reader].shape
+        if let TypeKind::Union(branches) = &types[reader].kind
             && branches.len() > SMALL_UNION_MAX
         {
             self.large_unions.entry(reader).or_insert_with(|| by_name(types, branches));
         }
         let (combinator, steps) = self.steps(reader, writer)?;
-        self.steps += steps.len() + size(&self.reader[reader].shape) + size(&self.writer[writer].shape);
+        self.steps +=
+            steps.len() + examination_cost(&self.reader[reader].kind) + examination_cost(&self.writer[writer].kind);
         let weight = steps.len() + FRAME_STEPS;
         self.open_steps += weight;
         if self.steps > STEPS_MAX || self.open_steps > OPEN_STEPS_MAX || self.pairs.len() >= PAIRS_MAX {
@@ -258,9 +259,9 @@ impl<'a> Checker<'a> {
                 }
                 Some(Step::Mismatch { kind, segment }) => mismatches.push(self.mismatch(pair, kind, segment)),
                 Some(Step::Compare { reader, writer, .. }) => {
-                    let pair_ids = self.pair_ids.get(&(reader, writer)).copied();
+                    let pair_id = self.pair_ids.get(&(reader, writer)).copied();
                     // A pair that finished later was still in progress at this step, so it counted as compatible.
-                    let incompatible = pair_ids.filter(|&id| {
+                    let incompatible = pair_id.filter(|&id| {
                         self.pairs[id].is_incompatible
                             && self.pairs[id].completion_order < self.pairs[pair].completion_order
                     });
@@ -288,9 +289,9 @@ impl<'a> Checker<'a> {
     }
 
     /// Returns the index of a writer's union branch, given the number of branches after it.
-    fn branch_at(&self, pair: PairId, left: usize) -> usize {
-        match &self.writer[self.pairs[pair].writer].shape {
-            TypeKind::Union(branches) => branches.len().saturating_sub(left + 1),
+    fn branch_at(&self, pair: PairId, remaining: usize) -> usize {
+        match &self.writer[self.pairs[pair].writer].kind {
+            TypeKind::Union(branches) => branches.len().saturating_sub(remaining + 1),
             _ => 0,
         }
     }
@@ -320,7 +321,7 @@ impl<'a> Checker<'a> {
     }
 
     fn can_read_primitive(&self, reader: TypeId, writer: TypeId) -> bool {
-        match (&self.reader[reader].shape, &self.writer[writer].shape) {
+        match (&self.reader[reader].kind, &self.writer[writer].kind) {
             (TypeKind::Primitive(reader), TypeKind::Primitive(writer)) => can_read(*reader, *writer),
             _ => false,
         }
@@ -330,7 +331,7 @@ impl<'a> Checker<'a> {
         let inside = |&reader: &TypeId, &writer: &TypeId, keyword| {
             vec![Step::Compare { reader, writer, segment: PathSegment::Keyword(keyword) }]
         };
-        let steps = match (&self.reader[reader].shape, &self.writer[writer].shape) {
+        let steps = match (&self.reader[reader].kind, &self.writer[writer].kind) {
             (TypeKind::Primitive(reader), TypeKind::Primitive(writer)) if can_read(*reader, *writer) => Vec::new(),
             (TypeKind::Array(reader), TypeKind::Array(writer)) => inside(reader, writer, "items"),
             (TypeKind::Map(reader), TypeKind::Map(writer)) => inside(reader, writer, "values"),
@@ -351,7 +352,9 @@ impl<'a> Checker<'a> {
                 }
                 steps
             }
-            (TypeKind::Record(record), TypeKind::Record(written)) => self.fields(reader, record, writer, written)?,
+            (TypeKind::Record(record), TypeKind::Record(written)) => {
+                self.field_steps(reader, record, writer, written)?
+            }
             (TypeKind::Union(_), TypeKind::Union(branches)) => {
                 let compare = |&writer| Step::Compare { reader, writer, segment: PathSegment::Root };
                 return Ok((Combinator::EachBranch, branches.iter().map(compare).collect()));
@@ -374,7 +377,7 @@ impl<'a> Checker<'a> {
         Ok((Combinator::All, steps))
     }
 
-    fn fields(
+    fn field_steps(
         &self,
         reader: TypeId,
         record: &Record,
@@ -389,7 +392,7 @@ impl<'a> Checker<'a> {
                 Some(found) => found.type_id,
                 None if field.default.is_some() => continue,
                 // If the field's enum type has its own default, Java compares that enum with the writer's record.
-                None if matches!(&self.reader[field.type_id].shape, TypeKind::Enum(type_id) if type_id.default.is_some()) => {
+                None if matches!(&self.reader[field.type_id].kind, TypeKind::Enum(type_id) if type_id.default.is_some()) => {
                     writer
                 }
                 None => {
@@ -418,7 +421,7 @@ fn by_name<'a>(types: &'a Types, branches: &[TypeId]) -> ByName<'a> {
 }
 
 /// The cost of examining a type, excluding nested types.
-fn size(shape: &TypeKind) -> usize {
+fn examination_cost(shape: &TypeKind) -> usize {
     match shape {
         TypeKind::Record(record) => record.fields.len(),
         TypeKind::Enum(enum_type) => enum_type.symbols.len(),

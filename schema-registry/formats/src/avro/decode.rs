@@ -22,7 +22,7 @@ pub(super) fn to_json(
 ) -> Result<String, SchemaError> {
     let mut decoder = Decoder { types, payload, position: 0, out: String::new(), max_bytes, logical };
     // Confluent's serializers write top-level bytes without a length prefix.
-    if matches!(types[root].shape, TypeKind::Primitive(Primitive::Bytes)) {
+    if matches!(types[root].kind, TypeKind::Primitive(Primitive::Bytes)) {
         decoder.binary(root, payload);
     } else {
         decoder.value(root, 0)?;
@@ -56,7 +56,7 @@ impl<'a> Decoder<'a> {
         if self.out.len() > self.max_bytes {
             return Err(self.error(format!("the JSON text is longer than {} bytes", self.max_bytes)));
         }
-        match &self.types[type_id].shape {
+        match &self.types[type_id].kind {
             TypeKind::Primitive(primitive) => self.primitive(type_id, *primitive),
             TypeKind::Array(items) => self.blocks(*items, depth, false),
             TypeKind::Map(values) => self.blocks(*values, depth, true),
@@ -131,7 +131,7 @@ impl<'a> Decoder<'a> {
         {
             return self.out.push_str(&json);
         }
-        self.characters(bytes);
+        self.bytes_as_string(bytes);
     }
 
     fn take(&mut self, length: usize) -> Result<&'a [u8], SchemaError> {
@@ -174,7 +174,7 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    fn characters(&mut self, bytes: &[u8]) {
+    fn bytes_as_string(&mut self, bytes: &[u8]) {
         let text: String = bytes.iter().map(|byte| char::from(*byte)).collect();
         self.push(format_args!("{}", Quoted(&text)));
     }
@@ -210,7 +210,7 @@ impl<'a> Decoder<'a> {
         let position = self.long()?;
         let branch = usize::try_from(position).ok().and_then(|position| branches.get(position));
         let &branch = branch.ok_or_else(|| self.error(format!("union index {position} is out of range")))?;
-        if matches!(self.types[branch].shape, TypeKind::Primitive(Primitive::Null)) {
+        if matches!(self.types[branch].kind, TypeKind::Primitive(Primitive::Null)) {
             self.out.push_str("null");
             return Ok(());
         }

@@ -51,7 +51,7 @@ impl DefaultValidator {
         if self.compared > COMPARED_MAX {
             return false;
         }
-        match (&types[type_id].shape, value) {
+        match (&types[type_id].kind, value) {
             (TypeKind::Primitive(primitive), _) => is_primitive(*primitive, value),
             (TypeKind::Enum(_) | TypeKind::Fixed(_), _) => value.as_str().is_some(),
             (TypeKind::Array(type_id), Value::Array(items)) => {

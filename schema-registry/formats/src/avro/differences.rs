@@ -14,10 +14,10 @@ pub(super) fn between(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> Vec
             let formatter = MismatchFormatter { reader: reader.0, writer: writer.0 };
             let mut reported_bytes = 0;
             let reported = mismatches.iter().map(|mismatch| formatter.difference(mismatch)).take_while(|difference| {
-                let is_wanted = reported_bytes < REPORT_MAX_BYTES;
+                let is_within_limit = reported_bytes < REPORT_MAX_BYTES;
                 let more = difference.additional_info.iter().chain(&difference.advice).map(String::len);
                 reported_bytes += more.fold(difference.description.len(), usize::max);
-                is_wanted
+                is_within_limit
             });
             reported.collect()
         }
@@ -85,7 +85,7 @@ impl MismatchFormatter<'_> {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
         match &mismatch.kind {
             MismatchKind::Name => format!("expected: {}", writer.full_name()),
-            MismatchKind::FixedSize => match (&reader.shape, &writer.shape) {
+            MismatchKind::FixedSize => match (&reader.kind, &writer.kind) {
                 (TypeKind::Fixed(reader), TypeKind::Fixed(writer)) => {
                     format!("expected: {}, found: {}", writer.size, reader.size)
                 }
@@ -94,17 +94,17 @@ impl MismatchFormatter<'_> {
             MismatchKind::EnumSymbols => format!("[{}]", self.missing_symbols(mismatch)),
             MismatchKind::MissingDefault => self.field(mismatch).map_or_else(String::new, |field| field.name.clone()),
             MismatchKind::Type => {
-                let (reader, writer) = (reader.kind().to_uppercase(), writer.kind().to_uppercase());
+                let (reader, writer) = (reader.keyword().to_uppercase(), writer.keyword().to_uppercase());
                 format!("reader type: {reader} not compatible with writer type: {writer}")
             }
             MismatchKind::UnionBranch(branch) => {
-                format!("reader union lacking writer type: {}", self.writer[*branch].kind().to_uppercase())
+                format!("reader union lacking writer type: {}", self.writer[*branch].keyword().to_uppercase())
             }
         }
     }
 
     fn missing_symbols(&self, mismatch: &Mismatch) -> String {
-        match (&self.reader[mismatch.reader].shape, &self.writer[mismatch.writer].shape) {
+        match (&self.reader[mismatch.reader].kind, &self.writer[mismatch.writer].kind) {
             (TypeKind::Enum(reader), TypeKind::Enum(writer)) => {
                 let mut missing = compatibility::missing_symbols(reader, writer);
                 missing.sort_by(|a, b| java_order(a, b));
@@ -116,7 +116,7 @@ impl MismatchFormatter<'_> {
 
     fn field(&self, mismatch: &Mismatch) -> Option<&Field> {
         let (record, at) = mismatch.field?;
-        match &self.reader[record].shape {
+        match &self.reader[record].kind {
             TypeKind::Record(record) => record.fields.get(at),
             _ => None,
         }
@@ -131,7 +131,7 @@ impl MismatchFormatter<'_> {
                 let (old, new) = (writer.full_name(), reader.full_name());
                 format!("keep the name {old}, or give {new} the alias \"{old}\"")
             }
-            MismatchKind::FixedSize => match &writer.shape {
+            MismatchKind::FixedSize => match &writer.kind {
                 TypeKind::Fixed(fixed) => format!("keep the size of {} at {} bytes", writer.full_name(), fixed.size),
                 _ => String::new(),
             },
@@ -140,7 +140,7 @@ impl MismatchFormatter<'_> {
                 format!("keep the symbols {missing}, or give the enum {name} a \"default\" for unknown symbols")
             }
             MismatchKind::MissingDefault => {
-                let default = self.field(mismatch).map_or("null", |field| self.example(field.type_id));
+                let default = self.field(mismatch).map_or("null", |field| self.example_default(field.type_id));
                 format!("give the {field} a default, such as {default}, or include it in both schemas")
             }
             MismatchKind::Type => {
@@ -157,8 +157,8 @@ impl MismatchFormatter<'_> {
     }
 
     /// Returns an example of a valid default for a type.
-    fn example(&self, type_id: TypeId) -> &'static str {
-        match &self.reader[type_id].shape {
+    fn example_default(&self, type_id: TypeId) -> &'static str {
+        match &self.reader[type_id].kind {
             TypeKind::Primitive(Primitive::Null) => "null",
             TypeKind::Primitive(Primitive::Boolean) => "false",
             TypeKind::Primitive(Primitive::Int | Primitive::Long | Primitive::Float | Primitive::Double) => "0",
@@ -166,8 +166,8 @@ impl MismatchFormatter<'_> {
             TypeKind::Array(_) => "[]",
             TypeKind::Map(_) => "{}",
             TypeKind::Union(branches) => match branches.first() {
-                Some(&first) if branches.iter().all(|&branch| self.reader[branch].kind() != "null") => {
-                    self.example(first)
+                Some(&first) if branches.iter().all(|&branch| self.reader[branch].keyword() != "null") => {
+                    self.example_default(first)
                 }
                 _ => "null",
             },
@@ -179,7 +179,7 @@ impl MismatchFormatter<'_> {
 }
 
 fn describe_field(types: &Types, record: TypeId, at: usize) -> String {
-    match &types[record].shape {
+    match &types[record].kind {
         TypeKind::Record(record_type) => match record_type.fields.get(at) {
             Some(field) => format!("field \"{}\" of {}", field.name, record_type.named.name.full()),
             None => "field".to_owned(),

@@ -20,11 +20,11 @@ pub(super) fn to_binary(types: &Types, root: TypeId, json: &str, budget: &Budget
         path: Vec::new(),
         positions: HashMap::new(),
         logical: LogicalTypes::default(),
-        values: 0,
+        value_count: 0,
         max_bytes: budget.limit_bytes(),
     };
     // Confluent's serializers write top-level bytes without a length prefix.
-    if matches!(types[root].shape, TypeKind::Primitive(Primitive::Bytes)) {
+    if matches!(types[root].kind, TypeKind::Primitive(Primitive::Bytes)) {
         return encoder.binary(root, &value);
     }
     encoder.value(root, &value)?;
@@ -40,7 +40,7 @@ struct Encoder<'a> {
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
     logical: LogicalTypes,
     /// The number of values written. Aliases let several fields consume the same member, at every level.
-    values: usize,
+    value_count: usize,
     /// The limit on the payload, in which each value counts as at least one byte.
     max_bytes: usize,
 }
@@ -77,8 +77,8 @@ impl<'a> Encoder<'a> {
     }
 
     fn value(&mut self, type_id: TypeId, value: &'a Value) -> Result<(), SchemaError> {
-        self.values += 1;
-        if self.values.max(self.out.len()) > self.max_bytes {
+        self.value_count += 1;
+        if self.value_count.max(self.out.len()) > self.max_bytes {
             return Err(SchemaError(format!("the payload has more than {} bytes or values", self.max_bytes)));
         }
         if let Value::String(text) = value
@@ -88,7 +88,7 @@ impl<'a> Encoder<'a> {
             self.long(number);
             return Ok(());
         }
-        match &self.types[type_id].shape {
+        match &self.types[type_id].kind {
             TypeKind::Primitive(primitive) => self.primitive(type_id, *primitive, value),
             TypeKind::Array(type_id) => {
                 let items = value.as_array().ok_or_else(|| self.type_mismatch("an array", value))?;
@@ -196,11 +196,11 @@ impl<'a> Encoder<'a> {
         {
             return parsed.map_err(|expected| self.error(format!("expected {expected}")));
         }
-        self.characters(value)
+        self.string_as_bytes(value)
     }
 
     /// Parses a string with one character per byte.
-    fn characters(&self, value: &Value) -> Result<Vec<u8>, SchemaError> {
+    fn string_as_bytes(&self, value: &Value) -> Result<Vec<u8>, SchemaError> {
         let text = value.as_str().ok_or_else(|| self.type_mismatch("bytes as a string", value))?;
         let byte = |char: char| {
             let remedy = "write each byte as one character from \\u0000 to \\u00ff";
@@ -257,7 +257,7 @@ impl<'a> Encoder<'a> {
     fn record(&mut self, record: &'a Record, value: &'a Value) -> Result<(), SchemaError> {
         let Value::Object(members) = value else { return Err(self.type_mismatch("an object", value)) };
         let by_name: HashMap<&str, &Value> = members.iter().map(|(name, value)| (name.as_str(), value)).collect();
-        self.values += members.len() / 2;
+        self.value_count += members.len() / 2;
         let mut used = 0;
         for field in &record.fields {
             let names = std::iter::once(&field.name).chain(&field.aliases);

@@ -13,7 +13,7 @@ pub(super) fn types_equal(types: &Types, pair: (TypeId, TypeId), seen: &mut Hash
         if one == other || a.named().is_some() && !seen.insert((one, other)) {
             continue;
         }
-        let is_same_shape = match (&a.shape, &b.shape) {
+        let is_same_shape = match (&a.kind, &b.kind) {
             (TypeKind::Primitive(a), TypeKind::Primitive(b)) => a == b,
             (TypeKind::Array(a), TypeKind::Array(b)) | (TypeKind::Map(a), TypeKind::Map(b)) => {
                 stack.push((*a, *b));

@@ -20,10 +20,8 @@ pub(super) fn logical_type_name(types: &Types, id: TypeId) -> Option<&str> {
     let is_valid = match name {
         "decimal" => decimal(ty).is_some(),
         "big-decimal" => is_primitive(ty, Primitive::Bytes),
-        "duration" => matches!(&ty.shape, TypeKind::Fixed(fixed) if fixed.size == 12),
-        "uuid" => {
-            is_primitive(ty, Primitive::String) || matches!(&ty.shape, TypeKind::Fixed(fixed) if fixed.size == 16)
-        }
+        "duration" => matches!(&ty.kind, TypeKind::Fixed(fixed) if fixed.size == 12),
+        "uuid" => is_primitive(ty, Primitive::String) || matches!(&ty.kind, TypeKind::Fixed(fixed) if fixed.size == 16),
         "date" | "time-millis" => is_primitive(ty, Primitive::Int),
         "time-micros"
         | "timestamp-millis"
@@ -32,7 +30,7 @@ pub(super) fn logical_type_name(types: &Types, id: TypeId) -> Option<&str> {
         | "local-timestamp-millis"
         | "local-timestamp-micros"
         | "local-timestamp-nanos" => is_primitive(ty, Primitive::Long),
-        "map" => matches!(ty.shape, TypeKind::Array(items) if has_fields(&types[items], ["key", "value"])),
+        "map" => matches!(ty.kind, TypeKind::Array(items) if has_fields(&types[items], ["key", "value"])),
         "variant" => is_variant(types, ty),
         _ => false,
     };
@@ -47,7 +45,7 @@ pub(super) fn decimal(ty: &Type) -> Option<(i32, i32)> {
     };
     let precision = as_i32(ty.property("precision")?)?;
     let scale = ty.property("scale").map_or(Some(0), as_i32)?;
-    let precision_max = match &ty.shape {
+    let precision_max = match &ty.kind {
         TypeKind::Primitive(Primitive::Bytes) => f64::from(i32::MAX),
         TypeKind::Fixed(fixed) => (2f64.log10() * (8.0 * fixed.size as f64 - 1.0)).floor(),
         _ => return None,
@@ -58,7 +56,7 @@ pub(super) fn decimal(ty: &Type) -> Option<(i32, i32)> {
 
 /// After parsing, Java copies arrays and records, and the copy has the logical type as its first property.
 pub(super) fn move_to_front(types: &mut Types, id: TypeId) {
-    if matches!(types[id].shape, TypeKind::Array(_) | TypeKind::Record(_)) && logical_type_name(types, id).is_some() {
+    if matches!(types[id].kind, TypeKind::Array(_) | TypeKind::Record(_)) && logical_type_name(types, id).is_some() {
         let properties = &mut types[id].properties;
         if let Some(at) = properties.iter().position(|(name, _)| name == PROPERTY) {
             properties[..=at].rotate_right(1);
@@ -67,15 +65,15 @@ pub(super) fn move_to_front(types: &mut Types, id: TypeId) {
 }
 
 fn is_primitive(ty: &Type, wanted: Primitive) -> bool {
-    matches!(ty.shape, TypeKind::Primitive(primitive) if primitive == wanted)
+    matches!(ty.kind, TypeKind::Primitive(primitive) if primitive == wanted)
 }
 
 fn has_fields(ty: &Type, names: [&str; 2]) -> bool {
-    matches!(&ty.shape, TypeKind::Record(record) if record.fields.iter().map(|field| field.name.as_str()).eq(names))
+    matches!(&ty.kind, TypeKind::Record(record) if record.fields.iter().map(|field| field.name.as_str()).eq(names))
 }
 
 fn is_variant(types: &Types, ty: &Type) -> bool {
     let are_bytes = |id: TypeId| is_primitive(&types[id], Primitive::Bytes);
     (has_fields(ty, ["metadata", "value"]) || has_fields(ty, ["value", "metadata"]))
-        && matches!(&ty.shape, TypeKind::Record(record) if record.fields.iter().all(|field| are_bytes(field.type_id)))
+        && matches!(&ty.kind, TypeKind::Record(record) if record.fields.iter().all(|field| are_bytes(field.type_id)))
 }

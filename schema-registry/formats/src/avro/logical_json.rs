@@ -62,14 +62,14 @@ impl LogicalTypes {
         if types[id].properties.is_empty() {
             return None;
         }
-        let logical = (*self.cache.entry(id).or_insert_with(|| find(types, id)))?;
+        let logical = (*self.cache.entry(id).or_insert_with(|| find_logical_type(types, id)))?;
         (self.scope == LogicalScope::All || matches!(logical, Logical::Binary(Binary::Decimal { .. })))
             .then_some(logical)
     }
 }
 
-fn find(types: &Types, id: TypeId) -> Option<Logical> {
-    let fixed_bytes = if let TypeKind::Fixed(fixed) = &types[id].shape { Some(fixed.size) } else { None };
+fn find_logical_type(types: &Types, id: TypeId) -> Option<Logical> {
+    let fixed_bytes = if let TypeKind::Fixed(fixed) = &types[id].kind { Some(fixed.size) } else { None };
     Some(match logical::logical_type_name(types, id)? {
         "decimal" if fixed_bytes.is_none_or(|size| size <= decimal::SIZE_MAX_BYTES) => {
             let (precision, scale) = logical::decimal(&types[id])?;
@@ -116,7 +116,7 @@ impl Temporal {
     /// Parses the readable form. The error describes the expected format.
     pub(super) fn parse(self, text: &str) -> Result<i64, String> {
         let timestamp_units =
-            |time: NaiveDateTime, digits| units(time.and_utc().timestamp(), time.nanosecond(), digits);
+            |time: NaiveDateTime, digits| to_units(time.and_utc().timestamp(), time.nanosecond(), digits);
         let (value, example, digits) = match self {
             Temporal::Date => {
                 let midnight = text.parse::<NaiveDate>().map(|date| date.and_time(NaiveTime::MIN).and_utc());
@@ -125,7 +125,7 @@ impl Temporal {
             }
             Temporal::Time { digits } => {
                 let time_of_day_units =
-                    |time: NaiveTime| units(time.num_seconds_from_midnight().into(), time.nanosecond(), digits);
+                    |time: NaiveTime| to_units(time.num_seconds_from_midnight().into(), time.nanosecond(), digits);
                 (text.parse().ok().and_then(time_of_day_units), "a time such as \"12:30:00.250\"", digits)
             }
             Temporal::Timestamp { digits, is_utc: true } => {
@@ -143,10 +143,10 @@ impl Temporal {
 }
 
 /// A time in units of 10^-`digits` seconds; `None` for a leap second, on overflow, or if it would have to be rounded.
-fn units(seconds: i64, nanos: u32, digits: u32) -> Option<i64> {
+fn to_units(seconds: i64, nanos: u32, digits: u32) -> Option<i64> {
     let unit_nanos = 10_u32.pow(9 - digits);
-    let units = i128::from(seconds) * 10_i128.pow(digits) + i128::from(nanos / unit_nanos);
-    i64::try_from(units).ok().filter(|_| nanos < 1_000_000_000 && nanos.is_multiple_of(unit_nanos))
+    let to_units = i128::from(seconds) * 10_i128.pow(digits) + i128::from(nanos / unit_nanos);
+    i64::try_from(to_units).ok().filter(|_| nanos < 1_000_000_000 && nanos.is_multiple_of(unit_nanos))
 }
 
 impl Binary {
@@ -218,7 +218,7 @@ mod tests {
     fn both_forms_encode_to_the_same_payload() {
         let fixed = r#""fixed","name":"F","size":3,"logicalType":"decimal","precision":4,"scale":2"#;
         let duration = r#""\u0001\u0000\u0000\u0000\u0002\u0000\u0000\u0000\u0003\u0001\u0000\u0000""#;
-        for (of, plain, logical) in [
+        for (avro_type, plain, logical) in [
             (DECIMAL, r#""\u0007Æ""#, "19.90"),
             (DECIMAL, r#""""#, r#""""#),
             (fixed, r#""ÿÿû""#, "-0.05"),
@@ -240,10 +240,10 @@ mod tests {
             (r#""long","logicalType":"local-timestamp-millis""#, "1000", r#""1970-01-01T00:00:01.000""#),
             (r#""long","logicalType":"date""#, "5", "5"),
         ] {
-            let (schema, plain, logical) = (array_of(of), format!("[{plain}]"), format!("[{logical}]"));
+            let (schema, plain, logical) = (array_of(avro_type), format!("[{plain}]"), format!("[{logical}]"));
             let payload = schema.encode(&[], &plain).unwrap();
-            assert_eq!(readable(&schema, &payload), logical, "{of}");
-            assert_eq!(schema.encode(&[], &logical).unwrap(), payload, "{of}");
+            assert_eq!(readable(&schema, &payload), logical, "{avro_type}");
+            assert_eq!(schema.encode(&[], &logical).unwrap(), payload, "{avro_type}");
             assert_eq!(schema.decode(&[], &payload).unwrap(), plain, "the kafka-* tools print Avro's own form");
         }
     }
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn values_that_do_not_fit_are_rejected() {
-        for (of, json, expected) in [
+        for (avro_type, json, expected) in [
             (DECIMAL, "19.999", "a decimal with precision 4 and scale 2"),
             (UUID, r#""123e4567""#, "a UUID"),
             (DURATION, r#"{"months":1,"days":-2,"milliseconds":3}"#, "a duration"),
@@ -273,7 +273,7 @@ mod tests {
             (r#""long","logicalType":"timestamp-nanos""#, r#""9999-01-01T00:00:00Z""#, "a timestamp"),
             (r#""long","logicalType":"local-timestamp-millis""#, r#""2026-01-01T00:00:00Z""#, "a local timestamp"),
         ] {
-            let error = array_of(of).encode(&[], &format!("[{json}]")).unwrap_err().0;
+            let error = array_of(avro_type).encode(&[], &format!("[{json}]")).unwrap_err().0;
             assert!(error.starts_with(&format!("[0]: expected {expected}")), "{json}: {error}");
         }
     }

@@ -57,7 +57,7 @@ impl Schema {
         }
         let root = parser.read(text)?;
         let types = parser.into_types();
-        let text = print::text(&types, root, &names(&types, &imported))?;
+        let text = print::text(&types, root, &full_names(&types, &imported))?;
         Ok(Schema { types, root, text, imported, imports: imports.to_vec(), strictness })
     }
 
@@ -72,7 +72,7 @@ impl Schema {
 
     /// Falls back to the canonical text where Java fails to normalize.
     pub(crate) fn normalized_text(&self) -> String {
-        let normalized = normalize::text(&self.types, self.root, &names(&self.types, &self.imported));
+        let normalized = normalize::text(&self.types, self.root, &full_names(&self.types, &self.imported));
         // Full names make the text longer, but must not raise the budget.
         let budget = Budget::for_input(input_bytes(&normalized, &self.imports).min(crate::TEXT_MAX_BYTES * 3 / 2));
         Schema::read(&normalized, &self.imports, self.strictness, budget)
@@ -114,6 +114,6 @@ impl Schema {
     }
 }
 
-fn names<'a>(types: &'a Types, ids: &[TypeId]) -> Vec<&'a str> {
+fn full_names<'a>(types: &'a Types, ids: &[TypeId]) -> Vec<&'a str> {
     ids.iter().map(|&id| types[id].full_name()).collect()
 }

@@ -26,7 +26,7 @@ impl<'a> Normalizer<'a> {
     /// Needs no depth limit, because it recurses no deeper than `print` did during parsing.
     fn write_type(&mut self, id: TypeId) {
         let ty = &self.types[id];
-        if let TypeKind::Union(branches) = &ty.shape {
+        if let TypeKind::Union(branches) = &ty.kind {
             self.out.push('[');
             for (at, &branch) in branches.iter().enumerate() {
                 self.comma(at);
@@ -35,8 +35,8 @@ impl<'a> Normalizer<'a> {
             self.out.push(']');
             return;
         }
-        if matches!(ty.shape, TypeKind::Primitive(_)) && ty.properties.is_empty() {
-            self.push(format_args!("\"{}\"", ty.kind()));
+        if matches!(ty.kind, TypeKind::Primitive(_)) && ty.properties.is_empty() {
+            self.push(format_args!("\"{}\"", ty.keyword()));
             return;
         }
         if let Some(named) = ty.named() {
@@ -44,11 +44,11 @@ impl<'a> Normalizer<'a> {
                 self.push(format_args!("{}", Quoted(named.name.full())));
                 return;
             }
-            self.push(format_args!("{{\"name\":{},\"type\":\"{}\"", Quoted(named.name.full()), ty.kind()));
+            self.push(format_args!("{{\"name\":{},\"type\":\"{}\"", Quoted(named.name.full()), ty.keyword()));
         } else {
-            self.push(format_args!("{{\"type\":\"{}\"", ty.kind()));
+            self.push(format_args!("{{\"type\":\"{}\"", ty.keyword()));
         }
-        self.shape(ty);
+        self.write_kind_attributes(ty);
         self.logical_type(id);
         if let Some(named) = ty.named() {
             self.doc_and_aliases(named);
@@ -68,8 +68,8 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    fn shape(&mut self, ty: &'a Type) {
-        match &ty.shape {
+    fn write_kind_attributes(&mut self, ty: &'a Type) {
+        match &ty.kind {
             TypeKind::Array(items) => {
                 self.out.push_str(",\"items\":");
                 self.write_type(*items);
@@ -171,14 +171,14 @@ impl<'a> Normalizer<'a> {
     /// Converts a default to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where Java's
     /// conversion fails; it considers only the first branch of a union.
     fn default(&self, ty: Option<TypeId>, value: &Value) -> Option<Value> {
-        let shape = ty.map(|ty| &self.types[ty].shape);
-        if let Some(TypeKind::Union(branches)) = shape {
+        let write_kind_attributes = ty.map(|ty| &self.types[ty].kind);
+        if let Some(TypeKind::Union(branches)) = write_kind_attributes {
             return self.default(branches.first().copied(), value);
         }
         match value {
             Value::Null | Value::Bool(_) => Some(value.clone()),
-            Value::Number(digits) => default_number(shape, digits).map(Value::Number),
-            Value::String(text) => match shape {
+            Value::Number(digits) => default_number(write_kind_attributes, digits).map(Value::Number),
+            Value::String(text) => match write_kind_attributes {
                 None | Some(TypeKind::Enum(_) | TypeKind::Primitive(Primitive::String)) => Some(value.clone()),
                 Some(TypeKind::Fixed(_) | TypeKind::Primitive(Primitive::Bytes)) => {
                     Some(Value::String(text.chars().map(|char| if char > '\u{ff}' { '?' } else { char }).collect()))
@@ -186,11 +186,11 @@ impl<'a> Normalizer<'a> {
                 _ => None,
             },
             Value::Array(items) => {
-                let ty = if let Some(TypeKind::Array(ty)) = shape { Some(*ty) } else { None };
+                let ty = if let Some(TypeKind::Array(ty)) = write_kind_attributes { Some(*ty) } else { None };
                 Some(Value::Array(items.iter().map(|item| self.inner_default(ty, item)).collect()))
             }
             Value::Object(members) => {
-                let ty = |name: &str| match shape? {
+                let ty = |name: &str| match write_kind_attributes? {
                     TypeKind::Map(ty) => Some(*ty),
                     TypeKind::Record(record) => record.field(name).map(|field| field.type_id),
                     _ => None,

@@ -88,11 +88,11 @@ impl Parser {
         Ok(id)
     }
 
-    fn parse_type(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
-        match text {
+    fn parse_type(&mut self, json: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        match json {
             Value::String(name) => self.resolve_name(name, namespace),
             Value::Array(branches) => self.union(branches, namespace),
-            Value::Object(_) => self.object(text, namespace),
+            Value::Object(_) => self.object(json, namespace),
             other => Err(self.error(format!("{other} is not a valid type: use a quoted name, an object or a union"))),
         }
     }
@@ -116,7 +116,7 @@ impl Parser {
     fn union(&mut self, branches: &[Value], namespace: Option<&str>) -> Result<TypeId, SchemaError> {
         let branches: Vec<TypeId> =
             branches.iter().map(|branch| self.parse_type(branch, namespace)).collect::<Result<_, _>>()?;
-        let is_deferred = branches.iter().any(|&branch| matches!(self.types[branch].shape, TypeKind::Reference(_)));
+        let is_deferred = branches.iter().any(|&branch| matches!(self.types[branch].kind, TypeKind::Reference(_)));
         let id = self.add(TypeKind::Union(branches), Vec::new())?;
         self.check_union(id)?;
         if is_deferred {
@@ -126,10 +126,10 @@ impl Parser {
     }
 
     fn check_union(&self, id: TypeId) -> Result<(), SchemaError> {
-        let TypeKind::Union(branches) = &self.types[id].shape else { return Ok(()) };
+        let TypeKind::Union(branches) = &self.types[id].kind else { return Ok(()) };
         let mut names = HashSet::with_capacity(branches.len());
         for &branch in branches {
-            match &self.types[branch].shape {
+            match &self.types[branch].kind {
                 TypeKind::Union(_) => {
                     return Err(
                         self.error("a union cannot directly contain another union: list all types in one union")
@@ -146,29 +146,29 @@ impl Parser {
         Ok(())
     }
 
-    fn object(&mut self, text: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
-        let Some(kind) = text.get("type").and_then(Value::as_str) else {
-            return Err(self.error(match text.get("type") {
-                None => format!("{} has no \"type\"", truncated(text)),
+    fn object(&mut self, json: &Value, namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        let Some(kind) = json.get("type").and_then(Value::as_str) else {
+            return Err(self.error(match json.get("type") {
+                None => format!("{} has no \"type\"", truncated(json)),
                 Some(_) => "\"type\" must be a quoted name here: remove the enclosing object".to_owned(),
             }));
         };
         let id = match kind {
-            "record" | "error" => return self.record(text, namespace, kind == "error"),
-            "enum" => return self.enumeration(text, namespace),
-            "fixed" => return self.fixed(text, namespace),
+            "record" | "error" => return self.record(json, namespace, kind == "error"),
+            "enum" => return self.enumeration(json, namespace),
+            "fixed" => return self.fixed(json, namespace),
             "array" => {
-                let items = text.get("items").ok_or_else(|| self.error("the array has no \"items\""))?;
+                let items = json.get("items").ok_or_else(|| self.error("the array has no \"items\""))?;
                 let items = self.parse_type(items, namespace)?;
-                self.add(TypeKind::Array(items), properties(text, &TYPE_ATTRIBUTES))?
+                self.add(TypeKind::Array(items), properties(json, &TYPE_ATTRIBUTES))?
             }
             "map" => {
-                let values = text.get("values").ok_or_else(|| self.error("the map has no \"values\""))?;
+                let values = json.get("values").ok_or_else(|| self.error("the map has no \"values\""))?;
                 let values = self.parse_type(values, namespace)?;
-                self.add(TypeKind::Map(values), properties(text, &TYPE_ATTRIBUTES))?
+                self.add(TypeKind::Map(values), properties(json, &TYPE_ATTRIBUTES))?
             }
             name => match Primitive::from_name(name) {
-                Some(primitive) => self.add(TypeKind::Primitive(primitive), properties(text, &TYPE_ATTRIBUTES))?,
+                Some(primitive) => self.add(TypeKind::Primitive(primitive), properties(json, &TYPE_ATTRIBUTES))?,
                 None => return self.resolve_name(name, namespace),
             },
         };
@@ -176,9 +176,9 @@ impl Parser {
         Ok(id)
     }
 
-    fn named(&self, text: &Value, enclosing_namespace: Option<&str>) -> Result<NamedAttributes, SchemaError> {
-        let attribute = |name| text.get(name).and_then(Value::as_str);
-        let name = attribute("name").ok_or_else(|| self.error(format!("{} has no \"name\"", truncated(text))))?;
+    fn named(&self, json: &Value, enclosing_namespace: Option<&str>) -> Result<NamedAttributes, SchemaError> {
+        let attribute = |name| json.get(name).and_then(Value::as_str);
+        let name = attribute("name").ok_or_else(|| self.error(format!("{} has no \"name\"", truncated(json))))?;
         let name = Name::new(name, attribute("namespace").or(enclosing_namespace));
         self.budget.spend(name.full().len())?;
         self.check_name(name.simple(), "name")?;
@@ -187,7 +187,7 @@ impl Parser {
             return Err(self.error(format!("{name} is a reserved Avro type name: rename the type")));
         }
         let (mut aliases, mut seen) = (Vec::new(), HashSet::new());
-        for alias in self.aliases(text)? {
+        for alias in self.aliases(json)? {
             let alias = Name::new(&alias, name.namespace());
             self.budget.spend(alias.full().len())?;
             self.check_name(alias.simple(), "alias")?;
@@ -198,8 +198,8 @@ impl Parser {
         Ok(NamedAttributes { name, doc: attribute("doc").map(str::to_owned), aliases })
     }
 
-    fn aliases(&self, text: &Value) -> Result<Vec<String>, SchemaError> {
-        let Some(aliases) = text.get("aliases") else { return Ok(Vec::new()) };
+    fn aliases(&self, json: &Value) -> Result<Vec<String>, SchemaError> {
+        let Some(aliases) = json.get("aliases") else { return Ok(Vec::new()) };
         let invalid = || self.error("\"aliases\" must be an array of names, such as [\"Old\"]");
         let (mut names, mut seen) = (Vec::new(), HashSet::new());
         for alias in aliases.as_array().ok_or_else(invalid)? {
@@ -240,25 +240,25 @@ impl Parser {
 
     fn record(
         &mut self,
-        text: &Value,
+        json: &Value,
         enclosing_namespace: Option<&str>,
         is_error: bool,
     ) -> Result<TypeId, SchemaError> {
-        let (named, first_nested) = (self.named(text, enclosing_namespace)?, self.types.len());
-        let Some(texts) = text.get("fields").and_then(Value::as_array) else {
+        let (named, first_nested) = (self.named(json, enclosing_namespace)?, self.types.len());
+        let Some(field_values) = json.get("fields").and_then(Value::as_array) else {
             return Err(self.error(format!("the record {} has no \"fields\" array", named.name.full())));
         };
-        let (mut fields, mut names) = (Vec::with_capacity(texts.len()), HashSet::new());
+        let (mut fields, mut names) = (Vec::with_capacity(field_values.len()), HashSet::new());
         let mut deferred = Vec::new();
-        for text in texts {
-            let Some(name) = text.get("name").and_then(Value::as_str) else {
+        for json in field_values {
+            let Some(name) = json.get("name").and_then(Value::as_str) else {
                 return Err(self.error(format!("a field of {} has no \"name\"", named.name.full())));
             };
             self.location.push(field_location(name, &named));
             if !names.insert(name) {
                 return Err(self.error("duplicate field name: rename or remove one of the fields"));
             }
-            let (field, is_deferred) = self.field(name, text, named.name.namespace())?;
+            let (field, is_deferred) = self.field(name, json, named.name.namespace())?;
             if is_deferred {
                 deferred.push(fields.len());
             }
@@ -266,35 +266,35 @@ impl Parser {
             self.location.pop();
         }
         let record = Record::new(named, is_error, fields, first_nested);
-        let id = self.add(TypeKind::Record(Box::new(record)), properties(text, &TYPE_ATTRIBUTES))?;
+        let id = self.add(TypeKind::Record(Box::new(record)), properties(json, &TYPE_ATTRIBUTES))?;
         self.deferred_defaults.extend(deferred.into_iter().map(|at| (id, at)));
         logical::move_to_front(&mut self.types, id);
         self.define(id)
     }
 
     /// Parses a field. Also returns whether its default must be checked again after linking.
-    fn field(&mut self, name: &str, text: &Value, namespace: Option<&str>) -> Result<(Field, bool), SchemaError> {
+    fn field(&mut self, name: &str, json: &Value, namespace: Option<&str>) -> Result<(Field, bool), SchemaError> {
         self.check_name(name, "name")?;
-        let type_id = text.get("type").ok_or_else(|| self.error("it has no \"type\""))?;
+        let type_id = json.get("type").ok_or_else(|| self.error("it has no \"type\""))?;
         let type_id = self.parse_type(type_id, namespace)?;
-        let order = match text.get("order") {
+        let order = match json.get("order") {
             None => Order::Ascending,
             Some(order) => order.as_str().and_then(Order::from_name).ok_or_else(|| {
                 self.error(format!("{order} is not a valid \"order\": use \"ascending\", \"descending\" or \"ignore\""))
             })?,
         };
-        let default = text.get("default").map(|default| self.default(default, type_id)).transpose()?;
+        let default = json.get("default").map(|default| self.default(default, type_id)).transpose()?;
         let is_deferred = match &default {
             Some(default) if self.strictness == Strictness::New => self.check_default(default, type_id, None)?,
             _ => false,
         };
-        let doc = text.get("doc").and_then(Value::as_str).map(str::to_owned);
-        let (aliases, properties) = (self.aliases(text)?, properties(text, &FIELD_ATTRIBUTES));
+        let doc = json.get("doc").and_then(Value::as_str).map(str::to_owned);
+        let (aliases, properties) = (self.aliases(json)?, properties(json, &FIELD_ATTRIBUTES));
         Ok((Field { name: name.to_owned(), type_id, doc, default, order, aliases, properties }, is_deferred))
     }
 
     fn default(&self, default: &Value, type_id: TypeId) -> Result<Value, SchemaError> {
-        match (default, &self.types[type_id].shape) {
+        match (default, &self.types[type_id].kind) {
             (Value::String(text), TypeKind::Primitive(Primitive::Float | Primitive::Double)) => {
                 let number = numbers::parse_text(text)
                     .ok_or_else(|| self.error(format!("the default {default} is not a number: remove the quotes")))?;
@@ -304,13 +304,18 @@ impl Parser {
         }
     }
 
-    /// Returns whether the default must be checked again after linking. In that second check, `within` is the field's
+    /// Returns whether the default must be checked again after linking. In that check, `enclosing_record` is the field's
     /// record.
-    fn check_default(&mut self, default: &Value, type_id: TypeId, within: Option<TypeId>) -> Result<bool, SchemaError> {
-        match self.default_validator.validate(&self.types, type_id, default, within) {
+    fn check_default(
+        &mut self,
+        default: &Value,
+        type_id: TypeId,
+        enclosing_record: Option<TypeId>,
+    ) -> Result<bool, SchemaError> {
+        match self.default_validator.validate(&self.types, type_id, default, enclosing_record) {
             DefaultValidity::Valid { is_final } => Ok(!is_final),
             DefaultValidity::Invalid => {
-                let (default, kind) = (truncated(default), self.types[type_id].kind());
+                let (default, kind) = (truncated(default), self.types[type_id].keyword());
                 Err(self.error(format!(
                     "the default {default} does not match the type {kind}: change the default or the type"
                 )))
@@ -321,17 +326,17 @@ impl Parser {
         }
     }
 
-    fn enumeration(&mut self, text: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
-        let named = self.named(text, enclosing_namespace)?;
+    fn enumeration(&mut self, json: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        let named = self.named(json, enclosing_namespace)?;
         let name = truncate_display(named.name.full(), LOCATION_NAME_MAX_BYTES);
-        let Some(texts) = text.get("symbols").and_then(Value::as_array) else {
+        let Some(symbol_values) = json.get("symbols").and_then(Value::as_array) else {
             return Err(self.error(format!("the enum {name} has no \"symbols\" array")));
         };
-        let (mut symbols, mut seen) = (Vec::with_capacity(texts.len()), HashSet::new());
-        for text in texts {
-            let Some(symbol) = text.as_str() else {
+        let (mut symbols, mut seen) = (Vec::with_capacity(symbol_values.len()), HashSet::new());
+        for json in symbol_values {
+            let Some(symbol) = json.as_str() else {
                 return Err(
-                    self.error(format!("the symbol {text} of the enum {name} is not a string: put it in quotes"))
+                    self.error(format!("the symbol {json} of the enum {name} is not a string: put it in quotes"))
                 );
             };
             self.check_name(symbol, &format!("symbol of the enum {name}"))?;
@@ -340,7 +345,7 @@ impl Parser {
             }
             symbols.push(symbol.to_owned());
         }
-        let default = text.get("default").and_then(Value::as_str).map(str::to_owned);
+        let default = json.get("default").and_then(Value::as_str).map(str::to_owned);
         if let Some(default) = default.as_deref().filter(|default| !seen.contains(default)) {
             let remedy = "add it to the symbols, or use an existing symbol";
             return Err(
@@ -349,20 +354,20 @@ impl Parser {
         }
         let reserved: Vec<&str> = TYPE_ATTRIBUTES.into_iter().chain(["default"]).collect();
         let shape = TypeKind::Enum(Box::new(Enum { named, symbols, default }));
-        let id = self.add(shape, properties(text, &reserved))?;
+        let id = self.add(shape, properties(json, &reserved))?;
         self.define(id)
     }
 
-    fn fixed(&mut self, text: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
-        let named = self.named(text, enclosing_namespace)?;
-        let size = match text.get("size") {
+    fn fixed(&mut self, json: &Value, enclosing_namespace: Option<&str>) -> Result<TypeId, SchemaError> {
+        let named = self.named(json, enclosing_namespace)?;
+        let size = match json.get("size") {
             Some(Value::Number(digits)) => digits.parse().ok().filter(|size| *size <= FIXED_MAX_BYTES),
             _ => None,
         };
         let size = size.ok_or_else(|| {
             self.error(format!("the fixed type {} requires an integer \"size\" in bytes", named.name.full()))
         })?;
-        let id = self.add(TypeKind::Fixed(Box::new(Fixed { named, size })), properties(text, &TYPE_ATTRIBUTES))?;
+        let id = self.add(TypeKind::Fixed(Box::new(Fixed { named, size })), properties(json, &TYPE_ATTRIBUTES))?;
         self.define(id)
     }
 
@@ -370,7 +375,7 @@ impl Parser {
     fn link(&mut self, start: TypeId) -> Result<(), SchemaError> {
         let mut targets = HashMap::new();
         for id in start..self.types.len() {
-            if let TypeKind::Reference(reference) = &self.types[id].shape {
+            if let TypeKind::Reference(reference) = &self.types[id].kind {
                 let Some(&target) = self.named_types.get(&reference.full_name) else {
                     self.location =
                         Some(reference.location.clone()).filter(|location| !location.is_empty()).into_iter().collect();
@@ -385,7 +390,7 @@ impl Parser {
         }
         let link = |id: &mut TypeId| *id = targets.get(id).copied().unwrap_or(*id);
         for id in start..self.types.len() {
-            match &mut self.types[id].shape {
+            match &mut self.types[id].kind {
                 TypeKind::Array(type_id) | TypeKind::Map(type_id) => link(type_id),
                 TypeKind::Union(branches) => branches.iter_mut().for_each(link),
                 TypeKind::Record(record) => record.fields.iter_mut().for_each(|field| link(&mut field.type_id)),
@@ -400,7 +405,7 @@ impl Parser {
 
     fn check_deferred_defaults(&mut self) -> Result<(), SchemaError> {
         for (id, at) in std::mem::take(&mut self.deferred_defaults) {
-            let TypeKind::Record(record) = &self.types[id].shape else { continue };
+            let TypeKind::Record(record) = &self.types[id].kind else { continue };
             let field = &record.fields[at];
             let Some(default) = field.default.clone() else { continue };
             let location = field_location(&field.name, &record.named);
@@ -421,8 +426,8 @@ fn field_location(name: &str, record: &NamedAttributes) -> String {
     )
 }
 
-fn properties(text: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
-    let others = text.members().iter().filter(|(name, _)| !reserved.contains(&name.as_str()));
+fn properties(json: &Value, reserved: &[&str]) -> Vec<(String, Value)> {
+    let others = json.members().iter().filter(|(name, _)| !reserved.contains(&name.as_str()));
     let mut others: Vec<_> = others.map(|(name, value)| (name.clone(), numbers::as_java(value))).collect();
     others.shrink_to_fit();
     others

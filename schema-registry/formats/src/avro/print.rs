@@ -31,7 +31,7 @@ impl<'a> Printer<'a> {
             return Err(SchemaError(format!("its types are nested more than {DEPTH_MAX} levels deep: {remedy}")));
         }
         let ty = &self.types[id];
-        match &ty.shape {
+        match &ty.kind {
             TypeKind::Primitive(primitive) if ty.properties.is_empty() => {
                 self.push(format_args!("\"{}\"", primitive.name()));
                 return Ok(());

@@ -16,29 +16,29 @@ enum PendingItem<'a> {
 
 /// Lists the tagged records and fields depth-first in text order, including those of referenced schemas.
 pub(super) fn list(types: &Types, root: TypeId) -> Result<Vec<TaggedEntity>, SchemaError> {
-    let mut found = TagCollector::default();
+    let mut collector = TagCollector::default();
     let mut seen = HashSet::new();
     let mut stack = vec![PendingItem::Type(root)];
     while let Some(next) = stack.pop() {
         let id = match next {
             PendingItem::Type(id) => id,
             PendingItem::Field(record, field) => {
-                found.add(Entity::Field, format_args!("{record}.{}", field.name), tags_of(&field.properties))?;
+                collector.add(Entity::Field, format_args!("{record}.{}", field.name), tags_of(&field.properties))?;
                 field.type_id
             }
         };
-        match &types[id].shape {
+        match &types[id].kind {
             TypeKind::Union(branches) => stack.extend(branches.iter().rev().map(|&branch| PendingItem::Type(branch))),
             TypeKind::Array(inner) | TypeKind::Map(inner) => stack.push(PendingItem::Type(*inner)),
             TypeKind::Record(record) if seen.insert(id) => {
                 let name = record.named.name.full();
-                found.add(Entity::Record, name, tags_of(&types[id].properties))?;
+                collector.add(Entity::Record, name, tags_of(&types[id].properties))?;
                 stack.extend(record.fields.iter().rev().map(|field| PendingItem::Field(name, field)));
             }
             _ => {}
         }
     }
-    Ok(found.into_list())
+    Ok(collector.into_list())
 }
 
 fn tags_of(properties: &[(String, Value)]) -> Vec<String> {

@@ -15,7 +15,7 @@ pub(super) struct Types(Vec<Type>);
 /// A type and its custom properties.
 #[derive(Clone, Debug)]
 pub(super) struct Type {
-    pub(super) shape: TypeKind,
+    pub(super) kind: TypeKind,
     /// Custom properties in source order, including logical types.
     pub(super) properties: Vec<(String, Value)>,
 }
@@ -111,8 +111,8 @@ impl Types {
         self.0.len()
     }
 
-    pub(super) fn add(&mut self, shape: TypeKind, properties: Vec<(String, Value)>) -> TypeId {
-        self.0.push(Type { shape, properties });
+    pub(super) fn add(&mut self, kind: TypeKind, properties: Vec<(String, Value)>) -> TypeId {
+        self.0.push(Type { kind, properties });
         self.0.len() - 1
     }
 
@@ -165,7 +165,7 @@ impl IndexMut<TypeId> for Types {
 impl Type {
     /// The heap memory of the type, without the other types that it contains.
     pub(super) fn heap_bytes(&self) -> usize {
-        let shape = match &self.shape {
+        let kind_bytes = match &self.kind {
             TypeKind::Primitive(_) | TypeKind::Array(_) | TypeKind::Map(_) => 0,
             TypeKind::Union(branches) => vec_bytes(branches),
             TypeKind::Record(record) => {
@@ -181,12 +181,12 @@ impl Type {
                 allocation_bytes(size_of::<Reference>()) + texts_bytes([&reference.full_name, &reference.location])
             }
         };
-        shape + self.named().map_or(0, NamedAttributes::heap_bytes) + members_heap_bytes(&self.properties)
+        kind_bytes + self.named().map_or(0, NamedAttributes::heap_bytes) + members_heap_bytes(&self.properties)
     }
 
     /// Its name, if it is a record, an enum or fixed.
     pub(super) fn named(&self) -> Option<&NamedAttributes> {
-        match &self.shape {
+        match &self.kind {
             TypeKind::Record(record) => Some(&record.named),
             TypeKind::Enum(enum_type) => Some(&enum_type.named),
             TypeKind::Fixed(fixed) => Some(&fixed.named),
@@ -196,12 +196,12 @@ impl Type {
 
     /// The name that identifies the type within a union.
     pub(super) fn full_name(&self) -> &str {
-        self.named().map_or_else(|| self.kind(), |named| named.name.full())
+        self.named().map_or_else(|| self.keyword(), |named| named.name.full())
     }
 
     /// The Avro type keyword, such as `record` or `int`.
-    pub(super) fn kind(&self) -> &'static str {
-        match &self.shape {
+    pub(super) fn keyword(&self) -> &'static str {
+        match &self.kind {
             TypeKind::Primitive(primitive) => primitive.name(),
             TypeKind::Array(_) => "array",
             TypeKind::Map(_) => "map",

@@ -153,11 +153,11 @@ impl Printer<'_> {
             }
             Rule::Reference(reference) => self.text("$ref", Some(&reference.text)),
             Rule::MetaSchema(draft) => self.text("draft", Some(draft)),
-            _ => self.typed(rule),
+            _ => self.typed_rule(rule),
         }
     }
 
-    fn typed(&mut self, rule: &Rule) {
+    fn typed_rule(&mut self, rule: &Rule) {
         match rule {
             Rule::String(rule) => {
                 self.flag("string", rule.requires_type);

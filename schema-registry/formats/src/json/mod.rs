@@ -11,10 +11,10 @@ mod draft2020;
 mod draft7;
 mod fingerprint;
 mod location;
-mod matcher;
 mod model;
 mod number;
 mod pattern;
+mod pattern_cache;
 mod tags;
 mod uri;
 mod validate;
@@ -72,9 +72,9 @@ impl Schema {
     }
 
     pub(crate) fn tags(&self) -> Result<Vec<TaggedEntity>, SchemaError> {
-        let mut found = TagCollector::default();
-        tags::list(self.model()?, &mut found)?;
-        Ok(found.into_list())
+        let mut collector = TagCollector::default();
+        tags::list(self.model()?, &mut collector)?;
+        Ok(collector.into_list())
     }
 
     pub(crate) fn text_with_tags(&self, changes: &[TagChange]) -> Result<String, SchemaError> {
@@ -92,8 +92,8 @@ impl Schema {
     fn compare(&self, writer: &Schema, policy: Policy) -> Vec<Difference> {
         match (self.model(), writer.model()) {
             (Ok(reader), Ok(writer)) => compare::differences(reader, writer, policy),
-            (Err(error), _) => vec![unreadable("%s", &error)],
-            (_, Err(error)) => vec![unreadable("writer", &error)],
+            (Err(error), _) => vec![unreadable_schema_difference("%s", &error)],
+            (_, Err(error)) => vec![unreadable_schema_difference("writer", &error)],
         }
     }
 
@@ -132,27 +132,27 @@ fn build_model(
     document: Value,
     imports: &[Import],
     budget: Budget,
-    mut nodes: ModelBuilder,
+    mut builder: ModelBuilder,
 ) -> Result<Model, SchemaError> {
     match document {
         Value::Bool(allows) => {
-            let root = nodes.add(if allows { Rule::True } else { Rule::False }.into());
-            root.map(|root| nodes.finish(root)).ok_or_else(|| SchemaError(model::TOO_LARGE_MESSAGE.to_owned()))
+            let root = builder.add(if allows { Rule::True } else { Rule::False }.into());
+            root.map(|root| builder.finish(root)).ok_or_else(|| SchemaError(model::TOO_LARGE_MESSAGE.to_owned()))
         }
         Value::Object(_) => {
             let draft = document.get("$schema").and_then(Value::as_str).and_then(documents::draft_of);
             let documents = Documents::new(document, imports, budget)?;
             if let Some("2019-09" | "2020-12") = draft {
-                draft2020::read(&documents.with_definitions_as_defs()?, nodes)
+                draft2020::read(&documents.with_definitions_as_defs()?, builder)
             } else {
-                draft7::read(&documents, nodes)
+                draft7::read(&documents, builder)
             }
         }
         other => Err(location::Location::root("#").not_a_schema(&other)),
     }
 }
 
-fn unreadable(side: &str, error: &SchemaError) -> Difference {
+fn unreadable_schema_difference(side: &str, error: &SchemaError) -> Difference {
     Difference {
         error_type: "SCHEMA_UNREADABLE",
         description: format!("The {side} schema cannot be compared: {error}"),

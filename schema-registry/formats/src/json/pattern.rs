@@ -3,7 +3,7 @@
 //! `re2` lacks features that need backtracking, such as lookahead. A pattern that uses them is accepted, as in
 //! Confluent Schema Registry, but neither matches nor rejects anything.
 
-use super::matcher::{self, Search};
+use super::pattern_cache::{self, Search};
 
 /// A regular expression.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ impl Pattern {
 
     /// Prepares a search in a text. This compiles the pattern unless it is cached.
     pub(super) fn search<'a>(&self, text: &'a str) -> Search<'a> {
-        matcher::search(&self.text, text)
+        pattern_cache::search(&self.text, text)
     }
 }
 

@@ -14,8 +14,8 @@ use crate::tags::{Entity, TAGS_PROPERTY, TagChange, TagCollector, TagPathNode, t
 use crate::{Budget, SchemaError};
 
 /// Collects the tagged entities of a schema and its definitions.
-pub(super) fn list(model: &Model, found: &mut TagCollector) -> Result<(), SchemaError> {
-    TagVisitor { model, keys: SortKeys::default() }.visit(model.root, None, false, found)
+pub(super) fn list(model: &Model, collector: &mut TagCollector) -> Result<(), SchemaError> {
+    TagVisitor { model, keys: SortKeys::default() }.visit(model.root, None, false, collector)
 }
 
 struct TagVisitor<'a> {
@@ -30,7 +30,7 @@ impl TagVisitor<'_> {
         id: NodeId,
         parent: Option<&TagPathNode<'_>>,
         is_property: bool,
-        found: &mut TagCollector,
+        collector: &mut TagCollector,
     ) -> Result<(), SchemaError> {
         let model = self.model;
         let node = model.node(id);
@@ -41,36 +41,36 @@ impl TagVisitor<'_> {
                 let criterion = child(&criterion);
                 for (at, schema) in self.keys.sorted(model, &combined.schemas).into_iter().enumerate() {
                     let path = TagPathNode { parent: Some(&criterion), name: &at.to_string() };
-                    self.visit(schema, Some(&path), false, found)?;
+                    self.visit(schema, Some(&path), false, collector)?;
                 }
             }
             Rule::Array(array) => {
                 if let Some(items) = array.items {
-                    self.visit(items, Some(&child("array")), false, found)?;
+                    self.visit(items, Some(&child("array")), false, collector)?;
                 }
             }
             Rule::Object(object) => {
                 let path = child("object");
                 if !is_property {
-                    found.add(Entity::Record, &path, tags(node))?;
+                    collector.add(Entity::Record, &path, tags(node))?;
                 }
                 for name in java_order::map_order(object.properties.names()) {
                     let Some(property) = object.properties.get(name) else { continue };
                     let path = TagPathNode { parent: Some(&path), name };
-                    found.add(Entity::Field, &path, tags(model.node(*property)))?;
-                    self.visit(*property, Some(&path), true, found)?;
+                    collector.add(Entity::Field, &path, tags(model.node(*property)))?;
+                    self.visit(*property, Some(&path), true, collector)?;
                 }
-                self.definitions(node, &path, found)?;
+                self.definitions(node, &path, collector)?;
             }
             Rule::If(rule) => {
                 let path = child("conditional");
                 for (name, schema) in [("if", rule.condition), ("then", rule.then), ("else", rule.otherwise)] {
                     if let Some(schema) = schema {
-                        self.visit(schema, Some(&TagPathNode { parent: Some(&path), name }), false, found)?;
+                        self.visit(schema, Some(&TagPathNode { parent: Some(&path), name }), false, collector)?;
                     }
                 }
             }
-            Rule::Not(schema) => self.visit(*schema, Some(&child("not")), false, found)?,
+            Rule::Not(schema) => self.visit(*schema, Some(&child("not")), false, collector)?,
             _ => {}
         }
         Ok(())
@@ -81,7 +81,7 @@ impl TagVisitor<'_> {
         &mut self,
         node: &Node,
         parent: &TagPathNode<'_>,
-        found: &mut TagCollector,
+        collector: &mut TagCollector,
     ) -> Result<(), SchemaError> {
         let path = TagPathNode { parent: Some(parent), name: "definitions" };
         let ancestors = std::iter::successors(Some(parent), |path| path.parent);
@@ -97,7 +97,7 @@ impl TagVisitor<'_> {
                         model.root,
                         Some(&TagPathNode { parent: Some(&path), name }),
                         false,
-                        found,
+                        collector,
                     )?;
                 }
             }
@@ -105,7 +105,7 @@ impl TagVisitor<'_> {
         let path = TagPathNode { parent: Some(parent), name: "$defs" };
         for (name, unprocessed) in node.annotations.iter().flat_map(|annotations| &annotations.unprocessed) {
             if let (Some(name), UnprocessedKeyword::Schema(schema)) = (name.strip_prefix("$defs/"), unprocessed) {
-                self.visit(*schema, Some(&TagPathNode { parent: Some(&path), name }), false, found)?;
+                self.visit(*schema, Some(&TagPathNode { parent: Some(&path), name }), false, collector)?;
             }
         }
         Ok(())

@@ -22,12 +22,12 @@ const DIFFERENCES_MAX_BYTES: usize = 512 * 1024;
 /// A schema before or after a change.
 pub(super) struct SchemaSide<'a> {
     file: &'a File,
-    names: SymbolTable<'a>,
+    symbols: SymbolTable<'a>,
 }
 
 impl<'a> SchemaSide<'a> {
     pub(super) fn new(file: &'a File, imports: &'a [(String, File)]) -> SchemaSide<'a> {
-        SchemaSide { file, names: SymbolTable::new(file, imports) }
+        SchemaSide { file, symbols: SymbolTable::new(file, imports) }
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn differences<'a>(old: &'a SchemaSide<'a>, new: &'a SchemaSide<'a>) 
         deferred: Vec::new(),
         deferred_scopes: HashSet::new(),
         fields: 0,
-        count: 0,
+        difference_count: 0,
         differences_bytes: 0,
         differences: Vec::new(),
     };
@@ -58,7 +58,7 @@ pub(super) fn differences<'a>(old: &'a SchemaSide<'a>, new: &'a SchemaSide<'a>) 
         };
         comparison.add("PACKAGE_CHANGED", advice);
     }
-    let scopes = OldNew { old: old.names.package(old.file), new: new.names.package(new.file) };
+    let scopes = OldNew { old: old.symbols.package(old.file), new: new.symbols.package(new.file) };
     comparison.types(scopes, OldNew { old: &old.file.types, new: &new.file.types });
     while let Some((path, scopes, messages)) = comparison.deferred.pop() {
         comparison.path = path;
@@ -75,7 +75,7 @@ struct Comparison<'a> {
     deferred: Vec<(Vec<String>, OldNew<Scope>, OldNew<&'a Message>)>,
     deferred_scopes: HashSet<(Scope, Scope)>,
     fields: usize,
-    count: usize,
+    difference_count: usize,
     differences_bytes: usize,
     differences: Vec<Difference>,
 }
@@ -92,7 +92,7 @@ fn numbers(fields: &[Field]) -> Vec<i32> {
 
 impl<'a> Comparison<'a> {
     fn add(&mut self, error_type: &'static str, advice: String) {
-        self.count += 1;
+        self.difference_count += 1;
         if self.differences.len() < DIFFERENCES_MAX && self.differences_bytes < DIFFERENCES_MAX_BYTES {
             let description = description(error_type, &format!("#/{}", self.path.join("/")));
             self.differences_bytes += description.len() + advice.len();
@@ -122,8 +122,8 @@ impl<'a> Comparison<'a> {
             let Some(old) = olds.get(name) else { continue };
             let sides = self.sides;
             let inside = OldNew {
-                old: sides.old.names.enter(scopes.old, &old.name).unwrap_or(scopes.old),
-                new: sides.new.names.enter(scopes.new, &old.name).unwrap_or(scopes.new),
+                old: sides.old.symbols.lookup_child(scopes.old, &old.name).unwrap_or(scopes.old),
+                new: sides.new.symbols.lookup_child(scopes.new, &old.name).unwrap_or(scopes.new),
             };
             self.with_path_segment(&old.name, |comparison| match news.get(name) {
                 Some(new) => comparison.messages(inside, OldNew { old, new }),
@@ -136,9 +136,9 @@ impl<'a> Comparison<'a> {
     }
 
     fn messages(&mut self, scopes: OldNew<Scope>, messages: OldNew<&'a Message>) {
-        let is_open = self.in_progress.iter().any(|in_progress| std::ptr::eq(*in_progress, messages.old));
+        let is_in_progress = self.in_progress.iter().any(|in_progress| std::ptr::eq(*in_progress, messages.old));
         self.in_progress.push(messages.old);
-        if !is_open {
+        if !is_in_progress {
             self.fields(scopes, messages);
         }
         self.types(scopes, OldNew { old: &messages.old.types, new: &messages.new.types });
@@ -184,15 +184,15 @@ impl<'a> Comparison<'a> {
         old_plain_fields: &mut HashMap<i32, &'a Field>,
         in_oneofs: &HashSet<i32>,
     ) {
-        let mut check_moved_to_oneof = Vec::new();
+        let mut moved_fields = Vec::new();
         let mut has_existing_field = false;
         for field in &oneof.fields {
             match old_plain_fields.remove(&field.number) {
-                Some(old) => check_moved_to_oneof.push(old.name.as_str()),
+                Some(old) => moved_fields.push(old.name.as_str()),
                 None => has_existing_field |= in_oneofs.contains(&field.number),
             }
         }
-        match check_moved_to_oneof.as_slice() {
+        match moved_fields.as_slice() {
             [only] if has_existing_field => {
                 let advice = format!(
                     "keep {only} outside the oneof {}: existing records may set both it and another field of the \
@@ -263,8 +263,8 @@ impl<'a> Comparison<'a> {
     ) -> Option<OldNew<&'a str>> {
         let sides = self.sides;
         let kind = OldNew {
-            old: FieldKind::resolve(&sides.old.names, scopes.old, field_types.old),
-            new: FieldKind::resolve(&sides.new.names, scopes.new, field_types.new),
+            old: FieldKind::resolve(&sides.old.symbols, scopes.old, field_types.old),
+            new: FieldKind::resolve(&sides.new.symbols, scopes.new, field_types.new),
         };
         let renumber_advice = format!(
             "{} changed from {} to {}: give the new field a different number, and reserve {}",
@@ -303,8 +303,8 @@ impl<'a> Comparison<'a> {
 
     fn message_types(&mut self, types: OldNew<(Scope, ResolvedType<'a>)>, renumber_advice: String, field: &Field) {
         let OldNew { old: (old_scope, old), new: (new_scope, new) } = types;
-        let name = local_name(&self.sides.old.names, old_scope, old.file);
-        if name != local_name(&self.sides.new.names, new_scope, new.file) {
+        let name = local_name(&self.sides.old.symbols, old_scope, old.file);
+        if name != local_name(&self.sides.new.symbols, new_scope, new.file) {
             return self.add("FIELD_NAMED_TYPE_CHANGED", renumber_advice);
         }
         let is_local = std::ptr::eq(old.file, self.sides.old.file) && std::ptr::eq(new.file, self.sides.new.file);
@@ -321,11 +321,11 @@ impl<'a> Comparison<'a> {
             }
             return;
         }
-        let before = self.count;
+        let before = self.difference_count;
         let saved_path = std::mem::replace(&mut self.path, path);
         self.messages(scopes, OldNew { old, new });
         self.path = saved_path;
-        if self.count > before {
+        if self.difference_count > before {
             let advice =
                 format!("{} uses {name} from another file: reference a compatible version of that file", field.name);
             self.add("FIELD_NAMED_TYPE_CHANGED", advice);
@@ -334,8 +334,8 @@ impl<'a> Comparison<'a> {
 }
 
 /// Returns a type's name without the package.
-fn local_name(names: &SymbolTable<'_>, scope: Scope, file: &File) -> String {
-    let full_name = names.full_name(scope);
+fn local_name(symbols: &SymbolTable<'_>, scope: Scope, file: &File) -> String {
+    let full_name = symbols.full_name(scope);
     let package = file.package.as_deref().unwrap_or_default();
     let local = full_name.strip_prefix(package).and_then(|name| name.strip_prefix('.'));
     local.map_or(full_name.clone(), str::to_owned)
@@ -351,9 +351,9 @@ enum FieldKind<'a> {
 }
 
 impl<'a> FieldKind<'a> {
-    fn resolve(names: &SymbolTable<'a>, scope: Scope, kind: &'a str) -> FieldKind<'a> {
-        if is_scalar(kind) {
-            return FieldKind::Scalar(match kind {
+    fn resolve(symbols: &SymbolTable<'a>, scope: Scope, type_name: &'a str) -> FieldKind<'a> {
+        if is_scalar(type_name) {
+            return FieldKind::Scalar(match type_name {
                 "int32" | "int64" | "uint32" | "uint64" | "bool" => "int32",
                 "sint32" | "sint64" => "sint32",
                 "string" | "bytes" => "string",
@@ -363,12 +363,13 @@ impl<'a> FieldKind<'a> {
                 _ => "double",
             });
         }
-        if let Some((key, value)) = kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')?.split_once(", "))
+        if let Some((key, value)) =
+            type_name.strip_prefix("map<").and_then(|type_name| type_name.strip_suffix('>')?.split_once(", "))
             && is_scalar(key)
         {
             return FieldKind::Map(key, value);
         }
-        let found = names.resolve(scope, kind);
+        let found = symbols.resolve(scope, type_name);
         match found.map(|(_, found)| found.definition) {
             Some(Type::Enum(_)) => FieldKind::Scalar("int32"),
             Some(Type::Message(entry)) if entry.is_map_entry() => match (entry.field("key"), entry.field("value")) {

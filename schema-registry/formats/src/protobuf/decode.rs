@@ -34,7 +34,7 @@ pub(super) fn decode(
     style: OutputStyle,
     max_bytes: usize,
 ) -> Result<String, SchemaError> {
-    let mut decoder = Decoder { layouts, text: String::new(), style, max_bytes, fields: 0 };
+    let mut decoder = Decoder { layouts, text: String::new(), style, max_bytes, visited_fields: 0 };
     decoder.message(message, &[payload], 0)?;
     Ok(decoder.text)
 }
@@ -44,7 +44,7 @@ struct Decoder<'a> {
     text: String,
     style: OutputStyle,
     max_bytes: usize,
-    fields: usize,
+    visited_fields: usize,
 }
 
 type WriteResult = Result<(), SchemaError>;
@@ -55,7 +55,7 @@ fn too_large(max_bytes: usize) -> SchemaError {
 
 impl<'a> Decoder<'a> {
     fn check_size(&self) -> WriteResult {
-        if self.text.len() > self.max_bytes || self.fields > FIELDS_MAX {
+        if self.text.len() > self.max_bytes || self.visited_fields > FIELDS_MAX {
             Err(too_large(self.max_bytes))
         } else {
             Ok(())
@@ -81,13 +81,13 @@ impl<'a> Decoder<'a> {
         layout: &'a MessageLayout,
         values: &[(usize, RawValue<'_>)],
         depth: usize,
-        first: &str,
+        leading_member: &str,
     ) -> WriteResult {
         self.text.push('{');
-        self.text.push_str(first);
-        let mut is_first = first.is_empty();
+        self.text.push_str(leading_member);
+        let mut is_first = leading_member.is_empty();
         let mut rest = values;
-        self.fields += layout.fields.len();
+        self.visited_fields += layout.fields.len();
         for (at, field) in layout.fields.iter().enumerate() {
             field.reject_delimited()?;
             let count = rest.iter().take_while(|(index, _)| *index == at).count();
@@ -297,7 +297,7 @@ impl<'a> Decoder<'a> {
         depth: usize,
     ) -> WriteResult {
         let last = |number: u32| {
-            let at = layout.field(number);
+            let at = layout.field_index(number);
             values.iter().rfind(|(index, _)| Some(*index) == at).map(|(_, value)| *value)
         };
         let long = |number| if let Some(RawValue::Varint(value)) = last(number) { value as i64 } else { 0 };
@@ -341,12 +341,12 @@ impl<'a> Decoder<'a> {
         let Some(message) = self.layouts.message_index(name) else { return self.object(layout, values, depth, "") };
         let inner = &self.layouts.messages[message];
         let payload = value.and_then(bytes_of).unwrap_or_default();
-        let first = format!("\"@type\":{}", Quoted(url));
+        let type_member = format!("\"@type\":{}", Quoted(url));
         if inner.form == JsonForm::Plain {
             let values = self::values(inner, &[payload], self.max_bytes)?;
-            return self.nested_object(inner, &values, depth, &first);
+            return self.nested_object(inner, &values, depth, &type_member);
         }
-        let _ = write!(self.text, "{{{first},\"value\":");
+        let _ = write!(self.text, "{{{type_member},\"value\":");
         self.message(message, &[payload], depth + 1)?;
         self.text.push('}');
         Ok(())
@@ -357,12 +357,12 @@ impl<'a> Decoder<'a> {
         layout: &'a MessageLayout,
         values: &[(usize, RawValue<'_>)],
         depth: usize,
-        first: &str,
+        leading_member: &str,
     ) -> WriteResult {
         if depth + 1 >= DEPTH_MAX {
             return Err(SchemaError(format!("the payload is nested more than {DEPTH_MAX} levels deep")));
         }
-        self.object(layout, values, depth + 1, first)
+        self.object(layout, values, depth + 1, leading_member)
     }
 }
 
@@ -377,7 +377,7 @@ fn values<'p>(
         let mut part = *part;
         while !part.is_empty() {
             let (number, value) = wire::field(&mut part)?;
-            if let (Some(at), Some(value)) = (layout.field(number), value)
+            if let (Some(at), Some(value)) = (layout.field_index(number), value)
                 && accepts_wire_type(&layout.fields[at], value)
             {
                 values.push((at, value));

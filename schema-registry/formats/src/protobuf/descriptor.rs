@@ -15,13 +15,13 @@ use crate::SchemaError;
 use crate::document::Value as Json;
 use std::sync::LazyLock;
 
-/// The field number of Confluent's `MetaProperties` option extensions.
+/// The field number of Confluent's `Meta` option extensions.
 const META_NUMBER: i32 = 1088;
-/// The options messages that have a `MetaProperties` extension.
+/// The options messages that have a `Meta` extension.
 const OPTIONS_WITH_META: [&str; 5] =
     ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
-/// The layouts of `descriptor.proto`, with Confluent's `MetaProperties` extensions added as fields named `meta`.
+/// The layouts of `descriptor.proto`, with Confluent's `Meta` extensions added as fields named `meta`.
 pub(super) static LAYOUTS: LazyLock<Result<Layouts, SchemaError>> = LazyLock::new(|| {
     let mut file = well_known_files::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
     for kind in &mut file.types {
@@ -86,8 +86,8 @@ const FEATURES: [&str; 8] = [
 /// # Errors
 /// An option has an invalid value.
 pub(super) fn serialize(file: &File, imports: &[(String, File)]) -> Result<Vec<u8>, SchemaError> {
-    let names = SymbolTable::new(file, imports);
-    let writer = DescriptorWriter { names: &names, is_proto3: file.syntax == Some(Syntax::Proto3) };
+    let symbols = SymbolTable::new(file, imports);
+    let writer = DescriptorWriter { symbols: &symbols, is_proto3: file.syntax == Some(Syntax::Proto3) };
     let json = writer.file(file, imports);
     let layouts = LAYOUTS.as_ref().map_err(Clone::clone)?;
     match layouts.message_index(FILE_DESCRIPTOR_TYPE) {
@@ -126,7 +126,7 @@ struct FieldContext<'a> {
 }
 
 struct DescriptorWriter<'a> {
-    names: &'a SymbolTable<'a>,
+    symbols: &'a SymbolTable<'a>,
     is_proto3: bool,
 }
 
@@ -150,7 +150,7 @@ impl DescriptorWriter<'_> {
                 public.push(at);
             }
         }
-        let scope = self.names.package(file);
+        let scope = self.symbols.package(file);
         let extensions =
             file.extends.iter().flat_map(|extend| extend.fields.iter().map(|field| (extend.name.as_str(), field)));
         object([
@@ -175,7 +175,7 @@ impl DescriptorWriter<'_> {
     }
 
     fn message(&self, outer: Scope, message: &Message) -> Json {
-        let scope = self.names.enter(outer, &message.name).unwrap_or(outer);
+        let scope = self.symbols.lookup_child(outer, &message.name).unwrap_or(outer);
         let mut fields = Vec::new();
         let mut oneofs: Vec<Json> = message.oneofs.iter().map(oneof).collect();
         let mut nested: Vec<Json> =
@@ -241,8 +241,8 @@ impl DescriptorWriter<'_> {
 
     fn map_entry(&self, scope: Scope, name: &str, key: &str, value: &str) -> Json {
         let part = |kind: &str, name: &str, at| {
-            let [kind, named] = self.field_type(scope, kind);
-            object([("name", text(name)), ("number", number(at)), kind, named])
+            let [kind, type_name_member] = self.field_type(scope, kind);
+            object([("name", text(name)), ("number", number(at)), kind, type_name_member])
         };
         object([
             ("name", text(name)),
@@ -262,14 +262,14 @@ impl DescriptorWriter<'_> {
 
     fn field(&self, scope: Scope, field: &Field, kind: &str, context: FieldContext<'_>) -> Json {
         let FieldContext { label, oneof, extendee } = context;
-        let [kind, named] = self.field_type(scope, kind);
+        let [kind, type_name_member] = self.field_type(scope, kind);
         let is_proto3_optional = self.is_proto3 && field.label == Some(Label::Optional) && oneof.is_some();
         object([
             ("name", text(&field.name)),
             ("number", number(field.number)),
             ("label", label.and_then(|label| text(&format!("LABEL_{}", label.name().to_uppercase())))),
             kind,
-            named,
+            type_name_member,
             ("extendee", extendee.and_then(text)),
             ("default_value", default_value(field).map(Json::String)),
             ("oneof_index", oneof.map(|at| Json::Number(at.to_string()))),
@@ -279,15 +279,15 @@ impl DescriptorWriter<'_> {
         ])
     }
 
-    fn field_type(&self, scope: Scope, kind: &str) -> [(&'static str, Option<Json>); 2] {
-        if is_scalar(kind) {
-            return [("type", text(&format!("TYPE_{}", kind.to_uppercase()))), ("type_name", None)];
+    fn field_type(&self, scope: Scope, type_name: &str) -> [(&'static str, Option<Json>); 2] {
+        if is_scalar(type_name) {
+            return [("type", text(&format!("TYPE_{}", type_name.to_uppercase()))), ("type_name", None)];
         }
-        let found = self.names.resolve(scope, kind).map(|(_, found)| match found.definition {
+        let found = self.symbols.resolve(scope, type_name).map(|(_, found)| match found.definition {
             Type::Message(_) => "TYPE_MESSAGE",
             Type::Enum(_) => "TYPE_ENUM",
         });
-        [("type", found.and_then(text)), ("type_name", text(kind))]
+        [("type", found.and_then(text)), ("type_name", text(type_name))]
     }
 }
 
@@ -310,10 +310,10 @@ fn entry_name(field: &str) -> String {
 }
 
 fn enums(types: &[Type]) -> impl Iterator<Item = &Enum> {
-    types.iter().filter_map(|item| if let Type::Enum(found) = item { Some(found) } else { None })
+    types.iter().filter_map(|item| if let Type::Enum(enum_type) = item { Some(enum_type) } else { None })
 }
 
-fn enumeration(found: &Enum) -> Json {
+fn enumeration(enum_type: &Enum) -> Json {
     const OPTIONS: [&str; 3] = ["allow_alias", "deprecated", "features"];
     const VALUE_OPTIONS: [&str; 4] = ["deprecated", "debug_redact", "features", "feature_support"];
     let value = |constant: &EnumValue| {
@@ -324,11 +324,11 @@ fn enumeration(found: &Enum) -> Json {
         ])
     };
     object([
-        ("name", text(&found.name)),
-        ("value", list(&found.constants, value)),
-        ("options", options(&found.options, &OPTIONS, "confluent.enum_meta")),
-        ("reserved_range", reserved_ranges(&found.reserved, 0)),
-        ("reserved_name", reserved_names(&found.reserved)),
+        ("name", text(&enum_type.name)),
+        ("value", list(&enum_type.constants, value)),
+        ("options", options(&enum_type.options, &OPTIONS, "confluent.enum_meta")),
+        ("reserved_range", reserved_ranges(&enum_type.reserved, 0)),
+        ("reserved_name", reserved_names(&enum_type.reserved)),
     ])
 }
 
@@ -358,15 +358,15 @@ fn reserved_names(reserved: &[Vec<Reserved>]) -> Option<Json> {
     })
 }
 
-fn extension_range(value: &Reserved, settings: &[ProtoOption]) -> Json {
+fn extension_range(value: &Reserved, proto_options: &[ProtoOption]) -> Json {
     let [start, end] = range(value, 1).unwrap_or_default();
-    let declarations = settings.iter().filter(|option| option.name == "declaration");
-    let mut members_out = match options(settings, &["features", "verification"], "") {
+    let declarations = proto_options.iter().filter(|option| option.name == "declaration");
+    let mut members = match options(proto_options, &["features", "verification"], "") {
         Some(Json::Object(members)) => members,
         _ => Vec::new(),
     };
-    members_out.push(("declaration".to_owned(), Json::Array(declarations.map(|option| json(&option.value)).collect())));
-    object([("start", number(start)), ("end", number(end)), ("options", Some(Json::Object(members_out)))])
+    members.push(("declaration".to_owned(), Json::Array(declarations.map(|option| json(&option.value)).collect())));
+    object([("start", number(start)), ("end", number(end)), ("options", Some(Json::Object(members)))])
 }
 
 fn service(service: &Service) -> Json {
@@ -389,33 +389,33 @@ fn service(service: &Service) -> Json {
 }
 
 /// Like `options`, but also handles the repeated field options.
-fn field_options(settings: &[ProtoOption]) -> Option<Json> {
-    let mut members_out = match options(settings, &FIELD_OPTIONS, "confluent.field_meta") {
+fn field_options(proto_options: &[ProtoOption]) -> Option<Json> {
+    let mut members = match options(proto_options, &FIELD_OPTIONS, "confluent.field_meta") {
         Some(Json::Object(members)) => members,
         _ => Vec::new(),
     };
     for name in ["targets", "edition_defaults"] {
         let values: Vec<Json> =
-            settings.iter().filter(|option| option.name == name).map(|option| json(&option.value)).collect();
+            proto_options.iter().filter(|option| option.name == name).map(|option| json(&option.value)).collect();
         if !values.is_empty() {
-            members_out.push((name.to_owned(), Json::Array(values)));
+            members.push((name.to_owned(), Json::Array(values)));
         }
     }
-    (!members_out.is_empty()).then_some(Json::Object(members_out))
+    (!members.is_empty()).then_some(Json::Object(members))
 }
 
-/// Converts the built-in options in `names` and Confluent's `MetaProperties` option. Others are dropped, as Confluent does.
-fn options(settings: &[ProtoOption], names: &[&str], meta: &str) -> Option<Json> {
-    if settings.is_empty() {
+/// Converts the built-in options in `option_names` and Confluent's `Meta` option. Drops others, as Confluent does.
+fn options(proto_options: &[ProtoOption], option_names: &[&str], meta: &str) -> Option<Json> {
+    if proto_options.is_empty() {
         return None;
     }
     // An extension may have the name of a built-in option.
     let is_wanted = |option: &&ProtoOption| !option.is_custom || option_merge::plain_name(option) == meta;
-    let wanted: Vec<ProtoOption> = settings.iter().filter(is_wanted).cloned().collect();
+    let wanted: Vec<ProtoOption> = proto_options.iter().filter(is_wanted).cloned().collect();
     let values = option_merge::by_name(&wanted);
     let mut members_out: Vec<(String, Json)> =
-        names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
-    let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(settings, name)?)?)));
+        option_names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
+    let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(proto_options, name)?)?)));
     let features: Vec<(String, Json)> = features.collect();
     // Language-specific features are extensions, which are dropped.
     members_out.retain(|(name, _)| name != "features");

@@ -140,8 +140,8 @@ impl Encoder<'_> {
         }
         match field.kind.wire_type() {
             2 => put_bytes(payload, field.number, &value),
-            kind => {
-                put_tag(payload, field.number, kind);
+            wire_type => {
+                put_tag(payload, field.number, wire_type);
                 payload.extend_from_slice(&value);
             }
         }
@@ -228,7 +228,7 @@ impl Encoder<'_> {
                     Value::Object(_) => 5,
                     Value::Array(_) => 6,
                 };
-                let field = layout.field(number).map(|at| &layout.fields[at]);
+                let field = layout.field_index(number).map(|at| &layout.fields[at]);
                 field.map_or(Ok(()), |field| self.tagged_value(field, json, path, false, payload))
             }
             JsonForm::Struct | JsonForm::ListValue | JsonForm::Wrapper | JsonForm::Plain => {

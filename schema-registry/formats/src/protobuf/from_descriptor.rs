@@ -291,7 +291,7 @@ fn default(field: &Json, file_context: FileContext) -> Option<Value> {
     Some(bytes.map_or(Value::Text(written), Value::from_literal))
 }
 
-/// Returns a declaration's options in the order of `names`, followed by Confluent's `MetaProperties` option.
+/// Returns a declaration's options in the order of `names`, followed by Confluent's `Meta` option.
 fn options(json: &Json, names: &[&str], meta: &str) -> Vec<ProtoOption> {
     let Some(options_json) = json.get("options") else { return Vec::new() };
     let mut options = Vec::new();
@@ -325,7 +325,7 @@ fn value(name: &str, json: &Json) -> Value {
     }
 }
 
-/// Converts Confluent's `MetaProperties` option.
+/// Converts Confluent's `Meta` option.
 fn meta_option(json: &Json) -> Option<Value> {
     let non_empty_members = |json: &Json, names: &[&str]| -> Members {
         let present = names.iter().filter_map(|name| Some(((*name).to_owned(), text(json, name)?)));

@@ -143,17 +143,17 @@ pub(super) struct MessageLayout {
     pub(super) form: JsonForm,
     /// Sorted by field number.
     pub(super) fields: Vec<FieldLayout>,
-    names: HashMap<String, usize>,
+    field_indexes: HashMap<String, usize>,
 }
 
 impl MessageLayout {
-    pub(super) fn field(&self, number: u32) -> Option<usize> {
-        self.fields.binary_search_by_key(&number, |field| field.number).ok()
+    pub(super) fn field_index(&self, number: u32) -> Option<usize> {
+        self.fields.binary_search_by_key(&number, |field_index| field_index.number).ok()
     }
 
     /// Looks up a field by its declared name or its JSON name.
     pub(super) fn field_named(&self, name: &str) -> Option<usize> {
-        self.names.get(name).copied()
+        self.field_indexes.get(name).copied()
     }
 }
 
@@ -200,11 +200,15 @@ pub(super) struct Layouts {
 impl Layouts {
     /// Builds the layouts. Fails if a field's type cannot be resolved.
     pub(super) fn new(file: &File, imports: &[(String, File)]) -> Result<Layouts, SchemaError> {
-        let names = SymbolTable::new(file, imports);
-        let mut builder =
-            LayoutBuilder { names: &names, resolved: HashMap::new(), pending: Vec::new(), layouts: Layouts::default() };
+        let symbols = SymbolTable::new(file, imports);
+        let mut builder = LayoutBuilder {
+            symbols: &symbols,
+            resolved: HashMap::new(),
+            pending: Vec::new(),
+            layouts: Layouts::default(),
+        };
         for file in imports.iter().map(|(_, file)| file).chain([file]) {
-            builder.add_types(names.package(file), &file.types);
+            builder.add_types(symbols.package(file), &file.types);
         }
         while let Some((scope, message, file)) = builder.pending.pop() {
             builder.fill(scope, message, file)?;
@@ -248,7 +252,7 @@ fn is_valid_map_entry(message: &Message) -> bool {
 }
 
 struct LayoutBuilder<'a, 'n> {
-    names: &'n SymbolTable<'a>,
+    symbols: &'n SymbolTable<'a>,
     resolved: HashMap<Scope, FieldType>,
     /// Messages that have an index but whose fields are not filled in yet.
     pending: Vec<(Scope, &'a Message, &'a File)>,
@@ -258,7 +262,7 @@ struct LayoutBuilder<'a, 'n> {
 impl<'a> LayoutBuilder<'a, '_> {
     fn add_types(&mut self, outer: Scope, types: &'a [Type]) {
         for message in types.iter().filter_map(Type::as_message) {
-            if let Some(scope) = self.names.enter(outer, &message.name) {
+            if let Some(scope) = self.symbols.lookup_child(outer, &message.name) {
                 self.resolve_type(outer, &message.name);
                 self.add_types(scope, &message.types);
             }
@@ -270,12 +274,12 @@ impl<'a> LayoutBuilder<'a, '_> {
         if let Some(scalar) = Scalar::from_name(name) {
             return Some(FieldType::Scalar(scalar));
         }
-        let (scope, found) = self.names.resolve(from, name)?;
-        if let Some(resolve_type) = self.resolved.get(&scope) {
-            return Some(*resolve_type);
+        let (scope, found) = self.symbols.resolve(from, name)?;
+        if let Some(field_type) = self.resolved.get(&scope) {
+            return Some(*field_type);
         }
-        let full_name = self.names.full_name(scope);
-        let resolve_type = match found.definition {
+        let full_name = self.symbols.full_name(scope);
+        let field_type = match found.definition {
             Type::Message(message) => {
                 self.pending.push((scope, message, found.file));
                 FieldType::Message(self.add_message(full_name))
@@ -286,8 +290,8 @@ impl<'a> LayoutBuilder<'a, '_> {
                 FieldType::Enum(self.layouts.enums.len() - 1)
             }
         };
-        self.resolved.insert(scope, resolve_type);
-        Some(resolve_type)
+        self.resolved.insert(scope, field_type);
+        Some(field_type)
     }
 
     fn add_message(&mut self, full_name: String) -> usize {
@@ -296,7 +300,12 @@ impl<'a> LayoutBuilder<'a, '_> {
             self.layouts.by_name.insert(full_name.clone(), index);
         }
         let form = JsonForm::for_message(&full_name);
-        self.layouts.messages.push(MessageLayout { full_name, form, fields: Vec::new(), names: HashMap::new() });
+        self.layouts.messages.push(MessageLayout {
+            full_name,
+            form,
+            fields: Vec::new(),
+            field_indexes: HashMap::new(),
+        });
         index
     }
 
@@ -320,10 +329,10 @@ impl<'a> LayoutBuilder<'a, '_> {
         fields.dedup_by_key(|field| field.number);
         let message = &mut self.layouts.messages[index];
         for (at, field) in fields.iter().enumerate() {
-            message.names.insert(field.name.clone(), at);
+            message.field_indexes.insert(field.name.clone(), at);
         }
         for (at, field) in fields.iter().enumerate() {
-            message.names.entry(field.json_name.clone()).or_insert(at);
+            message.field_indexes.entry(field.json_name.clone()).or_insert(at);
         }
         fields.shrink_to_fit();
         message.fields = fields;
@@ -336,15 +345,13 @@ impl<'a> LayoutBuilder<'a, '_> {
         oneof: Option<usize>,
         file: &File,
     ) -> Result<FieldLayout, SchemaError> {
-        let map = field
-            .type_name
-            .strip_prefix("map<")
-            .and_then(|resolve_type| resolve_type.strip_suffix('>')?.split_once(", "));
-        let (resolve_type, is_map) = match map {
+        let map =
+            field.type_name.strip_prefix("map<").and_then(|field_type| field_type.strip_suffix('>')?.split_once(", "));
+        let (field_type, is_map) = match map {
             Some((key, value)) => (self.map_entry(scope, field, key, value, file)?, true),
             None => {
                 let found =
-                    self.names.resolve(scope, &field.type_name).and_then(|(_, found)| found.definition.as_message());
+                    self.symbols.resolve(scope, &field.type_name).and_then(|(_, found)| found.definition.as_message());
                 let is_map = found.is_some_and(is_valid_map_entry) && field.label == Some(Label::Repeated);
                 (
                     self.resolve_type(scope, &field.type_name)
@@ -363,14 +370,14 @@ impl<'a> LayoutBuilder<'a, '_> {
             Some(ProtoOption { value: Value::Identifier(word), .. }) => word == "true",
             _ => is_proto3 || file.is_edition() && !has_feature("repeated_field_encoding", "EXPANDED"),
         };
-        let is_message = matches!(resolve_type, FieldType::Message(_));
+        let is_message = matches!(field_type, FieldType::Message(_));
         let may_be_implicit = is_proto3 || has_feature("field_presence", "IMPLICIT");
         let is_implicit = may_be_implicit && field.label.is_none() && oneof.is_none() && !is_message;
         Ok(FieldLayout {
             number: u32::try_from(field.number).unwrap_or_default(),
             name: field.name.clone(),
             json_name: field.json_name.clone().unwrap_or_else(|| camel_case(&field.name)),
-            kind: resolve_type,
+            kind: field_type,
             is_repeated,
             is_map,
             is_packed,
@@ -382,10 +389,10 @@ impl<'a> LayoutBuilder<'a, '_> {
         })
     }
 
-    fn unknown_type(&self, scope: Scope, field: &Field, resolve_type: &str) -> SchemaError {
-        let message = self.names.full_name(scope);
+    fn unknown_type(&self, scope: Scope, field: &Field, type_name: &str) -> SchemaError {
+        let message = self.symbols.full_name(scope);
         SchemaError(format!(
-            "{message}.{} has the type {resolve_type}, which is neither in the schema nor in its references",
+            "{message}.{} has the type {type_name}, which is neither in the schema nor in its references",
             field.name
         ))
     }
@@ -399,9 +406,9 @@ impl<'a> LayoutBuilder<'a, '_> {
         file: &File,
     ) -> Result<FieldType, SchemaError> {
         let index = self.add_message(String::new());
-        let part = |resolve_type: &str, name: &str, number| Field {
+        let part = |type_name: &str, name: &str, number| Field {
             label: None,
-            type_name: resolve_type.to_owned(),
+            type_name: type_name.to_owned(),
             name: name.to_owned(),
             number,
             default: None,

@@ -13,14 +13,14 @@ pub(super) const EXTENSION_OPTIONS_MAX: usize = 10_000;
 /// Rejects a file that exceeds a limit.
 pub(super) fn check(file: &File) -> Result<(), SchemaError> {
     let package = file.package.as_deref().unwrap_or_default();
-    let length = name(package, 0)?;
+    let length = check_name(package, 0)?;
     for group in file.extends.iter().flat_map(|extend| &extend.groups) {
-        types(std::slice::from_ref(&group.body), length, 0)?;
+        check_types(std::slice::from_ref(&group.body), length, 0)?;
     }
-    types(&file.types, length, 0)
+    check_types(&file.types, length, 0)
 }
 
-fn name(name: &str, outer_length: usize) -> Result<usize, SchemaError> {
+fn check_name(name: &str, outer_length: usize) -> Result<usize, SchemaError> {
     let length = outer_length + 1 + name.len();
     if length <= FULL_NAME_MAX_BYTES + 1 {
         return Ok(length);
@@ -29,22 +29,22 @@ fn name(name: &str, outer_length: usize) -> Result<usize, SchemaError> {
     Err(SchemaError(format!("the full name of {start} has more than {FULL_NAME_MAX_BYTES} bytes")))
 }
 
-fn types(types: &[Type], outer_length: usize, depth: usize) -> Result<(), SchemaError> {
+fn check_types(types: &[Type], outer_length: usize, depth: usize) -> Result<(), SchemaError> {
     for declared in types {
-        let length = name(declared.name(), outer_length)?;
+        let length = check_name(declared.name(), outer_length)?;
         if let Type::Message(message) = declared {
-            self::message(message, length, depth)?;
+            self::check_message(message, length, depth)?;
         }
     }
     Ok(())
 }
 
-fn message(message: &Message, length: usize, depth: usize) -> Result<(), SchemaError> {
+fn check_message(message: &Message, length: usize, depth: usize) -> Result<(), SchemaError> {
     if depth == DEPTH_MAX {
         return Err(SchemaError(format!("messages are nested more than {DEPTH_MAX} levels deep")));
     }
     for group in message.all_groups() {
-        types(std::slice::from_ref(&group.body), length, depth + 1)?;
+        check_types(std::slice::from_ref(&group.body), length, depth + 1)?;
     }
-    types(&message.types, length, depth + 1)
+    check_types(&message.types, length, depth + 1)
 }

@@ -57,8 +57,8 @@ struct Files {
     layouts: OnceLock<Result<Layouts, SchemaError>>,
 }
 
-/// The layouts of a larger model are estimated rather than built.
-const MEASURED_MAX_BYTES: usize = 256 * 1024;
+/// For a model larger than this, `heap_bytes` estimates the size of the layouts instead of building them.
+const MEASURED_MODEL_MAX_BYTES: usize = 256 * 1024;
 
 /// The canonical or normalized text that Confluent's registry and earlier releases of Ottla store for a schema. It may be
 /// invalid for protoc or have lost a part of the meaning, and serves only to find the id that they issued.
@@ -100,16 +100,18 @@ impl Schema {
         let model_bytes = self.files.model_bytes;
         // The layouts of a small schema may consist mostly of well-known types.
         let layouts_bytes = match model_bytes {
-            ..=MEASURED_MAX_BYTES => self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes),
-            _ => model_bytes + MEASURED_MAX_BYTES,
+            ..=MEASURED_MODEL_MAX_BYTES => {
+                self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes)
+            }
+            _ => model_bytes + MEASURED_MODEL_MAX_BYTES,
         };
         model_bytes + layouts_bytes + crate::allocation_bytes(self.files.text.len())
     }
 
     fn normalized(&self) -> Result<String, SchemaError> {
         let Files { file, imports, .. } = &*self.files;
-        let names = SymbolTable::new(file, imports);
-        printer::print(file, Style::Normalized(&names, names.package(file)))
+        let symbols = SymbolTable::new(file, imports);
+        printer::print(file, Style::Normalized(&symbols, symbols.package(file)))
     }
 
     pub(crate) fn text(&self) -> String {

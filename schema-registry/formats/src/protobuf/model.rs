@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 /// The number that `max` stands for.
-pub(super) const NUMBER_MAX: i32 = (1 << 29) - 1;
+pub(super) const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
 /// Members of a value in braces are indexed by name only when there are more than this.
 const LINEAR_SEARCH_MAX: usize = 8;
@@ -72,7 +72,7 @@ impl Type {
     pub(super) fn name(&self) -> &str {
         match self {
             Type::Message(message) => &message.name,
-            Type::Enum(constants) => &constants.name,
+            Type::Enum(enum_type) => &enum_type.name,
         }
     }
 

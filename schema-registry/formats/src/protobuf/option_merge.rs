@@ -8,7 +8,7 @@ use std::collections::{HashMap, HashSet};
 /// The declaration whose options are normalized.
 #[derive(Clone, Copy)]
 pub(super) struct OptionScope<'a> {
-    pub(super) names: &'a SymbolTable<'a>,
+    pub(super) symbols: &'a SymbolTable<'a>,
     pub(super) scope: Scope,
     pub(super) dialect: Dialect,
 }
@@ -24,23 +24,23 @@ enum Arity {
 impl OptionScope<'_> {
     /// `declared_in` is the scope from which the field's type is resolved.
     fn arity_of_field(self, declared_in: Scope, field: &Field) -> Arity {
-        let is_exact = self.dialect == Dialect::Protoc;
-        if field.label == Some(Label::Repeated) || is_exact && field.type_name.starts_with("map<") {
+        let is_protoc_dialect = self.dialect == Dialect::Protoc;
+        if field.label == Some(Label::Repeated) || is_protoc_dialect && field.type_name.starts_with("map<") {
             return Arity::Many;
         }
         // Confluent's registry resolves the type where the option is used, and so misses those of other packages.
-        let found = self.names.resolve(if is_exact { declared_in } else { self.scope }, &field.type_name);
+        let found = self.symbols.resolve(if is_protoc_dialect { declared_in } else { self.scope }, &field.type_name);
         Arity::One(found.filter(|(_, found)| matches!(found.definition, Type::Message(_))).map(|(scope, _)| scope))
     }
 
     fn arity_of_extension(self, full_name: &str) -> Arity {
-        let found = self.names.resolve_extension(self.scope, &format!(".{}", full_name.trim_start_matches('.')));
-        found.map_or(Arity::Unknown, |(at, field)| self.arity_of_field(self.names.parent(at), field))
+        let found = self.symbols.resolve_extension(self.scope, &format!(".{}", full_name.trim_start_matches('.')));
+        found.map_or(Arity::Unknown, |(at, field)| self.arity_of_field(self.symbols.parent(at), field))
     }
 
     fn arity_of_member(self, container: Option<Scope>, name: &str) -> Arity {
         let Some(container) = container else { return Arity::Unknown };
-        if let Some(field) = self.names.field(container, name) {
+        if let Some(field) = self.symbols.field(container, name) {
             return self.arity_of_field(container, field);
         }
         if self.dialect == Dialect::Confluent {
@@ -49,46 +49,50 @@ impl OptionScope<'_> {
         if let Some(extension) = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')) {
             return self.arity_of_extension(extension);
         }
-        let mut groups = self.names.message(container).into_iter().flat_map(|message| message.all_groups());
+        let mut groups = self.symbols.message(container).into_iter().flat_map(|message| message.all_groups());
         match groups.find(|group| group.body.name().eq_ignore_ascii_case(name)) {
             Some(group) if group.label == Some(Label::Repeated) => Arity::Many,
-            Some(group) => Arity::One(self.names.enter(container, group.body.name())),
+            Some(group) => Arity::One(self.symbols.lookup_child(container, group.body.name())),
             None => Arity::Unknown,
         }
     }
 
     fn extension_name(self, name: &str) -> Option<String> {
-        self.names.resolve_extension(self.scope, name).map(|(found, _)| self.names.full_name(found))
+        self.symbols.resolve_extension(self.scope, name).map(|(found, _)| self.symbols.full_name(found))
     }
 }
 
 /// Returns a declaration's options sorted by full name, with repeated settings of a singular option merged.
 pub(super) fn normalized(option_scope: OptionScope<'_>, options: &[ProtoOption]) -> Vec<ProtoOption> {
     let mut options: Vec<ProtoOption> = options.iter().map(|option| with_full_name(option_scope, option)).collect();
-    let is_exact = option_scope.dialect == Dialect::Protoc;
-    let is_custom = |option: &ProtoOption| is_exact && option.is_custom;
+    let is_protoc_dialect = option_scope.dialect == Dialect::Protoc;
+    let is_custom = |option: &ProtoOption| is_protoc_dialect && option.is_custom;
     options.sort_by(|a, b| (&a.name, is_custom(a)).cmp(&(&b.name, is_custom(b))));
     let mut merged = Vec::with_capacity(options.len());
     let mut rest = options.into_iter().peekable();
     while let Some(first) = rest.next() {
-        let arity =
-            if is_exact && !first.is_custom { Arity::Unknown } else { option_scope.arity_of_extension(&first.name) };
-        let mut same = vec![first];
-        while let Some(next) = rest.next_if(|next| next.name == same[0].name && is_custom(next) == is_custom(&same[0]))
+        let arity = if is_protoc_dialect && !first.is_custom {
+            Arity::Unknown
+        } else {
+            option_scope.arity_of_extension(&first.name)
+        };
+        let mut same_name = vec![first];
+        while let Some(next) =
+            rest.next_if(|next| next.name == same_name[0].name && is_custom(next) == is_custom(&same_name[0]))
         {
-            same.push(next);
+            same_name.push(next);
         }
-        if is_exact
+        if is_protoc_dialect
             && !matches!(arity, Arity::Unknown)
-            && option_scope.names.is_shadowed(option_scope.scope, &same[0].name)
+            && option_scope.symbols.is_shadowed(option_scope.scope, &same_name[0].name)
         {
-            same.iter_mut().for_each(|option| option.name.insert(0, '.'));
+            same_name.iter_mut().for_each(|option| option.name.insert(0, '.'));
         }
         match arity {
-            Arity::One(container) if same.len() > 1 => {
-                merged.extend(merge_same_name(Some(option_scope), container, same))
+            Arity::One(container) if same_name.len() > 1 => {
+                merged.extend(merge_same_name(Some(option_scope), container, same_name))
             }
-            _ => merged.extend(same),
+            _ => merged.extend(same_name),
         }
     }
     merged
@@ -105,24 +109,25 @@ fn with_full_name(option_scope: OptionScope<'_>, option: &ProtoOption) -> ProtoO
 
 /// Returns option values by name. Repeated message values are merged; otherwise the last value wins.
 pub(super) fn by_name(options: &[ProtoOption]) -> HashMap<&str, Value> {
-    let same = group_by_name(options).into_iter();
-    same.filter_map(|(name, same)| Some((name, merge_same_name(None, None, same)?.value))).collect()
+    let same_name = group_by_name(options).into_iter();
+    same_name.filter_map(|(name, same_name)| Some((name, merge_same_name(None, None, same_name)?.value))).collect()
 }
 
 /// Deduplicates options and returns them in Java `HashMap` order. Merging the parts of an extension needs its type, so
 /// extensions other than `merged_name` are left unmerged.
 pub(super) fn dedup(options: &[ProtoOption], merged_name: &str) -> Vec<ProtoOption> {
-    let mut same = group_by_name(options);
+    let mut same_name = group_by_name(options);
     let mut seen = HashSet::new();
     let names = options.iter().map(plain_name).filter(|name| seen.insert(*name)).collect();
     let mut distinct = Vec::new();
     for name in java_order::map_order(names) {
-        let same = same.remove(name).unwrap_or_default();
-        let needs_type = |option: &ProtoOption| option.is_custom && (same.len() > 1 || has_custom_part(&option.value));
-        if name != merged_name && same.iter().any(needs_type) {
-            distinct.extend(same);
+        let same_name = same_name.remove(name).unwrap_or_default();
+        let needs_type =
+            |option: &ProtoOption| option.is_custom && (same_name.len() > 1 || has_custom_part(&option.value));
+        if name != merged_name && same_name.iter().any(needs_type) {
+            distinct.extend(same_name);
         } else {
-            distinct.extend(merge_same_name(None, None, same));
+            distinct.extend(merge_same_name(None, None, same_name));
         }
     }
     distinct
@@ -137,19 +142,19 @@ pub(super) fn plain_name(option: &ProtoOption) -> &str {
 }
 
 fn group_by_name(options: &[ProtoOption]) -> HashMap<&str, Vec<ProtoOption>> {
-    let mut same: HashMap<&str, Vec<ProtoOption>> = HashMap::new();
-    options.iter().for_each(|option| same.entry(plain_name(option)).or_default().push(option.clone()));
-    same
+    let mut same_name: HashMap<&str, Vec<ProtoOption>> = HashMap::new();
+    options.iter().for_each(|option| same_name.entry(plain_name(option)).or_default().push(option.clone()));
+    same_name
 }
 
 /// Merges options with the same name.
 fn merge_same_name(
     option_scope: Option<OptionScope<'_>>,
     container: Option<Scope>,
-    same: Vec<ProtoOption>,
+    same_name: Vec<ProtoOption>,
 ) -> Option<ProtoOption> {
-    let ProtoOption { name, is_custom, .. } = same.last()?.clone();
-    let values = same.into_iter().map(|option| expand_sub_fields(option_scope, option.value)).collect();
+    let ProtoOption { name, is_custom, .. } = same_name.last()?.clone();
+    let values = same_name.into_iter().map(|option| expand_sub_fields(option_scope, option.value)).collect();
     Some(ProtoOption { name, is_custom, value: last_or_merged(option_scope, container, values)? })
 }
 

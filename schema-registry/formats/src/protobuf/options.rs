@@ -11,101 +11,101 @@ const OPTION_BYTES: usize = size_of::<ProtoOption>() + 80;
 const ITEM_BYTES: usize = size_of::<Value>() + 32;
 
 /// Parses a bracketed option list, if present.
-pub(super) fn list(reader: &mut Tokenizer<'_>) -> ParseResult<Vec<ProtoOption>> {
+pub(super) fn list(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<ProtoOption>> {
     let mut options = Vec::new();
-    if !reader.take_if(b'[')? {
+    if !tokenizer.take_if(b'[')? {
         return Ok(options);
     }
     loop {
-        options.push(option(reader, b'=')?);
-        if reader.take_if(b']')? {
+        options.push(option(tokenizer, b'=')?);
+        if tokenizer.take_if(b']')? {
             options.shrink_to_fit();
             return Ok(options);
         }
-        reader.expect_byte(b',')?;
+        tokenizer.expect_byte(b',')?;
     }
 }
 
 /// Parses an option whose name and value are separated by `separator`.
-pub(super) fn option(reader: &mut Tokenizer<'_>, separator: u8) -> ParseResult<ProtoOption> {
-    nested_option(reader, separator, 0)
+pub(super) fn option(tokenizer: &mut Tokenizer<'_>, separator: u8) -> ParseResult<ProtoOption> {
+    nested_option(tokenizer, separator, 0)
 }
 
 /// Parses the parts of an option name, each with a flag for parentheses. Like Java's library, does not split the first
 /// word at dots.
-fn name(reader: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
+fn name(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
     let mut parts: Vec<(String, bool)> = Vec::new();
     loop {
-        let first = reader.peek()?;
-        let word = reader.name()?;
+        let first = tokenizer.peek()?;
+        let word = tokenizer.name()?;
         // A word includes dots, even a trailing one before a parenthesized part.
         let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
         let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
         if matches!(first, b'(' | b'[') {
             // Normalizing writes the full name of an extension.
-            reader.spend(reader.scope_bytes)?;
+            tokenizer.spend(tokenizer.scope_bytes)?;
         }
         if first == b'(' || parts.is_empty() {
             parts.push((word, first == b'('));
         } else {
             parts.extend(word.split('.').take(DEPTH_MAX + 1).map(|part| (part.to_owned(), false)));
         }
-        if parts.len() > DEPTH_MAX + 1 || !has_dot && !reader.take_if(b'.')? {
+        if parts.len() > DEPTH_MAX + 1 || !has_dot && !tokenizer.take_if(b'.')? {
             return Ok(parts);
         }
     }
 }
 
-fn nested_option(reader: &mut Tokenizer<'_>, separator: u8, depth: usize) -> ParseResult<ProtoOption> {
-    let mut parts = name(reader)?;
-    reader.spend(parts.len() * OPTION_BYTES)?;
+fn nested_option(tokenizer: &mut Tokenizer<'_>, separator: u8, depth: usize) -> ParseResult<ProtoOption> {
+    let mut parts = name(tokenizer)?;
+    tokenizer.spend(parts.len() * OPTION_BYTES)?;
     let (name, is_custom) = parts.remove(0);
     let depth = depth + parts.len();
     if depth > DEPTH_MAX {
-        return reader.error("the name has too many parts");
+        return tokenizer.error("the name has too many parts");
     }
     // In a message literal, the colon is optional before a message or a list of messages.
-    if separator == b'=' || !matches!(reader.peek()?, b'{' | b'<' | b'[') {
-        reader.expect_byte(separator)?;
+    if separator == b'=' || !matches!(tokenizer.peek()?, b'{' | b'<' | b'[') {
+        tokenizer.expect_byte(separator)?;
     }
-    let mut value = value(reader, depth)?;
+    let mut value = value(tokenizer, depth)?;
     for (name, is_custom) in parts.into_iter().rev() {
         value = Value::SubField(Box::new(ProtoOption { name, is_custom, value }));
     }
     Ok(ProtoOption { name, is_custom, value })
 }
 
-fn value(reader: &mut Tokenizer<'_>, depth: usize) -> ParseResult<Value> {
+fn value(tokenizer: &mut Tokenizer<'_>, depth: usize) -> ParseResult<Value> {
     if depth >= DEPTH_MAX {
-        return reader.error(&format!("the value is nested more than {DEPTH_MAX} levels deep"));
+        return tokenizer.error(&format!("the value is nested more than {DEPTH_MAX} levels deep"));
     }
-    match reader.peek()? {
-        b'{' => members(reader, b'}', depth + 1),
-        b'<' => members(reader, b'>', depth + 1),
+    match tokenizer.peek()? {
+        b'{' => members(tokenizer, b'}', depth + 1),
+        b'<' => members(tokenizer, b'>', depth + 1),
         b'[' => {
-            reader.expect_byte(b'[')?;
+            tokenizer.expect_byte(b'[')?;
             let mut items = Vec::new();
-            while !reader.take_if(b']')? {
-                reader.spend(ITEM_BYTES)?;
-                items.push(value(reader, depth + 1)?);
-                if !reader.take_if(b',')? && reader.peek()? != b']' {
-                    return reader.error("expected a comma or ]");
+            while !tokenizer.take_if(b']')? {
+                tokenizer.spend(ITEM_BYTES)?;
+                items.push(value(tokenizer, depth + 1)?);
+                if !tokenizer.take_if(b',')? && tokenizer.peek()? != b']' {
+                    return tokenizer.error("expected a comma or ]");
                 }
             }
             items.shrink_to_fit();
             Ok(Value::List(items))
         }
-        b'"' | b'\'' => Ok(Value::from_literal(reader.quoted_bytes()?)),
-        b'-' | b'0'..=b'9' => Ok(Value::Number(reader.literal()?)),
-        _ => Ok(Value::Identifier(reader.literal()?)),
+        b'"' | b'\'' => Ok(Value::from_literal(tokenizer.quoted_bytes()?)),
+        b'-' | b'0'..=b'9' => Ok(Value::Number(tokenizer.literal()?)),
+        _ => Ok(Value::Identifier(tokenizer.literal()?)),
     }
 }
 
-fn members(reader: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResult<Value> {
-    reader.take()?;
+fn members(tokenizer: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResult<Value> {
+    tokenizer.take()?;
     let mut members = Members::default();
-    while !reader.take_if(close)? {
-        let ProtoOption { name, value, .. } = nested_option(reader, b':', depth)?;
+    while !tokenizer.take_if(close)? {
+        let ProtoOption { name, value, .. } = nested_option(tokenizer, b':', depth)?;
         match (members.get_mut(&name), value) {
             (Some(Value::Map(earlier)), Value::SubField(part)) => earlier.set(part.name, as_quoted(part.value)),
             (_, Value::SubField(part)) => {
@@ -126,8 +126,8 @@ fn members(reader: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResult<V
                 }
             }
         }
-        if !reader.take_if(b',')? {
-            reader.take_if(b';')?;
+        if !tokenizer.take_if(b',')? {
+            tokenizer.take_if(b';')?;
         }
     }
     Ok(Value::Map(members))

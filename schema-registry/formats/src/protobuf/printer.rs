@@ -3,8 +3,8 @@
 
 use super::escapes::{escaped, escaped_bytes};
 use super::model::{
-    Dialect, Enum, EnumValue, Extend, Extensions, Field, File, Group, Label, Members, Message, Method, NUMBER_MAX,
-    Oneof, ProtoOption, Reserved, Service, Syntax, Type, Value,
+    Dialect, Enum, EnumValue, Extend, Extensions, FIELD_NUMBER_MAX, Field, File, Group, Label, Members, Message,
+    Method, Oneof, ProtoOption, Reserved, Service, Syntax, Type, Value,
 };
 use super::numbers;
 use super::option_merge::{self, OptionScope};
@@ -99,13 +99,13 @@ impl<'a> Printer<'a> {
         matches!(self.style, Style::Normalized(..))
     }
 
-    fn is_exact(&self) -> bool {
+    fn is_protoc_dialect(&self) -> bool {
         self.dialect == Dialect::Protoc
     }
 
     /// Quotes a path or reserved name. Java's library escapes nothing here.
     fn quoted_name(&self, name: &str) -> String {
-        let needs_escapes = self.is_exact() && name.contains(['"', '\\', '\n', '\0']);
+        let needs_escapes = self.is_protoc_dialect() && name.contains(['"', '\\', '\n', '\0']);
         format!("\"{}\"", if needs_escapes { escaped(name, self.dialect) } else { name.to_owned() })
     }
 
@@ -132,8 +132,8 @@ impl<'a> Printer<'a> {
     /// Runs `print` with names resolved in the scope of the type `name`.
     fn in_scope(&mut self, name: &str, print: impl FnOnce(&mut Printer<'a>) -> WriteResult) -> WriteResult {
         let style = self.style;
-        if let Style::Normalized(names, scope) = style {
-            self.style = Style::Normalized(names, names.enter(scope, name).unwrap_or(scope));
+        if let Style::Normalized(symbols, scope) = style {
+            self.style = Style::Normalized(symbols, symbols.lookup_child(scope, name).unwrap_or(scope));
         }
         print(self)?;
         self.style = style;
@@ -142,12 +142,12 @@ impl<'a> Printer<'a> {
 
     /// Returns the fully qualified name with a leading dot if normalizing, and otherwise the name as written.
     fn type_name<'t>(&self, name: &'t str) -> Result<Cow<'t, str>, SchemaError> {
-        let Style::Normalized(names, scope) = self.style else { return Ok(Cow::Borrowed(name)) };
-        match names.resolve(scope, name) {
-            Some((found, _)) => Ok(Cow::Owned(format!(".{}", names.full_name(found)))),
+        let Style::Normalized(symbols, scope) = self.style else { return Ok(Cow::Borrowed(name)) };
+        match symbols.resolve(scope, name) {
+            Some((found, _)) => Ok(Cow::Owned(format!(".{}", symbols.full_name(found)))),
             None => Err(SchemaError(format!(
                 "{name}, which is used in {}, is neither in the schema nor in its references",
-                match names.full_name(scope).as_str() {
+                match symbols.full_name(scope).as_str() {
                     "" => "the file",
                     scope => scope,
                 }
@@ -168,7 +168,7 @@ impl<'a> Printer<'a> {
         let imports: [(&str, &[String]); 4] = [
             ("import", &file.imports),
             ("import public", &file.public_imports),
-            ("import weak", if self.is_exact() { &file.weak_imports } else { &[] }),
+            ("import weak", if self.is_protoc_dialect() { &file.weak_imports } else { &[] }),
             ("import option", &file.option_imports),
         ];
         if imports.iter().any(|(_, paths)| !paths.is_empty()) {
@@ -213,8 +213,8 @@ impl<'a> Printer<'a> {
             }
         }
         for item in &types {
-            if let Type::Enum(constants) = item {
-                self.in_scope(&constants.name, |printer| printer.enumeration(constants))?;
+            if let Type::Enum(enum_type) = item {
+                self.in_scope(&enum_type.name, |printer| printer.enumeration(enum_type))?;
             }
         }
         self.indent -= indent;
@@ -274,8 +274,10 @@ impl<'a> Printer<'a> {
             match value {
                 Reserved::Number(number) => self.put(&number.to_string()),
                 Reserved::Range(first, last) if first == last && self.is_normalized() => self.put(&first.to_string()),
-                Reserved::Range(first, last) if *last < NUMBER_MAX => self.put(&format!("{first} to {last}")),
-                Reserved::Range(first, last) if self.is_exact() && (NUMBER_MAX + 1..i32::MAX).contains(last) => {
+                Reserved::Range(first, last) if *last < FIELD_NUMBER_MAX => self.put(&format!("{first} to {last}")),
+                Reserved::Range(first, last)
+                    if self.is_protoc_dialect() && (FIELD_NUMBER_MAX + 1..i32::MAX).contains(last) =>
+                {
                     self.put(&format!("{first} to {last}"));
                 }
                 Reserved::Range(first, _) => self.put(&format!("{first} to max")),
@@ -288,8 +290,8 @@ impl<'a> Printer<'a> {
     fn extensions(&mut self, extensions: &[Extensions]) -> WriteResult {
         let mut ranges: Vec<(&[Reserved], &[ProtoOption])> = Vec::new();
         for item in extensions {
-            let each = if self.is_normalized() { 1 } else { item.numbers.len() };
-            ranges.extend(item.numbers.chunks(each).map(|numbers| (numbers, item.options.as_slice())));
+            let ranges_per_line = if self.is_normalized() { 1 } else { item.numbers.len() };
+            ranges.extend(item.numbers.chunks(ranges_per_line).map(|numbers| (numbers, item.options.as_slice())));
         }
         if self.is_normalized() {
             ranges.sort_by_key(|(numbers, _)| match numbers[0] {
@@ -311,7 +313,7 @@ impl<'a> Printer<'a> {
             return self.section(oneofs, Printer::oneof);
         }
         let lowest_number = |oneof: &Oneof| {
-            let group_min = oneof.groups.iter().map(|group| group.number).min().filter(|_| self.is_exact());
+            let group_min = oneof.groups.iter().map(|group| group.number).min().filter(|_| self.is_protoc_dialect());
             oneof.fields.iter().map(|field| field.number).min().or(group_min)
         };
         let mut sorted: Vec<&Oneof> = oneofs.iter().filter(|oneof| lowest_number(oneof).is_some()).collect();
@@ -397,17 +399,17 @@ impl<'a> Printer<'a> {
     }
 
     fn field(&mut self, field: &Field) -> WriteResult {
-        let (kind, is_map) = self.field_type(&field.type_name)?;
+        let (type_name, is_map) = self.field_type(&field.type_name)?;
         self.label(field.label.filter(|_| !is_map || !self.is_normalized()));
-        self.put(&format!("{kind} {} = {}", field.name, field.number));
+        self.put(&format!("{type_name} {} = {}", field.name, field.number));
         let mut options = field.options.clone();
         if let Some(default) = field.default.as_deref() {
-            let value = match (kind.rsplit('.').next(), default.as_text().map(str::to_owned)) {
+            let value = match (type_name.rsplit('.').next(), default.as_text().map(str::to_owned)) {
                 // Java's library drops the quotes.
-                (Some("bytes"), _) if self.is_exact() && matches!(default, Value::Text(_)) => default.clone(),
+                (Some("bytes"), _) if self.is_protoc_dialect() && matches!(default, Value::Text(_)) => default.clone(),
                 (_, None) => default.clone(),
                 (Some("string"), Some(text)) => Value::Text(text),
-                (Some(kind), Some(text)) if is_scalar(kind) && kind != "bool" => Value::Number(text),
+                (Some(type_name), Some(text)) if is_scalar(type_name) && type_name != "bool" => Value::Number(text),
                 (_, Some(text)) => Value::Identifier(text),
             };
             options.push(ProtoOption::new("default", value));
@@ -422,16 +424,16 @@ impl<'a> Printer<'a> {
 
     /// Returns a field's type and whether it is a map. Normalization uses full names and turns generated entry
     /// messages into maps.
-    fn field_type<'t>(&self, kind: &'t str) -> Result<(Cow<'t, str>, bool), SchemaError> {
-        let Style::Normalized(names, scope) = self.style else { return Ok((Cow::Borrowed(kind), false)) };
-        if is_scalar(kind) {
-            return Ok((Cow::Borrowed(kind), false));
+    fn field_type<'t>(&self, type_name: &'t str) -> Result<(Cow<'t, str>, bool), SchemaError> {
+        let Style::Normalized(symbols, scope) = self.style else { return Ok((Cow::Borrowed(type_name), false)) };
+        if is_scalar(type_name) {
+            return Ok((Cow::Borrowed(type_name), false));
         }
-        let (key, value) = match kind.strip_prefix("map<").and_then(|kind| kind.strip_suffix('>')) {
+        let (key, value) = match type_name.strip_prefix("map<").and_then(|type_name| type_name.strip_suffix('>')) {
             Some(inner) => inner.split_once(", ").unwrap_or((inner, "")),
             None => {
-                let name = self.type_name(kind)?;
-                let found = names.resolve(scope, &name).and_then(|(_, found)| found.definition.as_message());
+                let name = self.type_name(type_name)?;
+                let found = symbols.resolve(scope, &name).and_then(|(_, found)| found.definition.as_message());
                 let Some(entry) = found.filter(|message| message.is_map_entry()) else { return Ok((name, false)) };
                 match (entry.field("key"), entry.field("value")) {
                     (Some(key), Some(value)) if is_map_key(&key.type_name) => {
@@ -445,28 +447,28 @@ impl<'a> Printer<'a> {
                 }
             }
         };
-        let value = match names.resolve(scope, value) {
-            Some((found, _)) => format!(".{}", names.full_name(found)),
+        let value = match symbols.resolve(scope, value) {
+            Some((found, _)) => format!(".{}", symbols.full_name(found)),
             None => value.to_owned(),
         };
         Ok((Cow::Owned(format!("map<{key}, {value}>")), true))
     }
 
-    fn enumeration(&mut self, constants: &Enum) -> WriteResult {
-        self.visibility(constants.visibility);
-        self.put(&format!("enum {} {{", constants.name));
-        self.reserved(&constants.reserved)?;
-        if constants.reserved.is_empty() && !(constants.options.is_empty() && constants.constants.is_empty()) {
+    fn enumeration(&mut self, enum_type: &Enum) -> WriteResult {
+        self.visibility(enum_type.visibility);
+        self.put(&format!("enum {} {{", enum_type.name));
+        self.reserved(&enum_type.reserved)?;
+        if enum_type.reserved.is_empty() && !(enum_type.options.is_empty() && enum_type.constants.is_empty()) {
             self.put("\n");
         }
         self.indented(|printer| {
-            let options = printer.options(&constants.options);
+            let options = printer.options(&enum_type.options);
             options.iter().for_each(|option| printer.option_line(option));
             // The first constant is the default, and among aliases the first is the JSON name, so their order matters.
-            let is_exact = printer.is_exact();
-            let sorted = printer.sorted(&constants.constants, |constant| {
-                let is_default = is_exact && std::ptr::eq(constant, &constants.constants[0]);
-                (!is_default, constant.number, if is_exact { "" } else { constant.name.as_str() })
+            let is_protoc_dialect = printer.is_protoc_dialect();
+            let sorted = printer.sorted(&enum_type.constants, |constant| {
+                let is_default = is_protoc_dialect && std::ptr::eq(constant, &enum_type.constants[0]);
+                (!is_default, constant.number, if is_protoc_dialect { "" } else { constant.name.as_str() })
             });
             sorted.iter().for_each(|constant| printer.constant(constant));
             Ok(())
@@ -522,8 +524,8 @@ impl Printer<'_> {
                 let is_kept = |option: &&ProtoOption| !option.is_custom || option.name.starts_with("confluent.");
                 Cow::Owned(options.iter().filter(is_kept).cloned().collect())
             }
-            Style::Normalized(names, scope) => {
-                Cow::Owned(option_merge::normalized(OptionScope { names, scope, dialect: self.dialect }, options))
+            Style::Normalized(symbols, scope) => {
+                Cow::Owned(option_merge::normalized(OptionScope { symbols, scope, dialect: self.dialect }, options))
             }
         }
     }
@@ -596,7 +598,7 @@ impl Printer<'_> {
             Value::Text(text) => self.put(&format!("\"{}\"", escaped(text, self.dialect))),
             Value::Bytes(bytes) => self.put(&format!("\"{}\"", escaped_bytes(bytes))),
             Value::Identifier(word) => self.put(word),
-            Value::Number(number) if self.is_normalized() && self.is_exact() => {
+            Value::Number(number) if self.is_normalized() && self.is_protoc_dialect() => {
                 self.put(&numbers::normalized_exactly(number));
             }
             Value::Number(number) if self.is_normalized() => self.put(&numbers::normalized(number)),
@@ -615,12 +617,12 @@ impl Printer<'_> {
     fn members(&mut self, members: &Members) {
         let mut entries: Vec<(Cow<'_, str>, &Value)> =
             members.entries().iter().map(|(name, value)| (Cow::Borrowed(name.as_str()), value)).collect();
-        if let Style::Normalized(names, scope) = self.style {
+        if let Style::Normalized(symbols, scope) = self.style {
             entries.retain(|(_, value)| !matches!(value, Value::List(items) if items.is_empty()));
             for (name, _) in &mut entries {
                 let extension = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
-                if let Some((found, _)) = extension.and_then(|name| names.resolve_extension(scope, name)) {
-                    *name = Cow::Owned(format!("[{}]", names.full_name(found)));
+                if let Some((found, _)) = extension.and_then(|name| symbols.resolve_extension(scope, name)) {
+                    *name = Cow::Owned(format!("[{}]", symbols.full_name(found)));
                 }
             }
             entries.sort_by(|a, b| a.0.cmp(&b.0));

@@ -38,23 +38,26 @@ impl<'a> SymbolTable<'a> {
     /// Builds the table for `file` and its imports.
     pub(super) fn new(file: &'a File, imports: &'a [(String, File)]) -> SymbolTable<'a> {
         let is_replaced = |path: &str| imports.iter().any(|(name, _)| name == path);
-        let mut names = if well_known_files::files().iter().any(|(path, _)| is_replaced(path)) {
+        let mut symbols = if well_known_files::files().iter().any(|(path, _)| is_replaced(path)) {
             SymbolTable::well_known(|path| !is_replaced(path))
         } else {
             WELL_KNOWN.clone()
         };
         for (_, file) in imports {
-            names.add_file(file);
+            symbols.add_file(file);
         }
-        names.add_file(file);
-        names
+        symbols.add_file(file);
+        symbols
     }
 
     fn well_known(is_wanted: impl Fn(&str) -> bool) -> SymbolTable<'static> {
         let root = SymbolEntry { parent: None, name: "", resolved_type: None, extension: None, field: None };
-        let mut names = SymbolTable { entries: vec![root], children: HashMap::new() };
-        well_known_files::files().iter().filter(|(path, _)| is_wanted(path)).for_each(|(_, file)| names.add_file(file));
-        names
+        let mut symbols = SymbolTable { entries: vec![root], children: HashMap::new() };
+        well_known_files::files()
+            .iter()
+            .filter(|(path, _)| is_wanted(path))
+            .for_each(|(_, file)| symbols.add_file(file));
+        symbols
     }
 
     fn add_file(&mut self, file: &'a File) {
@@ -67,10 +70,10 @@ impl<'a> SymbolTable<'a> {
     }
 
     fn add_types(&mut self, parent: Scope, types: &'a [Type], file: &'a File) {
-        for kind in types {
-            let scope = self.add(parent, kind.name());
-            self.entries[scope.0].resolved_type = Some(ResolvedType { definition: kind, file });
-            if let Type::Message(message) = kind {
+        for definition in types {
+            let scope = self.add(parent, definition.name());
+            self.entries[scope.0].resolved_type = Some(ResolvedType { definition, file });
+            if let Type::Message(message) = definition {
                 for field in message.all_fields() {
                     let field_scope = self.add(scope, &field.name);
                     self.entries[field_scope.0].field.get_or_insert(field);
@@ -110,11 +113,11 @@ impl<'a> SymbolTable<'a> {
     /// Returns the scope of a file's package.
     pub(super) fn package(&self, file: &File) -> Scope {
         let package = file.package.as_deref().filter(|package| !package.is_empty());
-        package.and_then(|package| self.enter(Scope(0), package)).unwrap_or(Scope(0))
+        package.and_then(|package| self.lookup_child(Scope(0), package)).unwrap_or(Scope(0))
     }
 
     /// Looks up a name in `parent`, without searching enclosing scopes.
-    pub(super) fn enter(&self, parent: Scope, name: &str) -> Option<Scope> {
+    pub(super) fn lookup_child(&self, parent: Scope, name: &str) -> Option<Scope> {
         name.split('.').try_fold(parent, |parent, part| self.children.get(&(parent, part)).copied())
     }
 
@@ -124,7 +127,7 @@ impl<'a> SymbolTable<'a> {
             None => (Some(from), name),
         };
         while let Some(parent) = next {
-            if let Some(scope) = self.enter(parent, name).filter(|scope| is_wanted(&self.entries[scope.0])) {
+            if let Some(scope) = self.lookup_child(parent, name).filter(|scope| is_wanted(&self.entries[scope.0])) {
                 return Some(scope);
             }
             next = self.entries[parent.0].parent;
@@ -146,7 +149,7 @@ impl<'a> SymbolTable<'a> {
 
     /// Looks up a field of a message.
     pub(super) fn field(&self, message: Scope, name: &str) -> Option<&'a Field> {
-        self.enter(message, name).and_then(|scope| self.entries[scope.0].field)
+        self.lookup_child(message, name).and_then(|scope| self.entries[scope.0].field)
     }
 
     /// The package or message that declares a name.
@@ -164,8 +167,8 @@ impl<'a> SymbolTable<'a> {
     pub(super) fn is_shadowed(&self, from: Scope, full_name: &str) -> bool {
         let first = full_name.split('.').next().unwrap_or_default();
         let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].parent);
-        scopes.filter(|scope| *scope != Scope(0)).filter_map(|scope| self.enter(scope, first)).any(|children| {
-            let entry = &self.entries[children.0];
+        scopes.filter(|scope| *scope != Scope(0)).filter_map(|scope| self.lookup_child(scope, first)).any(|child| {
+            let entry = &self.entries[child.0];
             first == full_name || entry.field.is_none() && entry.extension.is_none()
         })
     }

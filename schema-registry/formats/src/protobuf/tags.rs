@@ -1,4 +1,4 @@
-//! Lists and edits the tags on messages and fields, which are stored in Confluent's `MetaProperties` options.
+//! Lists and edits the tags on messages and fields, which are stored in Confluent's `Meta` options.
 
 use std::collections::HashMap;
 
@@ -18,20 +18,20 @@ fn meta_option_name(entity: Entity) -> &'static str {
 
 /// Lists the tagged messages and fields.
 pub(super) fn list(file: &File) -> Result<Vec<TaggedEntity>, SchemaError> {
-    let mut found = TagCollector::default();
-    visit(&file.types, None, &mut found)?;
-    Ok(found.into_list())
+    let mut collector = TagCollector::default();
+    visit(&file.types, None, &mut collector)?;
+    Ok(collector.into_list())
 }
 
-fn visit(types: &[Type], parent: Option<&TagPathNode<'_>>, found: &mut TagCollector) -> Result<(), SchemaError> {
+fn visit(types: &[Type], parent: Option<&TagPathNode<'_>>, collector: &mut TagCollector) -> Result<(), SchemaError> {
     for message in types.iter().filter_map(Type::as_message) {
         let path = TagPathNode { parent, name: &message.name };
-        found.add(Entity::Record, &path, tags(Entity::Record, &message.options))?;
+        collector.add(Entity::Record, &path, tags(Entity::Record, &message.options))?;
         for field in message.oneofs.iter().flat_map(|oneof| &oneof.fields).chain(&message.fields) {
             let path = TagPathNode { parent: Some(&path), name: &field.name };
-            found.add(Entity::Field, &path, tags(Entity::Field, &field.options))?;
+            collector.add(Entity::Field, &path, tags(Entity::Field, &field.options))?;
         }
-        visit(&message.types, Some(&path), found)?;
+        visit(&message.types, Some(&path), collector)?;
     }
     Ok(())
 }

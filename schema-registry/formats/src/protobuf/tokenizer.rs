@@ -5,7 +5,7 @@ use crate::{Budget, SchemaError};
 
 pub(super) type ParseResult<T> = Result<T, SchemaError>;
 
-/// A position in a text. The reader accepts what protoc accepts, and what Java's library accepts.
+/// A position in a text. The tokenizer accepts what protoc accepts, and what Java's library accepts.
 pub(super) struct Tokenizer<'a> {
     text: &'a str,
     position: usize,

@@ -64,19 +64,19 @@ fn rfc_example_tokens_verify_with_their_keys() {
 
 #[test]
 fn tokens_of_every_algorithm_yield_their_subject() {
-    let (rsa, small, large) = (
+    let (rsa, p256, p384) = (
         Signer::rsa(),
         Signer::ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"),
         Signer::ecdsa(&ECDSA_P384_SHA384_FIXED_SIGNING, "P-384"),
     );
-    let edwards = Signer::ed25519();
-    let keys = [rsa.public_jwk("r"), small.public_jwk("s"), large.public_jwk("l"), edwards.public_jwk("e")];
+    let ed25519 = Signer::ed25519();
+    let keys = [rsa.public_jwk("r"), p256.public_jwk("s"), p384.public_jwk("l"), ed25519.public_jwk("e")];
     let (verifier, _directory) = verifier(&keys, &[]);
     for (signer, id, algorithms) in [
-        (&edwards, "e", &["EdDSA", "Ed25519"][..]),
+        (&ed25519, "e", &["EdDSA", "Ed25519"][..]),
         (&rsa, "r", &["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"][..]),
-        (&small, "s", &["ES256"]),
-        (&large, "l", &["ES384"]),
+        (&p256, "s", &["ES256"]),
+        (&p384, "l", &["ES384"]),
     ] {
         for algorithm in algorithms {
             for id in [Some(id), None] {
@@ -90,9 +90,9 @@ fn tokens_of_every_algorithm_yield_their_subject() {
 #[test]
 fn forged_tokens_are_rejected() {
     let (rsa, unknown_signer) = (Signer::rsa(), Signer::ecdsa(&ECDSA_P256_SHA256_FIXED_SIGNING, "P-256"));
-    let mut narrow = rsa.public_jwk("narrow");
-    narrow["alg"] = "PS256".into();
-    let (verifier, _directory) = verifier(&[rsa.public_jwk("r"), narrow], &[]);
+    let mut ps256_only = rsa.public_jwk("narrow");
+    ps256_only["alg"] = "PS256".into();
+    let (verifier, _directory) = verifier(&[rsa.public_jwk("r"), ps256_only], &[]);
     let good = rsa.sign("RS256", Some("r"), &claims());
     let assert_rejected = |token: &str, reason: &str| {
         let error = verifier.verify(token, NOW_MS).unwrap_err();
@@ -129,8 +129,8 @@ fn forged_tokens_are_rejected() {
 
     // Modified claims with the original signature.
     let parts: Vec<&str> = good.split('.').collect();
-    let root = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
-    assert_rejected(&format!("{}.{root}.{}", parts[0], parts[2]), "its RS256 signature");
+    let admin_claims = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
+    assert_rejected(&format!("{}.{admin_claims}.{}", parts[0], parts[2]), "its RS256 signature");
     for junk in ["", ".", "..", "a.b.c", "e30.e30.", "W10.W10.AA", &good.replace('.', "")] {
         assert!(verifier.verify(junk, NOW_MS).is_err(), "{junk}");
     }
@@ -196,12 +196,12 @@ fn byte_order_mark_and_null_claims_are_tolerated() {
 }
 
 #[test]
-fn a_key_set_without_a_usable_key_withdraws_the_keys() {
+fn jwks_without_a_usable_key_revokes_cached_keys() {
     let rsa = Signer::rsa();
     let token = rsa.sign("RS256", Some("r"), &claims());
     let mut for_encryption = rsa.public_jwk("r");
     for_encryption["use"] = "enc".into();
-    for (jwks, is_withdrawn) in [
+    for (jwks, is_revoked) in [
         (json!({"keys": []}).to_string(), true),
         (json!({"keys": [for_encryption]}).to_string(), true),
         (json!({"keys": [{"kty": "oct", "kid": "r", "k": "AAAA"}]}).to_string(), true),
@@ -212,7 +212,7 @@ fn a_key_set_without_a_usable_key_withdraws_the_keys() {
         let (verifier, directory) = verifier(&[rsa.public_jwk("r")], &[]);
         std::fs::write(directory.path().join("jwks.json"), &jwks).unwrap();
         verifier.refresh(NOW_MS).unwrap_err();
-        assert_eq!(verifier.verify(&token, NOW_MS).is_err(), is_withdrawn, "{jwks}");
+        assert_eq!(verifier.verify(&token, NOW_MS).is_err(), is_revoked, "{jwks}");
     }
 }
 

@@ -8,7 +8,7 @@ use protocol::Uuid;
 use super::{Assignor, GroupSpec, MemberSpec};
 use crate::group::record::Assignment;
 
-fn id(topic: usize) -> Uuid {
+fn topic_id(topic: usize) -> Uuid {
     Uuid((topic as u128 + 1).to_be_bytes())
 }
 
@@ -21,11 +21,11 @@ struct Group {
 
 impl Group {
     fn assign(&mut self, assignor: Assignor) {
-        let topics = self.topics.iter().enumerate().map(|(topic, partitions)| (id(topic), *partitions)).collect();
-        let candidate = |(member_id, (topics, previous)): (&'_ String, &'_ (Arc<[usize]>, Assignment))| -> (String, Arc<[usize]>, Assignment) {
+        let topics = self.topics.iter().enumerate().map(|(topic, partitions)| (topic_id(topic), *partitions)).collect();
+        let clone_member = |(member_id, (topics, previous)): (&'_ String, &'_ (Arc<[usize]>, Assignment))| -> (String, Arc<[usize]>, Assignment) {
             (member_id.clone(), Arc::clone(topics), previous.clone())
         };
-        let owned: Vec<_> = self.members.iter().map(candidate).collect();
+        let owned: Vec<_> = self.members.iter().map(clone_member).collect();
         let members = owned.iter().map(|(member_id, topics, previous)| MemberSpec {
             member_id,
             instance_id: None,
@@ -69,7 +69,7 @@ impl Group {
         let owners = self.owners();
         assert_eq!(owners.len(), subscribed.iter().map(|&topic| self.topics[topic]).sum::<usize>());
         for (topics, assignment) in self.members.values() {
-            let subscribed: BTreeSet<Uuid> = topics.iter().map(|&topic| id(topic)).collect();
+            let subscribed: BTreeSet<Uuid> = topics.iter().map(|&topic| topic_id(topic)).collect();
             assert!(assignment.keys().all(|topic| subscribed.contains(topic)));
         }
     }
@@ -78,7 +78,7 @@ impl Group {
     fn check_balanced(&self) {
         for ((topic, _), owner) in self.owners() {
             for (other, (topics, _)) in &self.members {
-                let could_take = topics.iter().any(|&subscribed| id(subscribed) == topic);
+                let could_take = topics.iter().any(|&subscribed| topic_id(subscribed) == topic);
                 assert!(!could_take || self.count(owner) <= self.count(other) + 1, "{owner} has more than {other}");
             }
         }
@@ -122,18 +122,18 @@ fn uniform_assignor_is_balanced_and_sticky() {
 fn check_sticky(before: &Group, after: &Group) {
     let (old, new) = (before.owners(), after.owners());
     let moved = old.iter().filter(|(key, owner)| after.members.contains_key(**owner) && new[*key] != **owner).count();
-    let least = new.len() / after.members.len();
+    let min_share = new.len() / after.members.len();
     let mut extra = new.len() % after.members.len();
     let mut must_move = 0;
     for member_id in before.members.keys().filter(|member_id| after.members.contains_key(*member_id)) {
-        let had = before.count(member_id);
-        let share = if had > least && extra > 0 {
+        let previous_count = before.count(member_id);
+        let share = if previous_count > min_share && extra > 0 {
             extra -= 1;
-            least + 1
+            min_share + 1
         } else {
-            least
+            min_share
         };
-        must_move += had.saturating_sub(share);
+        must_move += previous_count.saturating_sub(share);
     }
     assert_eq!(moved, must_move);
 }
@@ -168,20 +168,24 @@ fn range_assignor_copartitions_topics() {
     group.assign(Assignor::Range);
     group.check_complete();
     let ranges: Vec<&Assignment> = group.members.values().map(|(_, assignment)| assignment).collect();
-    assert_eq!(*ranges[0], [(id(0), vec![0, 1, 2]), (id(1), vec![0, 1, 2]), (id(2), vec![0])].into());
-    assert_eq!(*ranges[1], [(id(0), vec![3, 4]), (id(1), vec![3, 4]), (id(2), vec![1])].into());
-    assert_eq!(*ranges[2], [(id(0), vec![5, 6]), (id(1), vec![5, 6])].into());
+    assert_eq!(*ranges[0], [(topic_id(0), vec![0, 1, 2]), (topic_id(1), vec![0, 1, 2]), (topic_id(2), vec![0])].into());
+    assert_eq!(*ranges[1], [(topic_id(0), vec![3, 4]), (topic_id(1), vec![3, 4]), (topic_id(2), vec![1])].into());
+    assert_eq!(*ranges[2], [(topic_id(0), vec![5, 6]), (topic_id(1), vec![5, 6])].into());
 }
 
 #[test]
 fn range_assignor_orders_static_members_first_by_instance_id() {
-    let nothing = Assignment::new();
+    let empty_assignment = Assignment::new();
     let topics: Arc<[usize]> = [0].into();
-    let member =
-        |member_id, instance_id| MemberSpec { member_id, instance_id, topics: Arc::clone(&topics), previous: &nothing };
+    let member = |member_id, instance_id| MemberSpec {
+        member_id,
+        instance_id,
+        topics: Arc::clone(&topics),
+        previous: &empty_assignment,
+    };
     let members = vec![member("a", None), member("b", Some("2")), member("c", Some("1"))];
-    let assignments = Assignor::Range.assign(&GroupSpec { members, topics: vec![(id(0), 3)] });
-    let first: Vec<i32> = assignments.iter().map(|assignment| assignment[&id(0)][0]).collect();
+    let assignments = Assignor::Range.assign(&GroupSpec { members, topics: vec![(topic_id(0), 3)] });
+    let first: Vec<i32> = assignments.iter().map(|assignment| assignment[&topic_id(0)][0]).collect();
     assert_eq!(first, [2, 1, 0]);
 }
 
@@ -190,7 +194,7 @@ const ATTEMPTS: usize = if cfg!(debug_assertions) { 1 } else { 5 };
 
 /// Times an assignment from the same starting state and uses the fastest attempt.
 #[allow(clippy::disallowed_methods, reason = "the one place that measures")]
-fn timed(group: &mut Group, assignor: Assignor, label: &str) {
+fn assert_assigns_quickly(group: &mut Group, assignor: Assignor, label: &str) {
     let attempt = || {
         let mut group = group.clone();
         let started = std::time::Instant::now();
@@ -211,14 +215,14 @@ fn assigning_10000_partitions_to_1000_members_is_fast() {
     let mut group = Group { topics: vec![1_000; 10], ..Group::default() };
     let all = all_topics(&group);
     (0..999).for_each(|member| group.join(format!("member-{member:04}"), &all));
-    timed(&mut group, Assignor::Uniform, "uniform, from nothing");
-    timed(&mut group, Assignor::Range, "range");
-    timed(&mut group, Assignor::Uniform, "uniform, after range");
+    assert_assigns_quickly(&mut group, Assignor::Uniform, "uniform, from nothing");
+    assert_assigns_quickly(&mut group, Assignor::Range, "range");
+    assert_assigns_quickly(&mut group, Assignor::Uniform, "uniform, after range");
     group.join("zzz".to_owned(), &(0..5).collect());
-    timed(&mut group, Assignor::Uniform, "uniform, one subscribes to less");
+    assert_assigns_quickly(&mut group, Assignor::Uniform, "uniform, one subscribes to less");
     let other: Arc<[usize]> = (5..10).collect();
     for key in (0..999).step_by(2) {
         group.join(format!("member-{key:04}"), &other);
     }
-    timed(&mut group, Assignor::Uniform, "uniform, half subscribe to less");
+    assert_assigns_quickly(&mut group, Assignor::Uniform, "uniform, half subscribe to less");
 }

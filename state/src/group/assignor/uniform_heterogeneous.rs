@@ -37,12 +37,13 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
 
 /// Assigns a topic's unassigned partitions to its least loaded subscribers.
 fn assign_unowned(topic: usize, subscribers: &[usize], table: &mut OwnerTable) {
-    let mut least: BinaryHeap<_> = subscribers.iter().map(|&member| Reverse((table.counts[member], member))).collect();
+    let mut least_loaded: BinaryHeap<_> =
+        subscribers.iter().map(|&member| Reverse((table.counts[member], member))).collect();
     for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
-        let Some(Reverse((count, member))) = least.pop() else { return };
+        let Some(Reverse((count, member))) = least_loaded.pop() else { return };
         *owner = Some(member);
         table.counts[member] += 1;
-        least.push(Reverse((count + 1, member)));
+        least_loaded.push(Reverse((count + 1, member)));
     }
 }
 

@@ -31,11 +31,11 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
 /// Returns each member's partition quota. The remainder goes first to members that already have more than the minimum,
 /// so that they keep a partition.
 fn quotas(counts: &[usize], partitions: usize) -> Vec<usize> {
-    let (least, mut extra) = (partitions / counts.len(), partitions % counts.len());
-    let mut quotas = vec![least; counts.len()];
+    let (min_quota, mut extra) = (partitions / counts.len(), partitions % counts.len());
+    let mut quotas = vec![min_quota; counts.len()];
     for has_more in [true, false] {
         for (quota, count) in quotas.iter_mut().zip(counts) {
-            if extra > 0 && (*count > least) == has_more {
+            if extra > 0 && (*count > min_quota) == has_more {
                 *quota += 1;
                 extra -= 1;
             }

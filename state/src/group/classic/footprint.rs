@@ -6,7 +6,7 @@ use super::state::ClassicGroup;
 use crate::group::SyncRequest;
 use crate::group::footprint::{MEMBERSHIP_BYTES, member_bytes, protocols_bytes, text_bytes};
 
-/// The members of a classic group. Takes time in proportion to their number.
+/// The memory used by a classic group's members. Takes time proportional to their number.
 pub(crate) fn classic_bytes(group: &ClassicGroup) -> usize {
     let members = group.members().map(|(member_id, member)| {
         member_bytes(member_id, member.group_instance_id.as_deref(), &member.client_id)
@@ -19,7 +19,7 @@ pub(crate) fn classic_bytes(group: &ClassicGroup) -> usize {
     maps + members.chain(pending).chain(names).sum::<usize>()
 }
 
-/// The protocols of a classic group's member, or `None` if there is no such member.
+/// The memory used by a member's protocols, or `None` if there is no such member.
 pub(crate) fn classic_protocols_bytes(group: &ClassicGroup, member_id: &str) -> Option<usize> {
     group.member(member_id).map(|member| protocols_bytes(member.protocols()))
 }

@@ -17,7 +17,7 @@ impl ClassicGroup {
             self.remove_member(&request.member_id, ctx);
             ctx.reject_join(reply_to, ErrorCode::GROUP_MAX_SIZE_REACHED, "");
             self.maybe_complete_join(ctx);
-        } else if !self.supports(&request.protocol_type, &request.protocols) {
+        } else if !self.supports_protocols(&request.protocol_type, &request.protocols) {
             ctx.reject_join(reply_to, ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id);
         } else if request.member_id.is_empty() {
             self.join_new_member(reply_to, request, ctx);
@@ -46,15 +46,18 @@ impl ClassicGroup {
 
     /// Handles a join without a member ID: a new member or a restarted static member.
     fn join_new_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
-        let fresh = &request.fresh_member_id;
-        if fresh.is_empty() || self.members.contains_key(fresh) || self.pending_members.contains_key(fresh) {
+        let new_member_id = &request.fresh_member_id;
+        if new_member_id.is_empty()
+            || self.members.contains_key(new_member_id)
+            || self.pending_members.contains_key(new_member_id)
+        {
             // The generated ID collides. The client retries and gets another one.
             return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         match request.group_instance_id.as_ref().map(|instance| self.static_member_id(instance).cloned()) {
             Some(Some(replaced)) => self.replace_static_member(reply_to, request, &replaced, ctx),
             None if request.require_known_member_id => self.issue_member_id(reply_to, request, ctx),
-            Some(None) | None => self.add_member(reply_to, request, fresh, ctx),
+            Some(None) | None => self.add_member(reply_to, request, new_member_id, ctx),
         }
     }
 

@@ -138,7 +138,7 @@ impl ClassicGroup {
         self.state == ClassicGroupState::Empty && self.pending_members.is_empty()
     }
 
-    pub(crate) fn uses_consumer_protocol(&self) -> bool {
+    pub(crate) fn has_consumer_protocol_type(&self) -> bool {
         self.protocol_type() == Some("consumer")
     }
 
@@ -179,15 +179,16 @@ impl ClassicGroup {
     }
 
     /// Whether a joining member has the group's protocol type and shares a protocol with all current members.
-    pub(super) fn supports(&self, protocol_type: &str, protocols: &[(String, Bytes)]) -> bool {
+    pub(super) fn supports_protocols(&self, protocol_type: &str, protocols: &[(String, Bytes)]) -> bool {
         if protocol_type.is_empty() || protocols.is_empty() {
             return false;
         }
         self.members.is_empty()
-            || self.protocol_type() == Some(protocol_type) && protocols.iter().any(|(name, _)| self.is_candidate(name))
+            || self.protocol_type() == Some(protocol_type)
+                && protocols.iter().any(|(name, _)| self.is_supported_by_all(name))
     }
 
-    fn is_candidate(&self, protocol: &str) -> bool {
+    fn is_supported_by_all(&self, protocol: &str) -> bool {
         self.supported_protocols.get(protocol) == Some(&self.members.len())
     }
 
@@ -196,7 +197,7 @@ impl ClassicGroup {
     pub(super) fn select_protocol(&self) -> Option<String> {
         let mut votes = BTreeMap::<&str, usize>::new();
         for member in self.members.values() {
-            if let Some((name, _)) = member.protocols.iter().find(|(name, _)| self.is_candidate(name)) {
+            if let Some((name, _)) = member.protocols.iter().find(|(name, _)| self.is_supported_by_all(name)) {
                 *votes.entry(name).or_default() += 1;
             }
         }
@@ -204,7 +205,7 @@ impl ClassicGroup {
         let mut chosen: Option<(&str, usize)> = None;
         for (name, _) in &leader.protocols {
             let count = votes.get(name.as_str()).copied().unwrap_or(0);
-            if self.is_candidate(name) && chosen.is_none_or(|(_, max_votes)| count > max_votes) {
+            if self.is_supported_by_all(name) && chosen.is_none_or(|(_, max_votes)| count > max_votes) {
                 chosen = Some((name, count));
             }
         }
@@ -286,7 +287,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Takes the member's parked JoinGroup request, which the caller must answer.
+    /// Takes the member's parked JoinGroup request, to which the caller must respond.
     pub(super) fn unpark_join(&mut self, member_id: &str) -> Option<ReplyTo> {
         let to = self.members.get_mut(member_id)?.awaiting_join.take()?;
         self.awaiting_join -= 1;
@@ -387,7 +388,7 @@ impl ClassicGroup {
     ///
     /// Computed on demand to save memory in groups with many topics. Only OffsetDelete and offset expiration need it.
     pub(crate) fn subscribed_topics(&self) -> Option<BTreeSet<String>> {
-        if !self.uses_consumer_protocol() {
+        if !self.has_consumer_protocol_type() {
             return None;
         }
         let mut topics = BTreeSet::new();

@@ -214,8 +214,9 @@ impl ConsumerGroup {
         for LeavingMember { member_id, group_instance_id, .. } in leaving {
             let instance_id = group_instance_id.as_deref();
             let owner = instance_id.and_then(|instance_id| self.static_members.get(instance_id));
-            let named = owner.filter(|_| member_id.is_empty()).map_or(member_id.as_str(), |owner| &**owner);
-            let error = match self.find_member(named, instance_id) {
+            let resolved_member_id =
+                owner.filter(|_| member_id.is_empty()).map_or(member_id.as_str(), |owner| &**owner);
+            let error = match self.find_member(resolved_member_id, instance_id) {
                 Ok((id, _)) => {
                     if !removed.contains(&id) {
                         removed.push(id);

@@ -14,7 +14,7 @@ pub(crate) enum CommitScope<'a> {
     All,
     /// Only partitions that the member has owned since this epoch or earlier. The member may not have received its
     /// newer epoch yet.
-    AssignedBefore(i32, &'a Member),
+    AssignedAtOrBefore(i32, &'a Member),
 }
 
 impl CommitScope<'_> {
@@ -23,7 +23,7 @@ impl CommitScope<'_> {
     /// # Errors
     /// `STALE_MEMBER_EPOCH`, or `ILLEGAL_GENERATION` for a classic member.
     pub(crate) fn check(self, topic_id: Uuid, partition: i32) -> Result<(), ErrorCode> {
-        let CommitScope::AssignedBefore(epoch, member) = self else { return Ok(()) };
+        let CommitScope::AssignedAtOrBefore(epoch, member) = self else { return Ok(()) };
         let current = &member.current;
         let owned = [&current.assigned, &current.pending_revocation];
         let assigned = owned.into_iter().find_map(|owned| owned.get(&topic_id)?.get(&partition));
@@ -58,7 +58,7 @@ impl ConsumerGroup {
         }
         match epoch.cmp(&member.current.member_epoch) {
             Ordering::Equal => Ok(CommitScope::All),
-            Ordering::Less => Ok(CommitScope::AssignedBefore(epoch, member)),
+            Ordering::Less => Ok(CommitScope::AssignedAtOrBefore(epoch, member)),
             Ordering::Greater => Err(stale_epoch_error(member)),
         }
     }

@@ -24,12 +24,12 @@ pub(super) struct Subscription {
 
 /// Decodes a subscription. Returns `None` if it is malformed or names too many topics.
 pub(super) fn read_subscription(metadata: &Bytes) -> Option<Subscription> {
-    let read: ConsumerProtocolSubscription = internal::decode_or_newer(metadata.clone()).ok()?;
-    let topics: BTreeSet<String> = read.topics.into_iter().collect();
+    let decoded: ConsumerProtocolSubscription = internal::decode_or_newer(metadata.clone()).ok()?;
+    let topics: BTreeSet<String> = decoded.topics.into_iter().collect();
     (topics.len() <= MAX_SUBSCRIBED_TOPICS).then(|| Subscription {
         topics: topics.into_iter().collect(),
-        owned: read.owned_partitions,
-        rack_id: read.rack_id,
+        owned: decoded.owned_partitions,
+        rack_id: decoded.rack_id,
     })
 }
 
@@ -56,11 +56,11 @@ pub(super) fn read_assignment(
     if assignment.is_empty() {
         return Ok(owned);
     }
-    let read: ConsumerProtocolAssignment = internal::decode_or_newer(assignment.clone()).map_err(|_| MALFORMED)?;
-    if read.user_data.is_some_and(|data| !data.is_empty()) {
+    let decoded: ConsumerProtocolAssignment = internal::decode_or_newer(assignment.clone()).map_err(|_| MALFORMED)?;
+    if decoded.user_data.is_some_and(|data| !data.is_empty()) {
         return Err(CUSTOM_ASSIGNOR);
     }
-    for topic in read.assigned_partitions {
+    for topic in decoded.assigned_partitions {
         let Some((id, count)) = topics.get(&topic.topic) else { continue };
         let exists = |partition: &i32| usize::try_from(*partition).is_ok_and(|index| index < count);
         let partitions = topic.partitions.into_iter().filter(exists).map(|partition| (partition, epoch));
@@ -105,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_is_read_in_every_version() {
+    fn subscription_is_decoded_in_every_version() {
         for version in 0..=3 {
-            let read = read_subscription(&subscription(version)).unwrap();
-            assert_eq!(read.topics, ["a", "b"]);
-            assert_eq!(read.owned.len(), usize::from(version >= 1));
-            assert_eq!(read.rack_id.is_some(), version >= 3);
+            let decoded = read_subscription(&subscription(version)).unwrap();
+            assert_eq!(decoded.topics, ["a", "b"]);
+            assert_eq!(decoded.owned.len(), usize::from(version >= 1));
+            assert_eq!(decoded.rack_id.is_some(), version >= 3);
         }
         assert!(read_subscription(&Bytes::from_static(b"\0\x01garbage")).is_none());
     }

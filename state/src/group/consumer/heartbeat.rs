@@ -81,8 +81,8 @@ impl ConsumerGroup {
         let metadata = merge_metadata(&existing.metadata, request);
         let owned = request.owned_partitions.as_deref();
         let input = StepInput { metadata: &metadata, owned, topics: &request.topics, compile };
-        let compute_step = self.compute_step(&existing, &input, ctx)?;
-        Ok(self.finish_heartbeat(&existing, request, compute_step, ctx))
+        let step = self.compute_step(&existing, &input, ctx)?;
+        Ok(self.finish_heartbeat(&existing, request, step, ctx))
     }
 
     /// Computes the records that follow from a request, without modifying the group.
@@ -338,10 +338,10 @@ impl ConsumerGroup {
         &mut self,
         existing: &MemberSnapshot,
         request: &ConsumerHeartbeatRequest,
-        compute_step: Step,
+        step: Step,
         ctx: &mut CallContext<'_>,
     ) -> ConsumerHeartbeatResponse {
-        let Step { records, next } = compute_step;
+        let Step { records, next } = step;
         self.log_step(records, &request.topics, ctx);
         let current = next.as_ref().unwrap_or(&existing.current);
         let heartbeat_interval_ms = self.restart_timers(existing, request, current, next.is_some(), ctx);
@@ -391,7 +391,7 @@ impl ConsumerGroup {
             timers.revocation_deadline_ms = Some(ctx.after_ms(rebalance_timeout_ms));
         }
         let interval_ms = u64::try_from(heartbeat_interval_ms).unwrap_or(0);
-        let next_ms = if current.state == MemberState::UnreleasedPartitions {
+        let next_interval_ms = if current.state == MemberState::UnreleasedPartitions {
             let waited_ms = now_ms.saturating_sub(*timers.waiting_since_ms.get_or_insert(now_ms));
             (waited_ms / WAITING_INTERVAL_DIVISOR).max(WAITING_INTERVAL_MIN_MS).min(interval_ms)
         } else {
@@ -401,7 +401,7 @@ impl ConsumerGroup {
         for deadline_ms in timers.deadlines() {
             self.wake_at(deadline_ms);
         }
-        i32::try_from(next_ms).unwrap_or(i32::MAX)
+        i32::try_from(next_interval_ms).unwrap_or(i32::MAX)
     }
 }
 

@@ -117,12 +117,12 @@ impl ConsumerGroup {
             }
         }
         let is_removed = |member_id: &Arc<str>| removed.contains(member_id);
-        let patterns_in_use = |pattern: &String| {
+        let is_pattern_in_use = |pattern: &String| {
             self.members
                 .iter()
                 .any(|(id, member)| !is_removed(id) && member.metadata.subscribed_topic_regex.as_ref() == Some(pattern))
         };
-        for pattern in self.patterns.keys().filter(|pattern| !patterns_in_use(pattern)) {
+        for pattern in self.patterns.keys().filter(|pattern| !is_pattern_in_use(pattern)) {
             ctx.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));
         }
         None

@@ -32,7 +32,7 @@ pub(crate) fn upgrade(
     ctx: &CallContext<'_>,
 ) -> Result<(ConsumerGroup, Vec<GroupRecord>), ApiError> {
     let reject = |reason: &str| Err(ApiError::new(ErrorCode::GROUP_ID_NOT_FOUND, reason.to_owned()));
-    if !ctx.config.consumer_migration_policy.allows_upgrade() || !classic.uses_consumer_protocol() {
+    if !ctx.config.consumer_migration_policy.allows_upgrade() || !classic.has_consumer_protocol_type() {
         return reject(&format!("Group {group_id} is not a consumer group."));
     }
     if classic.members().count() > ctx.config.consumer_max_size {

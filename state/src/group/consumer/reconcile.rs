@@ -74,8 +74,8 @@ impl Reconciliation<'_> {
             let target = self.target.get(topic).filter(|_| (self.is_subscribed)(topic));
             for (&partition, &epoch) in partitions {
                 let stays = target.is_some_and(|target| target.binary_search(&partition).is_ok());
-                let into = if stays { &mut retained } else { &mut revoked };
-                into.entry(*topic).or_default().insert(partition, epoch);
+                let destination = if stays { &mut retained } else { &mut revoked };
+                destination.entry(*topic).or_default().insert(partition, epoch);
             }
         }
         if self.still_owns_any(&revoked) {
@@ -87,12 +87,12 @@ impl Reconciliation<'_> {
                 pending_revocation: revoked,
             };
         }
-        let mut all_free = true;
+        let mut all_released = true;
         for (topic, target) in self.target.iter().filter(|(topic, _)| (self.is_subscribed)(topic)) {
             for &partition in target {
                 let is_assigned = retained.get(topic).is_some_and(|retained| retained.contains_key(&partition));
                 if !is_assigned && (self.is_owned_by_other)(*topic, partition) {
-                    all_free = false;
+                    all_released = false;
                 } else if !is_assigned {
                     retained.entry(*topic).or_default().insert(partition, self.target_epoch);
                 }
@@ -101,7 +101,7 @@ impl Reconciliation<'_> {
         CurrentAssignment {
             member_epoch: self.target_epoch,
             previous_member_epoch: current.member_epoch,
-            state: if all_free { MemberState::Stable } else { MemberState::UnreleasedPartitions },
+            state: if all_released { MemberState::Stable } else { MemberState::UnreleasedPartitions },
             assigned: retained,
             pending_revocation: OwnedPartitions::new(),
         }

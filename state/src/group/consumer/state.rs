@@ -94,10 +94,10 @@ impl ConsumerGroup {
     pub(crate) fn retained_bytes(&self) -> usize {
         let members = self.members.iter().map(|(member_id, Member { metadata, target, current })| {
             let topics = target.len() + current.assigned.len() + current.pending_revocation.len();
-            let first_nodes = if topics > 0 { 3 } else { 0 };
+            let first_map_nodes = if topics > 0 { 3 } else { 0 };
             member_bytes(member_id, metadata.instance_id.as_deref(), &metadata.client_id)
                 + subscription_bytes(metadata)
-                + (topics + first_nodes) * ASSIGNED_TOPIC_BYTES
+                + (topics + first_map_nodes) * ASSIGNED_TOPIC_BYTES
         });
         let patterns =
             self.patterns.iter().map(|(pattern, resolved)| text_bytes(pattern.len()) + names_bytes(&resolved.topics));
@@ -181,9 +181,9 @@ impl ConsumerGroup {
                 }
             }
             ConsumerRecord::Current { member_id, value } => {
-                self.release(member_id);
+                self.release_partitions(member_id);
                 if let Some(current) = value {
-                    self.claim(member_id, current);
+                    self.claim_partitions(member_id, current);
                 }
             }
             ConsumerRecord::Pattern { pattern, value: Some(resolved) } => {
@@ -204,7 +204,7 @@ impl ConsumerGroup {
     }
 
     fn apply_member_tombstone(&mut self, member_id: &str) {
-        self.release(member_id);
+        self.release_partitions(member_id);
         self.timers.remove(member_id);
         let Some(member) = self.members.remove(member_id) else { return };
         if let Some(instance_id) = &member.metadata.instance_id
@@ -215,7 +215,7 @@ impl ConsumerGroup {
     }
 
     /// Releases the member's partitions, except those that another member has claimed since.
-    fn release(&mut self, member_id: &str) {
+    fn release_partitions(&mut self, member_id: &str) {
         let Some(member) = self.members.get_mut(member_id) else { return };
         let current = std::mem::take(&mut member.current);
         for key in owned_topic_partitions(&current) {
@@ -225,7 +225,7 @@ impl ConsumerGroup {
         }
     }
 
-    fn claim(&mut self, member_id: &str, current: &CurrentAssignment) {
+    fn claim_partitions(&mut self, member_id: &str, current: &CurrentAssignment) {
         let id = self.members.get_key_value(member_id).map_or_else(|| Arc::from(member_id), |(id, _)| Arc::clone(id));
         for key in owned_topic_partitions(current) {
             self.owners.insert(key, Arc::clone(&id));
@@ -271,8 +271,8 @@ fn session_timeout_ms(member: &Member, config: &GroupConfig) -> i32 {
 }
 
 fn owned_topic_partitions(current: &CurrentAssignment) -> impl Iterator<Item = (Uuid, i32)> {
-    let all = |owned: &OwnedPartitions| -> Vec<(Uuid, i32)> {
+    let flatten = |owned: &OwnedPartitions| -> Vec<(Uuid, i32)> {
         owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition))).collect()
     };
-    all(&current.assigned).into_iter().chain(all(&current.pending_revocation))
+    flatten(&current.assigned).into_iter().chain(flatten(&current.pending_revocation))
 }

@@ -74,15 +74,15 @@ impl<'a> MembershipView<'a> {
         let by_pattern = patterns.values().flat_map(|pattern| &pattern.topics);
         let names: BTreeSet<&String> = by_name.chain(by_pattern).collect();
         let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        let mut any = false;
+        let mut has_topics = false;
         for (name, (id, partitions)) in names.into_iter().filter_map(|name| Some((name, topics.get(name)?))) {
-            any = true;
+            has_topics = true;
             for byte in name.bytes().chain(id.0).chain((partitions as u64).to_be_bytes()) {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }
         }
         // Kafka uses 0 when there are no topics.
-        if any { hash.cast_signed() } else { 0 }
+        if has_topics { hash.cast_signed() } else { 0 }
     }
 
     /// Computes every member's target assignment, in member ID order.
@@ -94,19 +94,19 @@ impl<'a> MembershipView<'a> {
     ) -> Vec<(&'a str, Assignment)> {
         let members: Vec<_> = self.iter().collect();
         let subscribed = self.subscribed_topics(&members, topics, patterns);
-        let all: BTreeSet<(Uuid, usize)> = subscribed.iter().flat_map(|topics| topics.iter().copied()).collect();
-        let all: Vec<(Uuid, usize)> = all.into_iter().collect();
+        let all_topics: BTreeSet<(Uuid, usize)> = subscribed.iter().flat_map(|topics| topics.iter().copied()).collect();
+        let all_topics: Vec<(Uuid, usize)> = all_topics.into_iter().collect();
         let mut member_specs: Vec<MemberSpec<'_>> = Vec::with_capacity(members.len());
         for (index, (member_id, metadata, previous)) in members.iter().enumerate() {
             let topics = match member_specs.last() {
                 Some(last) if Arc::ptr_eq(&subscribed[index], &subscribed[index - 1]) => Arc::clone(&last.topics),
-                _ => subscribed[index].iter().filter_map(|topic| all.binary_search(topic).ok()).collect(),
+                _ => subscribed[index].iter().filter_map(|topic| all_topics.binary_search(topic).ok()).collect(),
             };
             let instance_id = metadata.instance_id.as_deref();
             member_specs.push(MemberSpec { member_id, instance_id, topics, previous });
         }
         let assignor = most_preferred_assignor(members.iter().map(|(_, metadata, _)| *metadata)).unwrap_or(default);
-        let assignments = assignor.assign(&GroupSpec { members: member_specs, topics: all });
+        let assignments = assignor.assign(&GroupSpec { members: member_specs, topics: all_topics });
         members.into_iter().map(|(member_id, _, _)| member_id).zip(assignments).collect()
     }
 

@@ -112,7 +112,7 @@ pub struct CurrentAssignment {
     pub state: MemberState,
     /// The partitions assigned to the member.
     pub assigned: OwnedPartitions,
-    /// The partitions that the member was told to revoke and may still be consuming.
+    /// The partitions that the member must revoke and may still be consuming.
     pub pending_revocation: OwnedPartitions,
 }
 
@@ -186,16 +186,16 @@ const LENGTH_BYTES: usize = 5;
 
 impl ConsumerMemberMetadata {
     fn size_bytes(&self) -> usize {
-        let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+        let text_len = |text_len: &Option<String>| text_len.as_ref().map_or(0, String::len);
         let names = self.subscribed_topic_names.iter().map(|name| name.len() + LENGTH_BYTES);
         let protocols = self.classic.iter().flat_map(|classic| &classic.protocols);
-        text(&self.instance_id)
-            + text(&self.rack_id)
+        text_len(&self.instance_id)
+            + text_len(&self.rack_id)
             + self.client_id.len()
             + self.client_host.len()
             + names.sum::<usize>()
-            + text(&self.subscribed_topic_regex)
-            + text(&self.server_assignor)
+            + text_len(&self.subscribed_topic_regex)
+            + text_len(&self.server_assignor)
             + protocols.map(|(name, metadata)| name.len() + metadata.len() + 2 * LENGTH_BYTES).sum::<usize>()
     }
 }

@@ -135,7 +135,7 @@ impl GroupRecord {
         let offset = |key: &OffsetKey, value: &Option<OffsetValue>| {
             key.group_id.len() + key.topic.len() + value.as_ref().map_or(0, |value| value.metadata.len())
         };
-        let variable = match self {
+        let variable_bytes = match self {
             GroupRecord::OffsetCommit { key, value } | GroupRecord::TxnOffsetCommit { key, value, .. } => {
                 offset(key, value)
             }
@@ -145,7 +145,7 @@ impl GroupRecord {
                 group_id.len() + value.as_ref().map_or(0, GroupMetadata::size_bytes)
             }
         };
-        variable + FIXED_BYTES
+        variable_bytes + FIXED_BYTES
     }
 
     /// The producer in whose transactional batch the record belongs.
@@ -162,16 +162,16 @@ impl GroupRecord {
 
 impl GroupMetadata {
     fn size_bytes(&self) -> usize {
-        let text = |text: &Option<String>| text.as_ref().map_or(0, String::len);
+        let text_len = |text_len: &Option<String>| text_len.as_ref().map_or(0, String::len);
         let members = self.members.iter().map(|member| {
             let texts = member.member_id.len() + member.client_id.len() + member.client_host.len();
             texts
-                + text(&member.group_instance_id)
+                + text_len(&member.group_instance_id)
                 + member.subscription.len()
                 + member.assignment.len()
                 + MemberMetadata::FIXED_BYTES
         });
-        self.protocol_type.len() + text(&self.protocol) + text(&self.leader) + members.sum::<usize>()
+        self.protocol_type.len() + text_len(&self.protocol) + text_len(&self.leader) + members.sum::<usize>()
     }
 }
 

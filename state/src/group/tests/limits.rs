@@ -121,11 +121,11 @@ fn colliding_generated_member_id_is_rejected() {
 /// One group's records must not be split, so no call may log more than fits in a batch.
 #[test]
 fn large_groups_due_together_expire_in_separate_calls() {
-    let topics = consumers::topics(&[2]);
-    let mut fixture = Fixture::with_patterns();
+    let topics = consumer_protocol::topics(&[2]);
+    let mut fixture = Fixture::with_pattern_compiler();
     let long_id = "m".repeat(12_000);
     for group in 0..4 {
-        let request = consumers::join_request(&long_id, &["a"], &topics);
+        let request = consumer_protocol::join_request(&long_id, &["a"], &topics);
         fixture.consumer_heartbeat(ConsumerHeartbeatRequest { group_id: format!("g{group}"), ..request });
     }
     fixture.now.monotonic_ms += 3_600_000;

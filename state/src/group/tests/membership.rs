@@ -29,7 +29,7 @@ fn sync_group_is_validated() {
     assert_eq!(fixture.sync_response(request_id).0, ErrorCode::UNKNOWN_MEMBER_ID, "no such group");
     let ids = fixture.form_stable_group(2);
     let member = ids[1].as_str();
-    let with = |name: &str, type_: &str| SyncRequest {
+    let with_protocol = |name: &str, type_: &str| SyncRequest {
         protocol_name: Some(name.into()),
         protocol_type: Some(type_.into()),
         ..sync(member, 1, &[])
@@ -38,9 +38,9 @@ fn sync_group_is_validated() {
         (SyncRequest { group_id: String::new(), ..sync(member, 1, &[]) }, ErrorCode::INVALID_GROUP_ID),
         (sync("stranger", 1, &[]), ErrorCode::UNKNOWN_MEMBER_ID),
         (sync(member, 2, &[]), ErrorCode::ILLEGAL_GENERATION),
-        (with("sticky", "consumer"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
-        (with("range", "connect"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
-        (with("range", "consumer"), ErrorCode::NONE),
+        (with_protocol("sticky", "consumer"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        (with_protocol("range", "connect"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
+        (with_protocol("range", "consumer"), ErrorCode::NONE),
     ];
     for (request, error) in cases {
         let request_id = fixture.send(GroupRequest::Sync(request));
@@ -192,8 +192,8 @@ fn list_filters_are_case_insensitive() {
     fixture.form_stable_group(1);
     fixture.commit(commit("simple", "t", 0, 1));
     let list = |states: &[&str], types: &[&str]| {
-        let own = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
-        let request = ListRequest { states_filter: own(states), types_filter: own(types) };
+        let to_strings = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
+        let request = ListRequest { states_filter: to_strings(states), types_filter: to_strings(types) };
         fixture.machine.list(&request).into_iter().map(|group| group.group_id).collect::<Vec<_>>()
     };
     assert_eq!(list(&[], &[]), ["g", "simple"]);

@@ -2,11 +2,11 @@
 
 use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition};
 
-use super::consumers::{assigned, heartbeat_owning, heartbeat_request, join_request, topics};
+use super::consumer_protocol::{assigned, heartbeat_owning, heartbeat_request, join_request, topics};
 use super::*;
 
-const OLD: &str = "member-0";
-const OTHER: &str = "member-1";
+const FIRST_CLASSIC: &str = "member-0";
+const SECOND_CLASSIC: &str = "member-1";
 
 fn topic_partitions(partitions: &[i32]) -> Vec<TopicPartition> {
     match partitions {
@@ -72,9 +72,11 @@ impl Fixture {
 
     /// Starts another generation, in which the first member still owns all partitions.
     fn rejoin_all(&mut self, topics: &Topics) {
-        let request_id =
-            [self.join(classic_join(OLD, &[0, 1, 2], topics)), self.join(classic_join(OTHER, &[], topics))];
-        self.assert_all_joined(request_id);
+        let request_ids = [
+            self.join(classic_join(FIRST_CLASSIC, &[0, 1, 2], topics)),
+            self.join(classic_join(SECOND_CLASSIC, &[], topics)),
+        ];
+        self.assert_all_joined(request_ids);
     }
 
     /// Returns the assignment from the member's SyncGroup response.
@@ -85,21 +87,21 @@ impl Fixture {
         if error.is_error() {
             return Err(error);
         }
-        let read: ConsumerProtocolAssignment = internal::decode(bytes).unwrap();
-        Ok(read.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect())
+        let decoded: ConsumerProtocolAssignment = internal::decode(bytes).unwrap();
+        Ok(decoded.assigned_partitions.into_iter().flat_map(|topic| topic.partitions).collect())
     }
 
     /// A stable group of one consumer protocol member, `new`, and two classic members, sharing partitions 0 to 5 of
     /// topic `a`.
     fn mixed_group(topics: &Topics) -> Fixture {
-        let mut fixture = Fixture::with_patterns();
+        let mut fixture = Fixture::with_pattern_compiler();
         fixture.form_classic_group(&[&[0, 1, 2], &[3, 4, 5]], topics);
         assert_eq!(
             assigned(&fixture.consumer_heartbeat(join_request("new", &["a"], topics))),
             [],
             "classic members own all partitions"
         );
-        for id in [OLD, OTHER] {
+        for id in [FIRST_CLASSIC, SECOND_CLASSIC] {
             assert_eq!(fixture.heartbeat(id, 1), ErrorCode::REBALANCE_IN_PROGRESS);
             assert_eq!(fixture.rejoin_generation(classic_join(id, &[], topics)), Ok(2));
             assert_eq!(fixture.sync_assignment(id, 2, topics).unwrap().len(), 2);
@@ -125,7 +127,7 @@ impl Fixture {
 }
 
 fn with_policy(policy: MigrationPolicy) -> Fixture {
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.config.consumer_migration_policy = policy;
     fixture.machine.set_config(fixture.config.clone());
     fixture
@@ -141,12 +143,12 @@ fn active_classic_group_is_upgraded_with_its_members() {
     let classic: Vec<bool> = group.members.iter().map(|member| member.metadata.classic.is_some()).collect();
     assert_eq!(classic, [true, true, false]);
     fixture.assert_reload_preserves_state();
-    assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE, "a new coordinator knows the generation");
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::NONE, "a new coordinator knows the generation");
 }
 
 #[test]
 fn upgrade_logs_the_same_records_as_kafka() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.form_classic_group(&[&[0, 1]], &topics);
     let logged = fixture.log.len();
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
@@ -170,38 +172,41 @@ fn upgrade_logs_the_same_records_as_kafka() {
 
 #[test]
 fn cooperative_member_revokes_before_its_epoch_advances() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.form_classic_group(&[&[0, 1]], &topics);
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(
-        fixture.rejoin_generation(classic_join(OLD, &[0, 1], &topics)),
+        fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[0, 1], &topics)),
         Ok(1),
         "the member still owns all partitions"
     );
-    let kept = fixture.sync_assignment(OLD, 1, &topics).unwrap();
+    let kept = fixture.sync_assignment(FIRST_CLASSIC, 1, &topics).unwrap();
     assert_eq!(kept.len(), 1);
     assert_eq!(
         fixture.consumer_heartbeat(heartbeat_owning("new", 2, &[], &topics)).assignment,
         None,
         "not revoked yet"
     );
-    assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &kept, &topics)), Ok(2));
-    assert_eq!(fixture.sync_assignment(OLD, 2, &topics), Ok(kept.clone()));
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 1), ErrorCode::REBALANCE_IN_PROGRESS);
+    assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &kept, &topics)), Ok(2));
+    assert_eq!(fixture.sync_assignment(FIRST_CLASSIC, 2, &topics), Ok(kept.clone()));
     assert_eq!(assigned(&fixture.consumer_heartbeat(heartbeat_request("new", 2, &topics))), [(1, vec![1 - kept[0]])]);
 }
 
 #[test]
 fn upgrade_does_not_reassign_partitions_a_cooperative_member_may_own() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[3]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[3]));
     fixture.form_classic_group(&[&[0, 1, 2], &[]], &topics);
     fixture.rejoin_all(&topics);
     // The leader revokes two partitions from the member. At the upgrade it is unknown whether the member has received
     // that assignment.
-    let assignments = vec![(OLD.to_owned(), encoded_assignment(&[0])), (OTHER.to_owned(), encoded_assignment(&[]))];
-    fixture.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(OLD, 2, &[]) }));
+    let assignments = vec![
+        (FIRST_CLASSIC.to_owned(), encoded_assignment(&[0])),
+        (SECOND_CLASSIC.to_owned(), encoded_assignment(&[])),
+    ];
+    fixture.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(FIRST_CLASSIC, 2, &[]) }));
     assert_eq!(assigned(&fixture.consumer_heartbeat(join_request("new", &["a"], &topics))), []);
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[0], &topics)), Ok(3));
+    assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[0], &topics)), Ok(3));
     assert_eq!(
         assigned(&fixture.consumer_heartbeat(heartbeat_request("new", 3, &topics)))[0].1.len(),
         1,
@@ -211,7 +216,7 @@ fn upgrade_does_not_reassign_partitions_a_cooperative_member_may_own() {
 
 #[test]
 fn classic_member_waits_for_revocation_by_a_consumer_member() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     let first = JoinRequest { require_known_member_id: true, ..classic_join("", &[], &topics) };
     let request_id = fixture.join(JoinRequest { fresh_member_id: "old".into(), ..first });
@@ -229,31 +234,31 @@ fn classic_member_waits_for_revocation_by_a_consumer_member() {
 
 #[test]
 fn upgrade_fails_parked_requests() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.form_classic_group(&[&[0], &[1]], &topics);
-    let again = fixture.join(classic_join(OLD, &[], &topics));
+    let again = fixture.join(classic_join(FIRST_CLASSIC, &[], &topics));
     let fresh = fixture.join(JoinRequest { fresh_member_id: "m".into(), ..classic_join("", &[], &topics) });
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     let (again, fresh) = (fixture.join_response(again), fixture.join_response(fresh));
-    assert_eq!((again.error, again.member_id.as_str()), (ErrorCode::REBALANCE_IN_PROGRESS, OLD));
+    assert_eq!((again.error, again.member_id.as_str()), (ErrorCode::REBALANCE_IN_PROGRESS, FIRST_CLASSIC));
     assert_eq!((fresh.error, fresh.member_id.as_str()), (ErrorCode::REBALANCE_IN_PROGRESS, ""));
     assert_eq!(fixture.consumer_group().unwrap().members.len(), 3, "a pending member is not migrated");
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[], &topics)), Ok(2));
+    assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)), Ok(2));
 
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.form_classic_group(&[&[0], &[1]], &topics);
-    let joins = [OLD, OTHER].map(|id| fixture.join(classic_join(id, &[], &topics)));
+    let joins = [FIRST_CLASSIC, SECOND_CLASSIC].map(|id| fixture.join(classic_join(id, &[], &topics)));
     fixture.assert_all_joined(joins);
-    let follower = fixture.sync(OTHER, 2, &[]);
+    let follower = fixture.sync(SECOND_CLASSIC, 2, &[]);
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(fixture.sync_response(follower).0, ErrorCode::REBALANCE_IN_PROGRESS);
-    assert_eq!(fixture.rejoin_generation(classic_join(OTHER, &[], &topics)), Ok(3));
+    assert_eq!(fixture.rejoin_generation(classic_join(SECOND_CLASSIC, &[], &topics)), Ok(3));
 }
 
 #[test]
 fn migration_policy_controls_upgrade_and_downgrade() {
     let topics = topics(&[2]);
-    for (policy, up, down) in [
+    for (policy, allows_upgrade, allows_downgrade) in [
         (MigrationPolicy::Bidirectional, true, true),
         (MigrationPolicy::Upgrade, true, false),
         (MigrationPolicy::Downgrade, false, true),
@@ -261,9 +266,9 @@ fn migration_policy_controls_upgrade_and_downgrade() {
     ] {
         let mut fixture = with_policy(policy);
         fixture.form_classic_group(&[&[0, 1]], &topics);
-        let expected = if up { ErrorCode::NONE } else { ErrorCode::GROUP_ID_NOT_FOUND };
+        let expected = if allows_upgrade { ErrorCode::NONE } else { ErrorCode::GROUP_ID_NOT_FOUND };
         assert_eq!(fixture.heartbeat_error(join_request("new", &["a"], &topics)), expected, "{policy:?}");
-        fixture.assert_group_type(if up { "consumer" } else { "classic" });
+        fixture.assert_group_type(if allows_upgrade { "consumer" } else { "classic" });
 
         let mut fixture = with_policy(policy);
         fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
@@ -274,21 +279,21 @@ fn migration_policy_controls_upgrade_and_downgrade() {
         }
         assert_eq!(joined, Ok(3));
         fixture.consumer_heartbeat(heartbeat_request("new", -1, &topics));
-        fixture.assert_group_type(if down { "classic" } else { "consumer" });
+        fixture.assert_group_type(if allows_downgrade { "classic" } else { "consumer" });
     }
 }
 
 #[test]
 fn upgrade_requires_a_decodable_consumer_protocol() {
     let topics = topics(&[2]);
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.form_stable_group(1);
     let rejected = fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(rejected.error, ErrorCode::GROUP_ID_NOT_FOUND, "the assignment cannot be decoded");
-    assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::NONE, "the classic group is unchanged");
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 1), ErrorCode::NONE, "the classic group is unchanged");
     fixture.assert_reload_preserves_state();
 
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     let request_id = fixture.join(JoinRequest { protocol_type: "connect".into(), ..classic_join("", &[], &topics) });
     fixture.advance_ms(3_000);
     assert!(!fixture.is_parked(request_id));
@@ -298,31 +303,31 @@ fn upgrade_requires_a_decodable_consumer_protocol() {
 #[test]
 fn group_with_assignor_user_data_is_not_upgraded() {
     let topics = topics(&[2]);
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.form_classic_group(&[&[0, 1]], &topics);
-    let leader = fixture.join(classic_join(OLD, &[0, 1], &topics));
+    let leader = fixture.join(classic_join(FIRST_CLASSIC, &[0, 1], &topics));
     fixture.join_response(leader);
     let user_data = Some(Bytes::from_static(b"tasks"));
     let value = ConsumerProtocolAssignment { assigned_partitions: topic_partitions(&[0, 1]), user_data };
-    let assignments = vec![(OLD.to_owned(), internal::encode(&value, 1))];
-    fixture.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(OLD, 2, &[]) }));
+    let assignments = vec![(FIRST_CLASSIC.to_owned(), internal::encode(&value, 1))];
+    fixture.send(GroupRequest::Sync(SyncRequest { assignments, ..sync(FIRST_CLASSIC, 2, &[]) }));
     let rejected = fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(rejected.error, ErrorCode::GROUP_ID_NOT_FOUND);
     assert!(rejected.error_message.unwrap().contains("custom assignor"), "as with Kafka Streams");
-    assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE);
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::NONE);
 }
 
 #[test]
 fn upgrade_is_rejected_above_size_limits() {
     let topics = topics(&[2]);
     for (size, record_bytes) in [(1, 1_000_000), (100, 1_000)] {
-        let mut fixture = Fixture::with_patterns();
+        let mut fixture = Fixture::with_pattern_compiler();
         fixture.form_classic_group(&[&[0], &[1]], &topics);
         fixture.config.consumer_max_size = size;
         fixture.config.max_record_bytes = record_bytes;
         fixture.machine.set_config(fixture.config.clone());
         assert_eq!(fixture.heartbeat_error(join_request("new", &["a"], &topics)), ErrorCode::GROUP_ID_NOT_FOUND);
-        assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::NONE);
+        assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 1), ErrorCode::NONE);
     }
 }
 
@@ -332,27 +337,31 @@ fn invalid_classic_requests_to_a_consumer_group_return_errors() {
     let mut fixture = Fixture::mixed_group(&topics);
     assert_eq!(fixture.heartbeat("nobody", 2), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(fixture.heartbeat("new", 2), ErrorCode::UNKNOWN_MEMBER_ID, "the member uses the consumer protocol");
-    assert_eq!(fixture.heartbeat(OLD, 1), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(fixture.heartbeat_as(OLD, 2, Some("x")), ErrorCode::UNKNOWN_MEMBER_ID);
-    assert_eq!(fixture.sync_assignment(OLD, 1, &topics), Err(ErrorCode::ILLEGAL_GENERATION));
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 1), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(fixture.heartbeat_as(FIRST_CLASSIC, 2, Some("x")), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.sync_assignment(FIRST_CLASSIC, 1, &topics), Err(ErrorCode::ILLEGAL_GENERATION));
     assert_eq!(fixture.sync_assignment("new", 2, &topics), Err(ErrorCode::UNKNOWN_MEMBER_ID));
-    let request_id =
-        fixture.send(GroupRequest::Sync(SyncRequest { protocol_name: Some("x".into()), ..sync(OLD, 2, &[]) }));
+    let request_id = fixture
+        .send(GroupRequest::Sync(SyncRequest { protocol_name: Some("x".into()), ..sync(FIRST_CLASSIC, 2, &[]) }));
     assert_eq!(fixture.sync_response(request_id).0, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
-    let other_type = JoinRequest { protocol_type: "connect".into(), ..classic_join(OLD, &[], &topics) };
-    let other_strategy =
-        JoinRequest { protocols: vec![("mine".into(), encoded_subscription(&[]))], ..classic_join(OLD, &[], &topics) };
-    let garbage =
-        JoinRequest { protocols: vec![("range".into(), Bytes::from_static(b"?"))], ..classic_join(OLD, &[], &topics) };
+    let other_type = JoinRequest { protocol_type: "connect".into(), ..classic_join(FIRST_CLASSIC, &[], &topics) };
+    let other_strategy = JoinRequest {
+        protocols: vec![("mine".into(), encoded_subscription(&[]))],
+        ..classic_join(FIRST_CLASSIC, &[], &topics)
+    };
+    let garbage = JoinRequest {
+        protocols: vec![("range".into(), Bytes::from_static(b"?"))],
+        ..classic_join(FIRST_CLASSIC, &[], &topics)
+    };
     for request in [other_type, other_strategy, garbage] {
         assert_eq!(fixture.rejoin_generation(request), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
     // A consumer protocol member joins, so a member that syncs afterwards must rejoin.
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[], &topics)), Ok(2));
+    assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)), Ok(2));
     fixture.consumer_heartbeat(join_request("newer", &["a"], &topics));
-    assert_eq!(fixture.sync_assignment(OLD, 2, &topics), Err(ErrorCode::REBALANCE_IN_PROGRESS));
+    assert_eq!(fixture.sync_assignment(FIRST_CLASSIC, 2, &topics), Err(ErrorCode::REBALANCE_IN_PROGRESS));
     assert_eq!(fixture.leave(&[("nobody", None), ("", None)]), [ErrorCode::UNKNOWN_MEMBER_ID; 2]);
-    assert_eq!(fixture.leave(&[(OLD, None), (OLD, None)]), [ErrorCode::NONE; 2]);
+    assert_eq!(fixture.leave(&[(FIRST_CLASSIC, None), (FIRST_CLASSIC, None)]), [ErrorCode::NONE; 2]);
     assert_eq!(fixture.consumer_group().unwrap().members.len(), 3);
 }
 
@@ -365,7 +374,7 @@ fn an_administrator_removes_members_of_either_protocol() {
     fixture.reload();
     fixture.assert_group_type("classic");
 
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.consumer_heartbeat(ConsumerHeartbeatRequest {
         instance_id: Some("i".into()),
         ..join_request("m1", &["a"], &topics)
@@ -386,17 +395,17 @@ fn an_administrator_removes_members_of_either_protocol() {
 fn classic_members_commit_with_their_generation() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
-    assert_eq!(fixture.commit_as(OLD, 2, 5), ErrorCode::NONE);
-    assert_eq!(fixture.commit_as(OLD, 1, 6), ErrorCode::ILLEGAL_GENERATION);
+    assert_eq!(fixture.commit_as(FIRST_CLASSIC, 2, 5), ErrorCode::NONE);
+    assert_eq!(fixture.commit_as(FIRST_CLASSIC, 1, 6), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(fixture.commit_as("nobody", 2, 6), ErrorCode::UNKNOWN_MEMBER_ID);
 
     // A member may commit with the previous generation for partitions that it has owned since then (KIP-1251).
-    let kept = fixture.sync_assignment(OLD, 2, &topics).unwrap();
+    let kept = fixture.sync_assignment(FIRST_CLASSIC, 2, &topics).unwrap();
     let lost = (0..3).find(|partition| !kept.contains(partition)).unwrap();
     let mut commit_at = |generation_id, partition| {
         let mut request = commit("g", "a", partition, 7);
-        request.topics[0].topic_id = consumers::id(1);
-        request.committer = Committer { generation_id, member_id: OLD.into(), group_instance_id: None };
+        request.topics[0].topic_id = consumer_protocol::id(1);
+        request.committer = Committer { generation_id, member_id: FIRST_CLASSIC.into(), group_instance_id: None };
         fixture.commit(request)
     };
     assert_eq!(commit_at(1, kept[0]), ErrorCode::NONE);
@@ -411,43 +420,43 @@ fn classic_member_is_removed_on_session_join_or_sync_timeout() {
     let mut fixture = Fixture::mixed_group(&topics);
     let mut epoch = 2;
     fixture.advance_ms(9_000);
-    assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE);
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::NONE);
     fixture.advance_ms(1_000);
     assert_eq!(
-        fixture.heartbeat(OTHER, 2),
+        fixture.heartbeat(SECOND_CLASSIC, 2),
         ErrorCode::UNKNOWN_MEMBER_ID,
         "no heartbeat within the 10 s session timeout"
     );
     // The member heartbeats but does not rejoin, until its one-minute rebalance timeout expires.
     for _ in 0..60 {
-        assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::REBALANCE_IN_PROGRESS);
+        assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::REBALANCE_IN_PROGRESS);
         epoch = fixture.consumer_heartbeat(heartbeat_request("new", epoch, &topics)).member_epoch;
         fixture.advance_ms(1_000);
     }
-    assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::UNKNOWN_MEMBER_ID);
 
     let mut fixture = Fixture::mixed_group(&topics);
-    assert_eq!(fixture.rejoin_generation(classic_join(OLD, &[], &topics)), Ok(2));
+    assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)), Ok(2));
     for _ in 0..60 {
-        assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::NONE, "the member never sends SyncGroup");
-        fixture.heartbeat(OTHER, 2);
+        assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::NONE, "the member never sends SyncGroup");
+        fixture.heartbeat(SECOND_CLASSIC, 2);
         fixture.consumer_heartbeat(heartbeat_request("new", 2, &topics));
         fixture.advance_ms(1_000);
     }
-    assert_eq!(fixture.heartbeat(OLD, 2), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 2), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
 #[test]
 fn losing_the_last_consumer_member_downgrades_and_rebalances() {
     let topics = topics(&[6]);
     for reloads in [false, true] {
-        for dies in [false, true] {
+        for session_expires in [false, true] {
             let mut fixture = Fixture::mixed_group(&topics);
-            fixture.commit_as(OLD, 2, 5);
-            if dies {
+            fixture.commit_as(FIRST_CLASSIC, 2, 5);
+            if session_expires {
                 for _ in 0..45 {
                     fixture.advance_ms(1_000);
-                    for id in [OLD, OTHER] {
+                    for id in [FIRST_CLASSIC, SECOND_CLASSIC] {
                         let error = fixture.heartbeat(id, 2);
                         assert!(matches!(error, ErrorCode::NONE | ErrorCode::REBALANCE_IN_PROGRESS), "{error:?}");
                     }
@@ -464,10 +473,10 @@ fn losing_the_last_consumer_member_downgrades_and_rebalances() {
             assert_eq!(fixture.group().members.len(), 2);
             assert_eq!(fixture.consumer_group(), None);
             assert_eq!(fixture.fetch("g", "t", 0, false), (5, ErrorCode::NONE), "the group keeps its offsets");
-            for id in [OLD, OTHER] {
+            for id in [FIRST_CLASSIC, SECOND_CLASSIC] {
                 assert_eq!(fixture.heartbeat(id, 2), ErrorCode::REBALANCE_IN_PROGRESS);
             }
-            let joins = [OLD, OTHER].map(|id| fixture.join(classic_join(id, &[], &topics)));
+            let joins = [FIRST_CLASSIC, SECOND_CLASSIC].map(|id| fixture.join(classic_join(id, &[], &topics)));
             let responses = joins.map(|request_id| fixture.join_response(request_id));
             assert!(responses.iter().all(|response| (response.error, response.generation_id) == (ErrorCode::NONE, 3)));
             assert_eq!(
@@ -493,15 +502,15 @@ fn downgrade_logs_current_assignments() {
     };
     assert_eq!((group.generation_id, group.protocol.as_deref(), &group.leader), (2, Some("cooperative"), &None));
     for member in &group.members {
-        let read: ConsumerProtocolAssignment = internal::decode(member.assignment.clone()).unwrap();
-        assert_eq!(read.assigned_partitions[0].partitions.len(), 2);
+        let decoded: ConsumerProtocolAssignment = internal::decode(member.assignment.clone()).unwrap();
+        assert_eq!(decoded.assigned_partitions[0].partitions.len(), 2);
         assert_eq!(member.session_timeout_ms, 10_000);
     }
 }
 
 #[test]
 fn downgrade_does_not_assign_partitions_owned_by_others() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.form_classic_group(&[&[0, 1]], &topics);
     fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
     assert_eq!(fixture.rejoin_generation(classic_join("late", &[], &topics)), Ok(3));
@@ -521,18 +530,18 @@ fn downgrade_does_not_assign_partitions_owned_by_others() {
 #[test]
 fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group() {
     let topics = topics(&[2]);
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.consumer_heartbeat(ConsumerHeartbeatRequest {
         instance_id: Some("I".into()),
         ..join_request("new", &["a"], &topics)
     });
-    let instance = |member_id: &str| JoinRequest {
+    let static_join_request = |member_id: &str| JoinRequest {
         group_instance_id: Some("I".into()),
         fresh_member_id: "fresh".into(),
         ..classic_join(member_id, &[], &topics)
     };
-    assert_eq!(fixture.rejoin_generation(instance("stranger")), Err(ErrorCode::FENCED_INSTANCE_ID));
-    assert_eq!(fixture.rejoin_generation(instance("")), Ok(2));
+    assert_eq!(fixture.rejoin_generation(static_join_request("stranger")), Err(ErrorCode::FENCED_INSTANCE_ID));
+    assert_eq!(fixture.rejoin_generation(static_join_request("")), Ok(2));
     fixture.assert_group_type("classic");
     assert_eq!(fixture.state(), ClassicGroupState::Stable, "no rebalance is needed");
     assert_eq!(fixture.group().members[0].member_id, "fresh");
@@ -550,17 +559,17 @@ fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group(
 #[test]
 fn repeated_migration_leaks_no_state() {
     let topics = topics(&[2]);
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     fixture.form_classic_group(&[&[0, 1]], &topics);
     for _ in 0..3 {
         fixture.consumer_heartbeat(join_request("new", &["a"], &topics));
         fixture.consumer_heartbeat(heartbeat_request("new", -1, &topics));
         fixture.advance_ms(0);
-        let generation_id = fixture.rejoin_generation(classic_join(OLD, &[], &topics)).unwrap();
-        fixture.sync(OLD, generation_id, &[]);
+        let generation_id = fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)).unwrap();
+        fixture.sync(FIRST_CLASSIC, generation_id, &[]);
         fixture.replies.clear();
     }
-    assert_eq!(fixture.leave(&[(OLD, None)]), [ErrorCode::NONE]);
+    assert_eq!(fixture.leave(&[(FIRST_CLASSIC, None)]), [ErrorCode::NONE]);
     assert_eq!(fixture.delete_group("g"), ErrorCode::NONE);
     assert_eq!(fixture.machine.counts(), GroupCounts::default());
     fixture.reload();

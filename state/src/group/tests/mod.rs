@@ -1,6 +1,6 @@
 //! Test harness that drives the group coordinator with an in-memory log. Each submodule covers one topic.
 
-mod consumers;
+mod consumer_protocol;
 mod join;
 mod limits;
 mod membership;
@@ -62,13 +62,13 @@ impl Fixture {
     }
 
     /// Takes the response to a request, if it has been sent.
-    fn take_response(&mut self, last_request_id: u64) -> Option<GroupResponse> {
-        self.replies.remove(&last_request_id).map(|reply| reply.response)
+    fn take_response(&mut self, request_id: u64) -> Option<GroupResponse> {
+        self.replies.remove(&request_id).map(|reply| reply.response)
     }
 
     fn call(&mut self, request: GroupRequest) -> GroupResponse {
-        let last_request_id = self.send(request);
-        self.take_response(last_request_id).expect("an immediate response")
+        let request_id = self.send(request);
+        self.take_response(request_id).expect("an immediate response")
     }
 
     /// Advances the clock, calling `expire` at every deadline.
@@ -89,7 +89,8 @@ impl Fixture {
 
     /// Replaces the coordinator with one loaded from the log.
     fn reload(&mut self) {
-        self.machine = GroupCoordinator::new(self.config.clone()).with_patterns(consumers::compile_prefix);
+        self.machine =
+            GroupCoordinator::new(self.config.clone()).with_pattern_compiler(consumer_protocol::compile_prefix);
         for record in &self.log {
             self.machine.apply(record);
         }
@@ -100,10 +101,10 @@ impl Fixture {
         self.send(GroupRequest::Join(request))
     }
 
-    fn join_response(&mut self, last_request_id: u64) -> JoinResponse {
-        match self.take_response(last_request_id) {
+    fn join_response(&mut self, request_id: u64) -> JoinResponse {
+        match self.take_response(request_id) {
             Some(GroupResponse::Join(response)) => response,
-            other => panic!("join {last_request_id}: {other:?}"),
+            other => panic!("join {request_id}: {other:?}"),
         }
     }
 
@@ -113,18 +114,18 @@ impl Fixture {
         }
     }
 
-    fn is_parked(&self, last_request_id: u64) -> bool {
-        !self.replies.contains_key(&last_request_id)
+    fn is_parked(&self, request_id: u64) -> bool {
+        !self.replies.contains_key(&request_id)
     }
 
     fn sync(&mut self, member_id: &str, generation_id: i32, assignments: &[(&str, &'static str)]) -> u64 {
         self.send(GroupRequest::Sync(sync(member_id, generation_id, assignments)))
     }
 
-    fn sync_response(&mut self, last_request_id: u64) -> (ErrorCode, Bytes) {
-        match self.take_response(last_request_id) {
+    fn sync_response(&mut self, request_id: u64) -> (ErrorCode, Bytes) {
+        match self.take_response(request_id) {
             Some(GroupResponse::Sync(response)) => (response.error, response.assignment),
-            other => panic!("sync {last_request_id}: {other:?}"),
+            other => panic!("sync {request_id}: {other:?}"),
         }
     }
 
@@ -133,14 +134,14 @@ impl Fixture {
     }
 
     fn heartbeat_as(&mut self, member_id: &str, generation_id: i32, instance: Option<&str>) -> ErrorCode {
-        let last_request_id = self.send(GroupRequest::Heartbeat(HeartbeatRequest {
+        let request_id = self.send(GroupRequest::Heartbeat(HeartbeatRequest {
             group_id: "g".into(),
             generation_id,
             member_id: member_id.into(),
             group_instance_id: instance.map(str::to_owned),
         }));
-        assert_eq!(self.replies[&last_request_id].when, SendWhen::Now, "a heartbeat response is immediate");
-        match self.take_response(last_request_id) {
+        assert_eq!(self.replies[&request_id].when, SendWhen::Now, "a heartbeat response is immediate");
+        match self.take_response(request_id) {
             Some(GroupResponse::Heartbeat(error)) => error,
             other => panic!("{other:?}"),
         }
@@ -202,15 +203,15 @@ impl Fixture {
 
     /// Forms a stable group in generation 1 of dynamic members `member-0` (the leader), `member-1` and so on.
     fn form_stable_group(&mut self, members: usize) -> Vec<String> {
-        let last_request_id: Vec<u64> = (0..members).map(|i| self.join(legacy_join(&format!("member-{i}")))).collect();
+        let request_id: Vec<u64> = (0..members).map(|i| self.join(legacy_join(&format!("member-{i}")))).collect();
         self.advance_ms(2 * 3_000);
         let ids: Vec<String> =
-            last_request_id.into_iter().map(|last_request_id| self.join_response(last_request_id).member_id).collect();
+            request_id.into_iter().map(|request_id| self.join_response(request_id).member_id).collect();
         assert_eq!(self.state(), ClassicGroupState::CompletingRebalance);
         let assignments: Vec<(&str, &str)> = ids.iter().map(|id| (id.as_str(), "some")).collect();
         let syncs: Vec<u64> = ids.iter().map(|id| self.sync(id, 1, &assignments)).collect();
-        for last_request_id in syncs {
-            assert_eq!(self.sync_response(last_request_id), (ErrorCode::NONE, Bytes::from_static(b"some")));
+        for request_id in syncs {
+            assert_eq!(self.sync_response(request_id), (ErrorCode::NONE, Bytes::from_static(b"some")));
         }
         assert_eq!(self.state(), ClassicGroupState::Stable);
         ids

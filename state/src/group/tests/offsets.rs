@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_member_commits_in_its_generation() {
+fn commit_requires_a_member_of_the_current_generation() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(2);
     assert_eq!(fixture.commit_as(&ids[1], 1, 42), ErrorCode::NONE);
@@ -16,7 +16,7 @@ fn a_member_commits_in_its_generation() {
 }
 
 #[test]
-fn committing_is_allowed_while_preparing_and_not_while_completing() {
+fn commit_is_allowed_in_preparing_rebalance_but_not_in_completing_rebalance() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(2);
     let leader = fixture.join(rejoin(&ids[0]));
@@ -74,15 +74,19 @@ fn commit_errors_are_per_partition() {
 #[test]
 fn offset_metadata_length_is_measured_in_utf16_units() {
     let mut fixture = Fixture::new();
-    let mut with = |metadata: String| {
+    let mut commit_with_metadata = |metadata: String| {
         let mut request = commit("s", "t", 0, 1);
         request.topics[0].partitions[0].committed_metadata = Some(metadata);
         fixture.commit(request)
     };
-    assert_eq!(with("\u{e9}".repeat(4096)), ErrorCode::NONE, "8192 bytes, but 4096 UTF-16 code units");
-    assert_eq!(with("\u{e9}".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE);
-    assert_eq!(with("\u{1f600}".repeat(2048)), ErrorCode::NONE);
-    assert_eq!(with("\u{1f600}".repeat(2049)), ErrorCode::OFFSET_METADATA_TOO_LARGE, "two code units each");
+    assert_eq!(commit_with_metadata("\u{e9}".repeat(4096)), ErrorCode::NONE, "8192 bytes, but 4096 UTF-16 code units");
+    assert_eq!(commit_with_metadata("\u{e9}".repeat(4097)), ErrorCode::OFFSET_METADATA_TOO_LARGE);
+    assert_eq!(commit_with_metadata("\u{1f600}".repeat(2048)), ErrorCode::NONE);
+    assert_eq!(
+        commit_with_metadata("\u{1f600}".repeat(2049)),
+        ErrorCode::OFFSET_METADATA_TOO_LARGE,
+        "two code units each"
+    );
 }
 
 #[test]
@@ -141,7 +145,7 @@ fn offsets_of_topics_in_use_are_not_deleted() {
 }
 
 #[test]
-fn offsets_of_opaque_groups_are_deleted_only_when_empty() {
+fn offset_delete_is_rejected_for_an_active_non_consumer_group() {
     let mut fixture = Fixture::new();
     let request_id = fixture.join(JoinRequest { protocol_type: "connect".into(), ..legacy_join("w") });
     fixture.advance_ms(3_000);
@@ -152,7 +156,7 @@ fn offsets_of_opaque_groups_are_deleted_only_when_empty() {
 }
 
 #[test]
-fn an_unreadable_subscription_protects_every_topic() {
+fn unparsable_subscription_blocks_offset_delete_for_every_topic() {
     let mut fixture = Fixture::new();
     fixture.commit(commit("g", "other", 0, 1));
     let request_id =
@@ -180,46 +184,46 @@ fn deleting_a_topic_removes_its_offsets_from_all_groups() {
 /// As in Kafka, the group can still be described and deleted, and the next expiration scan removes it.
 #[test]
 fn group_without_offsets_stays_empty_until_deleted_or_expired() {
-    let remove_offset = |fixture: &mut Fixture, how: &str| match how {
+    let remove_offset = |fixture: &mut Fixture, removed_by: &str| match removed_by {
         "offsets" => {
             let request = OffsetDeleteRequest { group_id: "s".into(), topics: vec![partitions("t", &[0])] };
             fixture.call(GroupRequest::OffsetDelete(request));
         }
         _ => drop(fixture.call(GroupRequest::TopicsDeleted(vec![("t".into(), Uuid([7; 16]))]))),
     };
-    for (how, reloads) in [("offsets", false), ("offsets", true), ("topic", false), ("topic", true)] {
+    for (removed_by, reloads) in [("offsets", false), ("offsets", true), ("topic", false), ("topic", true)] {
         let mut fixture = Fixture::new();
         let state = |fixture: &Fixture| fixture.machine.describe(&["s".into()])[0].state;
         fixture.commit(commit("s", "t", 0, 1));
-        remove_offset(&mut fixture, how);
+        remove_offset(&mut fixture, removed_by);
         if reloads {
             fixture.reload();
         }
-        assert_eq!((fixture.machine.counts().offsets, state(&fixture)), (0, ClassicGroupState::Empty), "{how}");
-        assert_eq!(fixture.delete_group("s"), ErrorCode::NONE, "{how}");
-        assert_eq!(fixture.delete_group("s"), ErrorCode::GROUP_ID_NOT_FOUND, "{how}");
+        assert_eq!((fixture.machine.counts().offsets, state(&fixture)), (0, ClassicGroupState::Empty), "{removed_by}");
+        assert_eq!(fixture.delete_group("s"), ErrorCode::NONE, "{removed_by}");
+        assert_eq!(fixture.delete_group("s"), ErrorCode::GROUP_ID_NOT_FOUND, "{removed_by}");
         fixture.commit(commit("s", "t", 0, 1));
-        remove_offset(&mut fixture, how);
+        remove_offset(&mut fixture, removed_by);
         fixture.advance_ms(10 * 60_000);
-        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{how}");
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{removed_by}");
         fixture.reload();
-        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{how}");
+        assert_eq!(fixture.machine.counts(), GroupCounts::default(), "{removed_by}");
     }
 }
 
 /// The broker may have crashed before it notified the coordinator of the first topic's deletion.
 #[test]
 fn recreated_topic_inherits_no_offsets() {
-    let topics = consumers::topics(&[3]);
+    let topics = consumer_protocol::topics(&[3]);
     let mut fixture = Fixture::new();
-    let of = |topic_id, partition| {
+    let commit_request = |topic_id, partition| {
         let mut request = commit("s", "a", partition, 10 + i64::from(partition));
         request.topics[0].topic_id = topic_id;
         request
     };
-    let (before, now) = (Uuid([99; 16]), consumers::id(1));
-    for (partition, topic_id) in [(0, before), (1, now), (2, Uuid::ZERO)] {
-        assert_eq!(fixture.commit(of(topic_id, partition)), ErrorCode::NONE);
+    let (old_topic_id, current_topic_id) = (Uuid([99; 16]), consumer_protocol::id(1));
+    for (partition, topic_id) in [(0, old_topic_id), (1, current_topic_id), (2, Uuid::ZERO)] {
+        assert_eq!(fixture.commit(commit_request(topic_id, partition)), ErrorCode::NONE);
     }
     for reloads in [false, true] {
         if reloads {
@@ -236,7 +240,7 @@ fn recreated_topic_inherits_no_offsets() {
         }
     }
     // The notification of the first topic's deletion arrives late.
-    fixture.call(GroupRequest::TopicsDeleted(vec![("a".into(), before)]));
+    fixture.call(GroupRequest::TopicsDeleted(vec![("a".into(), old_topic_id)]));
     assert_eq!(fixture.machine.counts().offsets, 1);
 }
 

@@ -1,6 +1,6 @@
 //! Tests of how long a consumer protocol rebalance takes in simulated time.
 
-use super::consumers::{heartbeat_request, id, join_request, topics};
+use super::consumer_protocol::{heartbeat_request, id, join_request, topics};
 use super::*;
 
 const MEMBERS: usize = 50;
@@ -49,9 +49,9 @@ fn run_until_balanced(fixture: &mut Fixture, consumers: &mut [Consumer], topics:
     let shares =
         |consumers: &[Consumer]| -> Vec<usize> { consumers.iter().map(|consumer| consumer.owned.len()).collect() };
     loop {
-        let least = PARTITIONS / consumers.len();
-        let even = shares(consumers).iter().all(|&share| share == least || share == least + 1);
-        if even
+        let min_share = PARTITIONS / consumers.len();
+        let is_balanced = shares(consumers).iter().all(|&share| share == min_share || share == min_share + 1);
+        if is_balanced
             && shares(consumers).iter().sum::<usize>() == PARTITIONS
             && fixture.consumer_state() == ConsumerGroupState::Stable
         {
@@ -66,7 +66,7 @@ fn run_until_balanced(fixture: &mut Fixture, consumers: &mut [Consumer], topics:
 
 #[test]
 fn a_rebalance_of_fifty_members_takes_one_heartbeat_interval() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[PARTITIONS]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[PARTITIONS]));
     let within_ms = u64::try_from(fixture.config.consumer_heartbeat_interval_ms).unwrap() + 200;
     let now_ms = fixture.now.monotonic_ms;
     let mut consumers: Vec<Consumer> =

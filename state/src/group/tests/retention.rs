@@ -19,7 +19,7 @@ fn a_simple_group_expires_after_its_last_commit() {
 }
 
 #[test]
-fn a_groups_offsets_expire_once_it_was_empty_for_long_enough() {
+fn offsets_expire_after_the_group_is_empty_for_the_retention_period() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(1);
     fixture.commit_as(&ids[0], 1, 1);
@@ -96,13 +96,13 @@ fn offsets_of_active_non_consumer_groups_never_expire() {
 #[test]
 fn old_clients_choose_their_own_retention() {
     let mut fixture = Fixture::new();
-    let with = |partition, retention_time_ms| OffsetCommitRequest {
+    let commit_with_retention = |partition, retention_time_ms| OffsetCommitRequest {
         retention_time_ms: Some(retention_time_ms),
         ..commit("s", "t", partition, 1)
     };
-    fixture.commit(with(0, 60_000));
-    fixture.commit(with(1, -1));
-    fixture.commit(with(2, 0));
+    fixture.commit(commit_with_retention(0, 60_000));
+    fixture.commit(commit_with_retention(1, -1));
+    fixture.commit(commit_with_retention(2, 0));
     fixture.advance_ms(20 * MINUTE_MS);
     let fetched: Vec<i64> = (0..3).map(|partition| fixture.fetch("s", "t", partition, false).0).collect();
     assert_eq!(fetched, [-1, 1, 1]);

@@ -32,7 +32,7 @@ fn returning_follower_keeps_its_assignment_without_a_rebalance() {
 }
 
 #[test]
-fn a_returning_leader_does_not_assign_again() {
+fn rejoining_static_leader_skips_the_assignment() {
     let mut fixture = Fixture::new();
     form_static_group(&mut fixture);
     let request_id = fixture.join(static_join("a2", "A"));
@@ -53,38 +53,39 @@ fn a_returning_leader_does_not_assign_again() {
 }
 
 #[test]
-fn a_change_of_the_chosen_protocol_does_rebalance() {
+fn static_rejoin_that_changes_the_selected_protocol_starts_a_rebalance() {
     let mut fixture = Fixture::new();
-    let both = |names: [&str; 2]| names.map(|name| (name.to_owned(), subscription(&["t"]))).to_vec();
-    let request_id = fixture.join(JoinRequest { protocols: both(["range", "sticky"]), ..static_join("a", "A") });
+    let protocols = |names: [&str; 2]| names.map(|name| (name.to_owned(), subscription(&["t"]))).to_vec();
+    let request_id = fixture.join(JoinRequest { protocols: protocols(["range", "sticky"]), ..static_join("a", "A") });
     fixture.advance_ms(3_000);
     assert_eq!(fixture.join_response(request_id).protocol_name.as_deref(), Some("range"));
     let request_id = fixture.sync("a", 1, &[]);
     assert_eq!(fixture.sync_response(request_id).0, ErrorCode::NONE);
-    let request_id = fixture.join(JoinRequest { protocols: both(["sticky", "range"]), ..static_join("a2", "A") });
+    let request_id = fixture.join(JoinRequest { protocols: protocols(["sticky", "range"]), ..static_join("a2", "A") });
     let response = fixture.join_response(request_id);
     assert_eq!((response.generation_id, response.protocol_name.as_deref()), (2, Some("sticky")));
 }
 
 #[test]
-fn a_change_of_topics_does_not_rebalance() {
+fn static_rejoin_with_a_changed_subscription_does_not_rebalance() {
     let mut fixture = Fixture::new();
     form_static_group(&mut fixture);
-    let owning = |topics| {
+    let protocols_for = |topics| {
         let mut metadata = subscription(topics).to_vec();
         metadata.extend(b"and what it owned");
         vec![("range".to_owned(), Bytes::from(metadata))]
     };
     for (id, topics) in [("b2", &["t"][..]), ("b3", &["t", "u"])] {
-        let request_id = fixture.join(JoinRequest { protocols: owning(topics), ..static_join(id, "B") });
+        let request_id = fixture.join(JoinRequest { protocols: protocols_for(topics), ..static_join(id, "B") });
         assert_eq!(fixture.join_response(request_id).generation_id, 1);
     }
     assert_eq!(fixture.heartbeat_as("a", 1, Some("A")), ErrorCode::NONE);
     // The leader sees the new metadata when it starts the next generation.
     let leader = fixture.join(JoinRequest { group_instance_id: Some("A".into()), ..rejoin("a") });
-    let other = JoinRequest { group_instance_id: Some("B".into()), protocols: owning(&["t", "u"]), ..rejoin("b3") };
+    let other =
+        JoinRequest { group_instance_id: Some("B".into()), protocols: protocols_for(&["t", "u"]), ..rejoin("b3") };
     let other = fixture.join(other);
-    assert_eq!(fixture.join_response(leader).members[1].metadata, owning(&["t", "u"])[0].1);
+    assert_eq!(fixture.join_response(leader).members[1].metadata, protocols_for(&["t", "u"])[0].1);
     assert_eq!(fixture.join_response(other).generation_id, 2);
 }
 
@@ -159,7 +160,7 @@ fn late_static_member_remains_until_its_session_expires() {
 }
 
 #[test]
-fn when_only_late_static_members_are_left_the_group_waits_for_them() {
+fn rebalance_waits_if_only_static_members_that_have_not_rejoined_remain() {
     let mut fixture = Fixture::new();
     let a = JoinRequest { session_timeout_ms: 1_800_000, rebalance_timeout_ms: 500, ..static_join("a", "A") };
     let b = JoinRequest { session_timeout_ms: 1_800_000, rebalance_timeout_ms: 500, ..static_join("b", "B") };
@@ -173,6 +174,6 @@ fn when_only_late_static_members_are_left_the_group_waits_for_them() {
     assert_eq!(fixture.leave(&[("", Some("A"))]), [ErrorCode::NONE]);
     fixture.advance_ms(60_000);
     assert_eq!((fixture.state(), fixture.group().members.len()), (ClassicGroupState::PreparingRebalance, 1));
-    let back = fixture.join(static_join("b2", "B"));
-    assert_eq!(fixture.join_response(back).generation_id, 2);
+    let rejoined = fixture.join(static_join("b2", "B"));
+    assert_eq!(fixture.join_response(rejoined).generation_id, 2);
 }

@@ -45,7 +45,7 @@ fn describe_lists_partitions_still_awaiting_markers() {
 }
 
 #[test]
-fn lists_are_filtered() {
+fn list_filters_by_state_producer_id_and_duration() {
     let mut fixture = Fixture::new();
     let all = ListRequest { min_duration_ms: -1, ..ListRequest::default() };
     assert_eq!(listed(&mut fixture, all.clone()), 0);

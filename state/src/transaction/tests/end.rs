@@ -6,7 +6,7 @@ const V0: TransactionVersion = TransactionVersion::V0;
 const V2: TransactionVersion = TransactionVersion::V2;
 
 #[test]
-fn an_old_client_keeps_its_epoch() {
+fn end_txn_keeps_the_epoch_in_transaction_version_0() {
     let mut fixture = Fixture::new();
     let first = fixture.init();
     for committed in [true, false] {
@@ -39,8 +39,8 @@ fn old_client_can_end_only_its_ongoing_transaction() {
     fixture.add(first, V0, 0);
     assert_eq!(fixture.end(producer(100, 1), V0, true), error_response(ErrorCode::PRODUCER_FENCED));
     assert_eq!(fixture.end(producer(99, 0), V0, true), error_response(ErrorCode::INVALID_PRODUCER_ID_MAPPING));
-    let nameless = EndTxnRequest { transactional_id: String::new(), ..end_request(first, V0, true) };
-    let response = fixture.call(TransactionRequest::EndTxn(nameless));
+    let empty_id_request = EndTxnRequest { transactional_id: String::new(), ..end_request(first, V0, true) };
+    let response = fixture.call(TransactionRequest::EndTxn(empty_id_request));
     assert_eq!(response, TransactionResponse::EndTxn(error_response(ErrorCode::INVALID_REQUEST)));
     assert_eq!(fixture.state(), TransactionState::Ongoing);
 }
@@ -84,15 +84,15 @@ fn end_txn_without_an_ongoing_transaction_matches_kafka() {
         (Some(true), true, -2, fenced),
         (Some(true), false, 1, fenced),
     ];
-    for (ended, committed, epoch_back, expected) in cases {
+    for (ended, committed, epoch_offset, expected) in cases {
         let mut fixture = Fixture::new();
         fixture.init();
         let mut current = fixture.init();
         if let Some(committed) = ended {
-            current = fixture.transact(current, V2, committed);
+            current = fixture.run_transaction(current, V2, committed);
         }
-        let requester = producer(100, current.producer_epoch + epoch_back);
-        assert_eq!(fixture.end(requester, V2, committed), expected, "{ended:?} {committed} {epoch_back}");
+        let requester = producer(100, current.producer_epoch + epoch_offset);
+        assert_eq!(fixture.end(requester, V2, committed), expected, "{ended:?} {committed} {epoch_offset}");
         assert!(fixture.take_marker_writes().is_empty(), "no markers are needed");
         assert!(!fixture.state().is_open(), "an empty transaction completes immediately");
     }

@@ -39,27 +39,27 @@ fn invalid_init_requests_are_rejected_before_lookup() {
 fn init_with_current_id_and_epoch_bumps_the_epoch() {
     let mut fixture = Fixture::new();
     fixture.init();
-    assert_eq!(fixture.init_after(100, 0), producer(100, 1));
-    assert_eq!(fixture.init_after(100, 0), producer(100, 1), "a retry after a lost response");
-    assert_eq!(fixture.init_after(100, 1), producer(100, 2));
-    assert_eq!(fixture.init_after(100, 0), error_response(ErrorCode::PRODUCER_FENCED));
-    assert_eq!(fixture.init_after(7, 2), error_response(ErrorCode::PRODUCER_FENCED), "another producer");
+    assert_eq!(fixture.init_with_producer(100, 0), producer(100, 1));
+    assert_eq!(fixture.init_with_producer(100, 0), producer(100, 1), "a retry after a lost response");
+    assert_eq!(fixture.init_with_producer(100, 1), producer(100, 2));
+    assert_eq!(fixture.init_with_producer(100, 0), error_response(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(fixture.init_with_producer(7, 2), error_response(ErrorCode::PRODUCER_FENCED), "another producer");
 }
 
 #[test]
 fn new_instance_fences_init_retries() {
     let mut fixture = Fixture::new();
     fixture.init();
-    assert_eq!(fixture.init_after(100, 0), producer(100, 1));
+    assert_eq!(fixture.init_with_producer(100, 0), producer(100, 1));
     assert_eq!(fixture.init(), producer(100, 2));
-    assert_eq!(fixture.init_after(100, 0), error_response(ErrorCode::PRODUCER_FENCED));
-    assert_eq!(fixture.init_after(100, 1), error_response(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(fixture.init_with_producer(100, 0), error_response(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(fixture.init_with_producer(100, 1), error_response(ErrorCode::PRODUCER_FENCED));
 }
 
 #[test]
 fn expired_transactional_id_gets_a_new_producer_id() {
     let mut fixture = Fixture::new();
-    assert_eq!(fixture.init_after(7, 3), producer(100, 0));
+    assert_eq!(fixture.init_with_producer(7, 3), producer(100, 0));
 }
 
 #[test]
@@ -67,13 +67,13 @@ fn init_rotates_the_producer_id_when_the_epoch_is_exhausted() {
     let mut fixture = Fixture::new();
     fixture.init();
     fixture.skip_to_epoch(i16::MAX - 1);
-    assert_eq!(fixture.init_after(100, i16::MAX - 1), producer(101, 0));
-    assert_eq!(fixture.init_after(100, i16::MAX - 1), producer(101, 0), "a retry after a lost response");
-    assert_eq!(fixture.init_after(100, i16::MAX - 2), error_response(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(fixture.init_with_producer(100, i16::MAX - 1), producer(101, 0));
+    assert_eq!(fixture.init_with_producer(100, i16::MAX - 1), producer(101, 0), "a retry after a lost response");
+    assert_eq!(fixture.init_with_producer(100, i16::MAX - 2), error_response(ErrorCode::PRODUCER_FENCED));
     fixture.skip_to_epoch(i16::MAX - 1);
     assert_eq!(fixture.init(), producer(102, 0));
     assert_eq!(
-        fixture.init_after(101, i16::MAX - 1),
+        fixture.init_with_producer(101, i16::MAX - 1),
         error_response(ErrorCode::PRODUCER_FENCED),
         "a newer instance exists"
     );
@@ -84,14 +84,14 @@ fn bump_to_the_last_epoch_can_be_retried() {
     let mut fixture = Fixture::new();
     fixture.init();
     fixture.skip_to_epoch(i16::MAX - 2);
-    assert_eq!(fixture.init_after(100, i16::MAX - 2), producer(100, i16::MAX - 1));
-    assert_eq!(fixture.init_after(100, i16::MAX - 2), producer(100, i16::MAX - 1));
-    assert_eq!(fixture.init_after(100, 3), error_response(ErrorCode::PRODUCER_FENCED));
+    assert_eq!(fixture.init_with_producer(100, i16::MAX - 2), producer(100, i16::MAX - 1));
+    assert_eq!(fixture.init_with_producer(100, i16::MAX - 2), producer(100, i16::MAX - 1));
+    assert_eq!(fixture.init_with_producer(100, 3), error_response(ErrorCode::PRODUCER_FENCED));
 }
 
 #[test]
 fn init_aborts_an_ongoing_transaction_first() {
-    for (version, epochs) in [(V2, 1), (V0, 1)] {
+    for (version, abort_epoch) in [(V2, 1), (V0, 1)] {
         let mut fixture = Fixture::with_version(version);
         let old = fixture.init();
         assert_eq!(fixture.add(old, version, 0), ErrorCode::NONE);
@@ -103,8 +103,8 @@ fn init_aborts_an_ongoing_transaction_first() {
             "the markers are not written yet"
         );
         let write = fixture.write_markers();
-        assert_eq!((write.producer_epoch, write.committed), (epochs, false));
-        assert_eq!(fixture.init(), producer(100, epochs + 1));
+        assert_eq!((write.producer_epoch, write.committed), (abort_epoch, false));
+        assert_eq!(fixture.init(), producer(100, abort_epoch + 1));
         assert_eq!(fixture.end(old, V0, true), error_response(ErrorCode::PRODUCER_FENCED));
         assert_eq!(fixture.add(old, version, 0), ErrorCode::PRODUCER_FENCED);
     }

@@ -125,7 +125,7 @@ fn unknown_partition_error_is_retried() {
 }
 
 #[test]
-fn an_abort_without_partitions_is_completed_after_a_crash_in_its_middle() {
+fn prepared_abort_without_partitions_completes_after_a_reload() {
     let mut fixture = Fixture::new();
     let producer = fixture.init();
     let next = fixture.end(producer, V2, false);

@@ -88,19 +88,19 @@ impl Fixture {
         self.machine = TransactionCoordinator::new(self.config.clone(), COORDINATOR_EPOCH, self.loads);
         for record in &self.log {
             let (key, value) = record.encode(self.config.transaction_version);
-            let read = TransactionRecord::decode(&key, value.as_deref()).expect("an encoded record decodes");
-            self.machine.apply(&read);
+            let decoded = TransactionRecord::decode(&key, value.as_deref()).expect("an encoded record decodes");
+            self.machine.apply(&decoded);
         }
         self.effects.clear();
         self.machine.on_loaded(self.now);
     }
 
     fn init(&mut self) -> ProducerResponse {
-        self.init_after(-1, -1)
+        self.init_with_producer(-1, -1)
     }
 
     /// Sends InitProducerId with an existing ID and epoch, supplying an unused producer ID if requested.
-    fn init_after(&mut self, producer_id: i64, producer_epoch: i16) -> ProducerResponse {
+    fn init_with_producer(&mut self, producer_id: i64, producer_epoch: i16) -> ProducerResponse {
         let mut request = InitProducerIdRequest { producer_id, producer_epoch, ..init_request() };
         for _ in 0..2 {
             match self.call(TransactionRequest::InitProducerId(request.clone())) {
@@ -152,34 +152,31 @@ impl Fixture {
         writes.remove(0)
     }
 
-    /// Reports the same result for every partition of `take_marker_write`.
-    fn respond(&mut self, take_marker_write: &Markers, result: MarkerResult) {
-        let results = take_marker_write
+    /// Reports the same result for every partition of the marker write.
+    fn respond(&mut self, write: &Markers, result: MarkerResult) {
+        let results = write
             .partitions
             .iter()
             .flat_map(|(topic, indexes)| indexes.iter().map(|index| (topic.clone(), *index, result)))
             .collect();
-        self.respond_each(take_marker_write, results);
+        self.respond_each(write, results);
     }
 
-    fn respond_each(&mut self, take_marker_write: &Markers, results: Vec<(String, i32, MarkerResult)>) {
-        let written = MarkersWritten {
-            transactional_id: take_marker_write.transactional_id.clone(),
-            attempt: take_marker_write.attempt,
-            results,
-        };
+    fn respond_each(&mut self, write: &Markers, results: Vec<(String, i32, MarkerResult)>) {
+        let written =
+            MarkersWritten { transactional_id: write.transactional_id.clone(), attempt: write.attempt, results };
         assert_eq!(self.call(TransactionRequest::MarkersWritten(written)), TransactionResponse::Acknowledged);
     }
 
     /// Completes the pending marker write successfully.
     fn write_markers(&mut self) -> Markers {
-        let take_marker_write = self.take_marker_write();
-        self.respond(&take_marker_write, WRITTEN);
-        take_marker_write
+        let write = self.take_marker_write();
+        self.respond(&write, WRITTEN);
+        write
     }
 
     /// Runs a complete transaction with one partition, including its markers.
-    fn transact(
+    fn run_transaction(
         &mut self,
         producer: ProducerResponse,
         version: TransactionVersion,

@@ -38,8 +38,8 @@ fn only_the_current_producer_can_add_partitions() {
     assert_eq!(fixture.add(old, V0, 0), ErrorCode::PRODUCER_FENCED);
     assert_eq!(fixture.add(producer(7, 1), V0, 0), ErrorCode::INVALID_PRODUCER_ID_MAPPING);
     assert_eq!(fixture.add(producer(100, 2), V0, 0), ErrorCode::PRODUCER_FENCED, "an epoch that was never issued");
-    let nameless = AddPartitionsRequest { transactional_id: String::new(), ..add_request(new, V0, 0) };
-    let response = fixture.call(TransactionRequest::AddPartitions(nameless));
+    let empty_id_request = AddPartitionsRequest { transactional_id: String::new(), ..add_request(new, V0, 0) };
+    let response = fixture.call(TransactionRequest::AddPartitions(empty_id_request));
     assert_eq!(response, TransactionResponse::AddPartitions(ErrorCode::INVALID_REQUEST));
     assert_eq!(fixture.state(), TransactionState::Empty);
 }

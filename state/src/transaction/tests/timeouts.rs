@@ -97,7 +97,7 @@ fn idle_transactional_id_expires() {
     fixture.advance_ms(7 * DAY_MS - 2 * 3_600_000);
     assert_eq!(fixture.machine.counts().transactional_ids, 1);
     let producer = fixture.init();
-    fixture.transact(producer, V2, true);
+    fixture.run_transaction(producer, V2, true);
     fixture.advance_ms(7 * DAY_MS - 2 * 3_600_000);
     assert_eq!(fixture.machine.counts().transactional_ids, 1, "the id was used recently");
     fixture.advance_ms(3 * 3_600_000);
@@ -105,7 +105,7 @@ fn idle_transactional_id_expires() {
     assert_eq!(fixture.log.last().map(|record| record.value.is_none()), Some(true), "a tombstone");
     assert_eq!(fixture.machine.totals().expirations, 1);
     fixture.reload();
-    assert_eq!(fixture.init_after(100, 2), super::producer(101, 0));
+    assert_eq!(fixture.init_with_producer(100, 2), super::producer(101, 0));
 }
 
 #[test]

@@ -150,16 +150,16 @@ impl PartitionLog {
         self.flush_markers()?;
         let mut map = OffsetMap::new(map_bytes);
         let segments = self.segments();
-        let below = |end| segments.partition_point(|segment| segment.base_offset() < end);
-        let dirty = &segments[below(range.start + 1).saturating_sub(1)..=below(range.end)];
+        let count_below = |end| segments.partition_point(|segment| segment.base_offset() < end);
+        let dirty = &segments[count_below(range.start + 1).saturating_sub(1)..=count_below(range.end)];
         let Some(end) = self.build_map(&mut map, dirty, &range, throttle)? else { return Ok(None) };
         if end <= range.start {
             return Ok(None);
         }
         let mut stats = CompactionStats { end_offset: end, keys: map.len(), ..CompactionStats::default() };
         let producers = lock(&self.writer).producers.last_records();
-        let rewrite = Rewriter { log: self, config: self.config(), map: &map, end, now_ms, producers, throttle };
-        let count = below(end).min(segments.len() - 1);
+        let rewriter = Rewriter { log: self, config: self.config(), map: &map, end, now_ms, producers, throttle };
+        let count = count_below(end).min(segments.len() - 1);
         let (mut from, mut transactions) = (0, CleanerTransactions::default());
         while from < count {
             if self.is_segment_deleted(&segments[from]) {
@@ -168,8 +168,8 @@ impl PartitionLog {
                 transactions = CleanerTransactions::default();
                 continue;
             }
-            let length = rewrite.group_length(&segments[from..=count]);
-            match self.compact_group(&rewrite, &segments[from..=from + length], &mut transactions, &mut stats) {
+            let length = rewriter.group_length(&segments[from..=count]);
+            match self.compact_group(&rewriter, &segments[from..=from + length], &mut transactions, &mut stats) {
                 Ok(true) => from += length,
                 // Retention deleted the segment during the rewrite; continue with the remaining segments.
                 _ if self.check_open().is_ok() && self.is_segment_deleted(&segments[from]) => {}
@@ -178,7 +178,7 @@ impl PartitionLog {
             }
         }
         self.cleaner.cleaned_offset.store(end, Ordering::Release);
-        self.shared.checkpoints.set_cleaned(&*self.shared.disk, &self.partition, end)?;
+        self.shared.checkpoints.set_cleaned_offset(&*self.shared.disk, &self.partition, end)?;
         debug!(partition = %self.partition, end_offset = stats.end_offset, "cleaner checkpoint advanced");
         Ok(Some(stats))
     }
@@ -192,7 +192,7 @@ impl PartitionLog {
     /// Replaces all of `segments` except the last with one new segment. Returns false if the pass must abort.
     fn compact_group(
         &self,
-        rewrite: &Rewriter<'_>,
+        rewriter: &Rewriter<'_>,
         segments: &[Arc<Segment>],
         transactions: &mut CleanerTransactions,
         stats: &mut CompactionStats,
@@ -203,18 +203,18 @@ impl PartitionLog {
             return Ok(true);
         }
         let disk = &*self.shared.disk;
-        let (new, rewritten) = rewrite.run(segments, transactions)?;
-        let after = new.size();
-        let is_done = match rewritten {
+        let (new_segment, outcome) = rewriter.run(segments, transactions)?;
+        let after = new_segment.size();
+        let is_done = match outcome {
             RewriteOutcome::Interrupted => {
-                new.discard(disk)?;
+                new_segment.discard(disk)?;
                 false
             }
             RewriteOutcome::Unchanged if group.len() == 1 => {
-                new.discard(disk)?;
+                new_segment.discard(disk)?;
                 true
             }
-            RewriteOutcome::Unchanged | RewriteOutcome::Changed => self.replace_segments(group, new)?,
+            RewriteOutcome::Unchanged | RewriteOutcome::Changed => self.replace_segments(group, new_segment)?,
         };
         if is_done {
             stats.before_bytes += before;

@@ -99,8 +99,13 @@ impl Rewriter<'_> {
         transactions: &mut CleanerTransactions,
     ) -> Result<RewriteOutcome, StorageError> {
         let disk = &*self.log.shared.disk;
-        let mut output =
-            SegmentWriter { target, disk, buffer: Vec::new(), written: 0, interval: self.config.index_interval_bytes };
+        let mut output = SegmentWriter {
+            target,
+            disk,
+            buffer: Vec::new(),
+            written: 0,
+            index_interval_bytes: self.config.index_interval_bytes,
+        };
         let mut outcome = RewriteOutcome::Unchanged;
         for pair in segments.windows(2) {
             let segment = &pair[0];
@@ -221,21 +226,21 @@ impl Rewriter<'_> {
         }
         let records = self.records(batch)?;
         let drop_tombstones = batch.delete_horizon_ms().is_some_and(|horizon_ms| horizon_ms <= self.now_ms);
-        let (mut all, mut kept, mut tombstones) = (0, 0, false);
+        let (mut total, mut kept, mut has_tombstones) = (0, 0, false);
         for record in &records {
             let record = record?;
-            all += 1;
+            total += 1;
             if self.should_retain(&record, drop_tombstones) {
                 kept += 1;
-                tombstones |= record.value.is_none();
+                has_tombstones |= record.value.is_none();
             }
         }
         // A batch that extends past the end of the map does not get a delete horizon yet.
-        let sets_horizon = tombstones && !batch.has_delete_horizon() && batch.last_offset() < self.end;
+        let sets_horizon = has_tombstones && !batch.has_delete_horizon() && batch.last_offset() < self.end;
         if kept == 0 && !is_last {
             return Ok(BatchRetention::Drop);
         }
-        if kept == all && !sets_horizon {
+        if kept == total && !sets_horizon {
             return Ok(BatchRetention::Keep);
         }
         Ok(BatchRetention::Replace(self.rebuild_batch(batch, &records, drop_tombstones, sets_horizon)?))
@@ -306,7 +311,7 @@ struct SegmentWriter<'a> {
     disk: &'a dyn Disk,
     buffer: Vec<u8>,
     written: u64,
-    interval: u64,
+    index_interval_bytes: u64,
 }
 
 impl SegmentWriter<'_> {
@@ -318,7 +323,7 @@ impl SegmentWriter<'_> {
             return Err(StorageError::Corrupt { path: self.target.path().to_owned(), position, reason });
         }
         self.buffer.extend_from_slice(batch);
-        self.target.publish(self.disk, summary, self.interval);
+        self.target.publish(self.disk, summary, self.index_interval_bytes);
         if self.buffer.len() >= WRITE_BUFFER_BYTES { self.write() } else { Ok(()) }
     }
 

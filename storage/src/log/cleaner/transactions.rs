@@ -38,13 +38,8 @@ impl CleanerTransactions {
     /// Loads the aborted transactions that overlap `from..end`, the range to be scanned next. A transaction that ended
     /// earlier must not be loaded: the scan would never see its marker, and would treat the producer's later batches
     /// as aborted.
-    pub(super) fn load_aborted(
-        &mut self,
-        log: &PartitionLog,
-        from: i64,
-        on_control_batch: i64,
-    ) -> Result<(), StorageError> {
-        let found = log.aborted_between(from, on_control_batch)?;
+    pub(super) fn load_aborted(&mut self, log: &PartitionLog, from: i64, end: i64) -> Result<(), StorageError> {
+        let found = log.aborted_between(from, end)?;
         self.upcoming_aborted.extend(found.into_iter().map(|txn| (txn.first_offset, txn)));
         Ok(())
     }

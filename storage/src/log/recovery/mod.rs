@@ -100,12 +100,21 @@ pub(crate) fn open(
     };
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let recovery_point = checkpointed.recovery_point;
-    let loader =
-        SegmentLoader { disk, dir, config, limits, manifest, now_ms, next: None, recovery_point, epochs_known };
+    let loader = SegmentLoader {
+        disk,
+        dir,
+        config,
+        limits,
+        manifest,
+        now_ms,
+        next_base_offset: None,
+        recovery_point,
+        epochs_known,
+    };
     let mut segments = Vec::with_capacity(bases.len());
     for (base, next) in older.iter().zip(&bases[1..]) {
         let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
-        let loader = SegmentLoader { next: Some(*next), ..loader };
+        let loader = SegmentLoader { next_base_offset: Some(*next), ..loader };
         segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
     let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
@@ -115,9 +124,9 @@ pub(crate) fn open(
             (end, producers_after_clean_shutdown(&loader, &segments, end)?, 0)
         }
         None => {
-            let checked = recover_active(&loader, *active, &segments, &mut epochs)?;
-            segments.push(Arc::new(checked.segment));
-            (checked.end, checked.producers, checked.read_bytes)
+            let recovered = recover_active(&loader, *active, &segments, &mut epochs)?;
+            segments.push(Arc::new(recovered.segment));
+            (recovered.end, recovered.producers, recovered.read_bytes)
         }
     };
     if end < start {
@@ -127,7 +136,7 @@ pub(crate) fn open(
     epochs.truncate_from_end(end);
     epochs.save(disk, dir)?;
     remove_snapshots_beyond(disk, dir, end)?;
-    manifest.extend(disk, dir, &segments);
+    manifest.rewrite_if_incomplete(disk, dir, &segments);
     producers.expire(now_ms, config.producer_id_expiration_ms);
     Ok(RecoveredLog {
         segments,

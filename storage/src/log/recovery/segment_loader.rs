@@ -26,7 +26,7 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) manifest: &'a Manifest,
     pub(crate) now_ms: i64,
     /// The base offset of the next segment; `None` for the active segment.
-    pub(crate) next: Option<i64>,
+    pub(crate) next_base_offset: Option<i64>,
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
@@ -71,7 +71,7 @@ impl PageRewriter {
     fn push(&mut self, file: &Arc<dyn DiskFile>, batch: &Batch<'_>, position: u64) {
         let out = self.out.get_or_insert_with(|| FileWriter::buffered(Arc::clone(file), position));
         if self.error.is_none() {
-            // Small pieces go through the buffer: a large batch is a mapping of the very pages that are written.
+            // Copy in small chunks through the buffer: a large batch is memory-mapped from the pages being written.
             self.error = batch.as_bytes().chunks(4096).try_for_each(|chunk| out.write_all(chunk)).err();
         }
     }
@@ -91,8 +91,10 @@ impl SegmentLoader<'_> {
         let (length, modified_ms) = self.stat(base)?;
         let segment = Segment::new(self.dir, base, length, self.now_ms);
         segment.touch(modified_ms);
-        if segment.load_indexes(self.disk, self.next)? && self.manifest.matches_indexes(self.disk, &segment)? {
-            if self.next.is_some() {
+        if segment.load_indexes(self.disk, self.next_base_offset)?
+            && self.manifest.matches_indexes(self.disk, &segment)?
+        {
+            if self.next_base_offset.is_some() {
                 return Ok(Some((Arc::new(segment), base)));
             }
             if let Some(end) = self.check_tail(&segment, length)? {
@@ -146,11 +148,11 @@ impl SegmentLoader<'_> {
         if let Some(reason) = &scan_end.invalid {
             return Err(corrupt(reason.clone()));
         }
-        if let Some(next) = self.next.filter(|next| *next < end) {
-            return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next}")));
+        if let Some(next_base_offset) = self.next_base_offset.filter(|next_base_offset| *next_base_offset < end) {
+            return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next_base_offset}")));
         }
         if scanned.has_aborts {
-            self.rebuild_aborted(&segment, older)?;
+            self.rebuild_txn_index(&segment, older)?;
         }
         // After a crash, a partly rebuilt file would pass for a complete one.
         if self.epochs_known {
@@ -162,7 +164,7 @@ impl SegmentLoader<'_> {
     }
 
     /// Rebuilds a segment's transaction index. The aborted transactions may have started in earlier segments.
-    fn rebuild_aborted(&self, segment: &Segment, older: &[Arc<Segment>]) -> Result<(), StorageError> {
+    fn rebuild_txn_index(&self, segment: &Segment, older: &[Arc<Segment>]) -> Result<(), StorageError> {
         let mut producers = ProducerStates::new(self.limits.producers_per_log);
         load_producers(self.disk, self.dir, older, segment.base_offset(), self.now_ms, &mut producers)?;
         let file = segment.file(self.disk)?;
@@ -258,10 +260,10 @@ impl SegmentLoader<'_> {
             }
             end = batch.next_offset();
             // A closed segment was flushed successfully before the next one was created.
-            if self.next.is_none() && end > self.recovery_point {
+            if self.next_base_offset.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
-            match self.next {
+            match self.next_base_offset {
                 Some(_) => epochs.assign_if_newer(batch.partition_leader_epoch(), batch.base_offset()),
                 None => epochs.assign(batch.partition_leader_epoch(), batch.base_offset()),
             };
@@ -313,7 +315,7 @@ pub(crate) fn resume(
         if offset <= segment.base_offset() {
             break;
         }
-        let Some(point) = producers.load_with_point(disk, &snapshot_path(dir, offset))? else { continue };
+        let Some(point) = producers.load_with_restart_point(disk, &snapshot_path(dir, offset))? else { continue };
         if (point.base_offset, point.offset) != (segment.base_offset(), offset) {
             continue;
         }

@@ -1,4 +1,4 @@
-//! A segment's bytes, read in blocks at a limited rate.
+//! Reads a segment in blocks at a limited rate.
 
 use std::io::{self, ErrorKind};
 use std::ops::Range;
@@ -16,9 +16,9 @@ const BLOCK_BYTES: u64 = 128 << 10;
 /// Where the bytes come from.
 #[derive(Clone, Copy)]
 pub(super) enum ReadMode {
-    Disk,
+    Uncached,
     /// The page cache, if it has them.
-    Cache,
+    Cached,
 }
 
 /// Why a verification ended early.
@@ -88,8 +88,8 @@ impl<'a> BlockReader<'a> {
     /// Opens the file by name each time, to detect a file that was removed while a handle was open.
     fn read(&mut self) -> io::Result<usize> {
         match self.mode {
-            ReadMode::Disk => self.disk.read_uncached(self.path, &mut self.block, self.block_position),
-            ReadMode::Cache => self.disk.open(self.path, false)?.read_at(&mut self.block, self.block_position),
+            ReadMode::Uncached => self.disk.read_uncached(self.path, &mut self.block, self.block_position),
+            ReadMode::Cached => self.disk.open(self.path, false)?.read_at(&mut self.block, self.block_position),
         }
     }
 }

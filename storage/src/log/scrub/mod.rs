@@ -2,7 +2,7 @@
 //!
 //! A segment is verified without any lock, while retention, compaction and truncation continue. They can make its file look
 //! corrupt, so a finding counts only if the segment is afterwards still in the log and was not truncated in between.
-//! Confirmed damage is recorded in the segment, and reads go around it.
+//! Confirmed damage is recorded in the segment, and reads skip it.
 
 mod block_reader;
 mod verify;
@@ -52,17 +52,17 @@ impl PartitionLog {
             };
             let mut stale = scrub_target.segment.damage();
             let is_cancelled = || self.is_closed();
-            let source = BlockReader::new(
+            let reader = BlockReader::new(
                 &*self.shared.disk,
                 scrub_target.segment.path(),
-                ReadMode::Disk,
+                ReadMode::Uncached,
                 throttler,
                 &is_cancelled,
             );
-            let mut verifier = Verifier::new(source, scrub_target.bounds.clone(), &scrub_target.epochs);
+            let mut verifier = Verifier::new(reader, scrub_target.bounds.clone(), &scrub_target.epochs);
             while let Some(damage) = verifier.next_damage()? {
                 stale.retain(|known| known.bytes.start != damage.bytes.start);
-                if !self.confirm(&scrub_target, damage, on_damage) {
+                if !self.confirm_damage(&scrub_target, damage, on_damage) {
                     break;
                 }
             }
@@ -83,11 +83,11 @@ impl PartitionLog {
     pub fn verify_around(&self, offset: i64, on_damage: &mut dyn FnMut(Damage)) -> Result<(), StorageError> {
         let Some(scrub_target) = self.scrub_target(offset) else { return Ok(()) };
         let (disk, is_cancelled) = (&*self.shared.disk, || self.is_closed());
-        let source = BlockReader::new(disk, scrub_target.segment.path(), ReadMode::Cache, &Unthrottled, &is_cancelled);
-        let mut verifier = Verifier::new(source, scrub_target.bounds.clone(), &scrub_target.epochs);
+        let reader = BlockReader::new(disk, scrub_target.segment.path(), ReadMode::Cached, &Unthrottled, &is_cancelled);
+        let mut verifier = Verifier::new(reader, scrub_target.bounds.clone(), &scrub_target.epochs);
         verifier.restrict(scrub_target.segment.position_before(disk, offset - 1)?, offset)?;
         while let Some(damage) = verifier.next_damage()? {
-            if !self.confirm(&scrub_target, damage, on_damage) {
+            if !self.confirm_damage(&scrub_target, damage, on_damage) {
                 break;
             }
         }
@@ -116,7 +116,7 @@ impl PartitionLog {
     }
 
     /// Records the damage. Returns false instead if the segment has changed since `scrub_target` was taken.
-    fn confirm(&self, scrub_target: &ScrubTarget, damage: Damage, on_damage: &mut dyn FnMut(Damage)) -> bool {
+    fn confirm_damage(&self, scrub_target: &ScrubTarget, damage: Damage, on_damage: &mut dyn FnMut(Damage)) -> bool {
         // Waits for a deletion, swap or truncation that is under way.
         let writer = lock(&self.writer);
         let is_in_log = self.segments().iter().any(|segment| Arc::ptr_eq(segment, &scrub_target.segment));

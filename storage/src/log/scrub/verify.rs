@@ -1,4 +1,4 @@
-//! The checks of one segment.
+//! Verifies the batches of one segment.
 //!
 //! The CRC covers a batch from its attributes on. A wrong length makes the CRC fail. The base offset and the leader epoch are
 //! compared with the neighbouring batches, the segment's bounds and the log's epochs.
@@ -41,7 +41,7 @@ struct PreviousBatch {
     /// The end offset of the batch before this one.
     expected_offset: i64,
     /// How many batches in a row, up to this one, have a lower epoch than the log's epochs say.
-    low_epochs: u32,
+    consecutive_low_epochs: u32,
 }
 
 /// Scans a segment and yields each damaged range.
@@ -53,7 +53,7 @@ pub(super) struct Verifier<'a> {
     /// The lowest offset that the next batch may have.
     expected_offset: i64,
     previous: Option<PreviousBatch>,
-    /// The walk ends after the first batch above this offset.
+    /// The scan ends after the first batch above this offset.
     last_offset: i64,
     is_cancelled: bool,
 }
@@ -77,7 +77,7 @@ impl<'a> Verifier<'a> {
     /// batch is there, because a wrong index does not mean that the records are damaged.
     pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         self.last_offset = offset;
-        match self.check(position) {
+        match self.check_batch_at(position) {
             Ok(Ok(batch)) if position > 0 && (self.expected_offset..offset).contains(&batch.offsets.start) => {
                 (self.position, self.expected_offset) = (position, batch.offsets.start);
             }
@@ -91,9 +91,9 @@ impl<'a> Verifier<'a> {
         self.is_cancelled
     }
 
-    /// `None` at the end of the segment, or when the walk is cancelled.
+    /// `None` at the end of the segment, or when the scan is cancelled.
     pub(super) fn next_damage(&mut self) -> Result<Option<Damage>, StorageError> {
-        match self.walk() {
+        match self.scan_to_next_damage() {
             Ok(damage) => Ok(damage),
             Err(Interrupt::Failed(error)) => Err(error),
             Err(Interrupt::Cancelled) => {
@@ -103,17 +103,17 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    fn walk(&mut self) -> Result<Option<Damage>, Interrupt> {
+    fn scan_to_next_damage(&mut self) -> Result<Option<Damage>, Interrupt> {
         while self.position < self.bounds.bytes {
             if self.previous.as_ref().is_some_and(|previous| previous.batch.offsets.start > self.last_offset) {
                 return Ok(None);
             }
-            let batch = match self.check(self.position)? {
+            let batch = match self.check_batch_at(self.position)? {
                 Ok(batch) => batch,
                 Err(reason) => return self.skip_damage(reason).map(Some),
             };
             if let Some(reason) = self.check_header_fields(&batch) {
-                self.suspect_previous(&batch);
+                self.rewind_if_previous_suspect(&batch);
                 return self.skip_damage(reason).map(Some);
             }
             if let Some(damage) = self.accept(batch) {
@@ -130,7 +130,7 @@ impl<'a> Verifier<'a> {
     }
 
     /// Returns the batch at `position`, or the reason why it is not intact.
-    fn check(&mut self, position: u64) -> Result<Result<CheckedBatch, String>, Interrupt> {
+    fn check_batch_at(&mut self, position: u64) -> Result<Result<CheckedBatch, String>, Interrupt> {
         let left = self.bounds.bytes.saturating_sub(position);
         if left < HEADER_LEN as u64 {
             return Ok(Err("the last batch is incomplete".to_owned()));
@@ -164,7 +164,7 @@ impl<'a> Verifier<'a> {
 
     /// If two batches overlap and the first follows a gap, the first may be the corrupt batch. The damage then starts
     /// there.
-    fn suspect_previous(&mut self, batch: &CheckedBatch) {
+    fn rewind_if_previous_suspect(&mut self, batch: &CheckedBatch) {
         let Some(previous) = self.previous.take() else { return };
         if batch.offsets.start < self.expected_offset && previous.batch.offsets.start > previous.expected_offset {
             (self.position, self.expected_offset) = (previous.batch.bytes.start, previous.expected_offset);
@@ -176,12 +176,16 @@ impl<'a> Verifier<'a> {
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
         let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
-        let low_epochs =
-            if is_low { before.as_ref().map_or(0, |before| before.low_epochs).saturating_add(1) } else { 0 };
+        let consecutive_low_epochs = if is_low {
+            before.as_ref().map_or(0, |before| before.consecutive_low_epochs).saturating_add(1)
+        } else {
+            0
+        };
         let expected_offset = std::mem::replace(&mut self.expected_offset, batch.offsets.end);
         self.position = batch.bytes.end;
-        self.previous = Some(PreviousBatch { batch, expected_offset, low_epochs });
-        let PreviousBatch { batch, expected_offset, .. } = before.filter(|before| before.low_epochs == 1 && !is_low)?;
+        self.previous = Some(PreviousBatch { batch, expected_offset, consecutive_low_epochs });
+        let PreviousBatch { batch, expected_offset, .. } =
+            before.filter(|before| before.consecutive_low_epochs == 1 && !is_low)?;
         let reason = format!("a batch has leader epoch {}, which is lower than those around it", batch.epoch);
         Some(self.damage(batch.bytes, expected_offset..batch.offsets.end, reason))
     }
@@ -215,7 +219,9 @@ impl<'a> Verifier<'a> {
                 continue;
             };
             position += skipped as u64;
-            if let Some(batch) = self.check(position)?.ok().filter(|batch| self.check_header_fields(batch).is_none()) {
+            if let Some(batch) =
+                self.check_batch_at(position)?.ok().filter(|batch| self.check_header_fields(batch).is_none())
+            {
                 return Ok(Some(batch));
             }
             position += 1;

@@ -8,7 +8,7 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, Codec};
 use simdisk::SimDisk;
 use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
-use test_support::compaction_model::{NoLimit, chunks};
+use test_support::compaction_model::{NoThrottle, chunks};
 use test_support::log_fixture::{self, partition, topic_id};
 
 const FAILURES: usize = 5;
@@ -46,7 +46,7 @@ pub(crate) fn capture_states(seed: u64, to: &Path) -> Vec<CapturedState> {
     let mut scenario = Scenario { rng, disk: SimDisk::default(), config, now_ms: 1_700_000_000_000, epoch: 0 };
     let mut states = Vec::new();
     for failure in 0..FAILURES {
-        scenario.disk.fail_after(scenario.rng.u64(..800));
+        scenario.disk.fail_power_after(scenario.rng.u64(..800));
         // Any error here is caused by the simulated power failure.
         let _ = scenario.run_workload();
         scenario.disk.restart(&mut scenario.rng);
@@ -100,7 +100,7 @@ impl Scenario {
                 0..14 => sequence += self.append(&log, producer, sequence)?,
                 14 => drop(log.flush()?),
                 15 => dir.checkpoint(std::iter::once(&log))?,
-                16..18 => drop(log.compact(self.now_ms, 1 << 20, &NoLimit)?),
+                16..18 => drop(log.compact(self.now_ms, 1 << 20, &NoThrottle)?),
                 18 if self.rng.bool() => {
                     let offset = self.rng.i64(log.log_start_offset()..=log.log_end_offset());
                     log.advance_log_start_offset(offset, self.now_ms)?;

@@ -15,7 +15,7 @@ pub(crate) struct StoredBatch {
 }
 
 impl StoredBatch {
-    pub(crate) fn next(&self) -> i64 {
+    pub(crate) fn next_offset(&self) -> i64 {
         self.base + self.timestamps.len() as i64
     }
 }
@@ -48,11 +48,11 @@ pub(crate) struct Model {
 
 impl Model {
     pub(crate) fn end(&self) -> i64 {
-        self.batches.last().map_or(0, StoredBatch::next)
+        self.batches.last().map_or(0, StoredBatch::next_offset)
     }
 
     pub(crate) fn batches_from(&self, offset: i64) -> impl Iterator<Item = &StoredBatch> {
-        self.batches.iter().skip_while(move |batch| batch.next() <= offset)
+        self.batches.iter().skip_while(move |batch| batch.next_offset() <= offset)
     }
 
     /// Offset and timestamp of every record that can be read.
@@ -130,7 +130,7 @@ impl Model {
         assert_eq!(got.is_empty(), allowed.is_empty(), "reading {offset} below {upper}");
     }
 
-    pub(crate) fn advance(&mut self, offset: i64) {
+    pub(crate) fn advance_start(&mut self, offset: i64) {
         self.start = self.start.max(offset.min(self.end()));
         self.epochs_from = self.epochs_from.max(self.start);
     }
@@ -179,13 +179,13 @@ impl Model {
     }
 
     /// After a restart, append times come from file modification times, which are far ahead of the test's clock.
-    pub(crate) fn restarted(&mut self) {
+    pub(crate) fn on_restart(&mut self) {
         self.batches.iter_mut().for_each(|batch| batch.appended_ms = i64::MAX);
     }
 
     /// After a crash, the log start offset comes from the checkpoint or the first segment.
-    pub(crate) fn crashed(&mut self, first_segment: Option<i64>) {
-        self.restarted();
+    pub(crate) fn on_crash(&mut self, first_segment: Option<i64>) {
+        self.on_restart();
         self.start = self.checkpointed_start.max(first_segment.unwrap_or(0));
     }
 }

@@ -30,7 +30,7 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    pub(crate) fn next(&self) -> i64 {
+    pub(crate) fn next_offset(&self) -> i64 {
         match &self.content {
             BatchContent::Records { pairs, .. } => self.base + pairs.len() as i64,
             BatchContent::Marker { .. } => self.base + 1,
@@ -44,7 +44,7 @@ pub(crate) struct ExpectedProducer {
     pub(crate) epoch: i16,
     pub(crate) next_sequence: i32,
     pub(crate) coordinator_epoch: i32,
-    pub(crate) open: Option<i64>,
+    pub(crate) txn_first_offset: Option<i64>,
 }
 
 impl ExpectedProducer {
@@ -53,7 +53,7 @@ impl ExpectedProducer {
             epoch: state.producer_epoch,
             next_sequence: state.last_sequence + 1,
             coordinator_epoch: state.coordinator_epoch,
-            open: state.current_txn_start_offset,
+            txn_first_offset: state.current_txn_start_offset,
         }
     }
 }
@@ -74,7 +74,7 @@ impl ReplayedState {
         let mut pending: BTreeMap<i64, Vec<(i64, Pair)>> = BTreeMap::new();
         for event in events {
             let (id, epoch) = event.producer;
-            let fresh = ExpectedProducer { epoch, next_sequence: 0, coordinator_epoch: -1, open: None };
+            let fresh = ExpectedProducer { epoch, next_sequence: 0, coordinator_epoch: -1, txn_first_offset: None };
             let state = replayed.producers.entry(id).or_insert(fresh);
             if state.epoch != epoch {
                 (state.epoch, state.next_sequence) = (epoch, 0);
@@ -84,7 +84,7 @@ impl ReplayedState {
                     state.next_sequence = sequence + pairs.len() as i32;
                     let records = (event.base..).zip(pairs.iter().cloned());
                     if *transactional {
-                        state.open.get_or_insert(event.base);
+                        state.txn_first_offset.get_or_insert(event.base);
                         pending.entry(id).or_default().extend(records);
                     } else {
                         replayed.committed.extend(records);
@@ -93,7 +93,7 @@ impl ReplayedState {
                 BatchContent::Marker { committed, coordinator_epoch } => {
                     state.coordinator_epoch = *coordinator_epoch;
                     let records = pending.remove(&id).unwrap_or_default();
-                    if let Some(first) = state.open.take() {
+                    if let Some(first) = state.txn_first_offset.take() {
                         replayed.completed.push((id, first, event.base, *committed));
                     }
                     if *committed {
@@ -106,8 +106,8 @@ impl ReplayedState {
         replayed
     }
 
-    pub(crate) fn first_open(&self) -> Option<i64> {
-        self.producers.values().filter_map(|state| state.open).min()
+    pub(crate) fn first_open_txn_offset(&self) -> Option<i64> {
+        self.producers.values().filter_map(|state| state.txn_first_offset).min()
     }
 
     /// Returns the producer and first offset of the aborted transactions that overlap `from..upper`, in marker order.

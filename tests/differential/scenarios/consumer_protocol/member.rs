@@ -75,7 +75,7 @@ impl SimulatedMember<'_> {
 
     /// Sends a heartbeat to both brokers and stores the returned epoch and assignment.
     pub(crate) fn send(&self, pair: &mut BrokerPair, label: &str, build: impl Fn(&BrokerClient) -> Heartbeat) {
-        self.send_version(pair, label, pair.latest::<Heartbeat>(), build);
+        self.send_version(pair, label, pair.latest_version::<Heartbeat>(), build);
     }
 
     pub(crate) fn send_version(
@@ -120,9 +120,10 @@ impl SimulatedMember<'_> {
         let Some(assignment) = &response.assignment else { return };
         for topic in self.topics {
             let id = side.topic_id(topic);
-            let of_topic = assignment.topic_partitions.iter().filter(|assigned| assigned.topic_id == id);
-            let assigned =
-                of_topic.flat_map(|assigned| &assigned.partitions).fold(0, |mask, partition| mask | 1 << partition);
+            let topic_assignments = assignment.topic_partitions.iter().filter(|assigned| assigned.topic_id == id);
+            let assigned = topic_assignments
+                .flat_map(|assigned| &assigned.partitions)
+                .fold(0, |mask, partition| mask | 1 << partition);
             side.set_number(&self.assignment_key(topic), assigned);
         }
     }

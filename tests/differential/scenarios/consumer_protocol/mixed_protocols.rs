@@ -15,8 +15,8 @@ const GROUP: &str = "consumer.doors";
 
 pub(super) fn run(pair: &mut BrokerPair) {
     classic_requests(pair);
-    emptied_by_consumers(pair);
-    emptied_by_classic_members(pair);
+    classic_member_joins_empty_consumer_group(pair);
+    consumer_joins_non_consumer_groups(pair);
 }
 
 fn member_one(group: &str) -> SimulatedMember<'_> {
@@ -32,7 +32,7 @@ fn join(side: &BrokerClient, group: &str, member: &str, strategies: &[&str]) -> 
     }
 }
 
-fn describe_both_ways(pair: &mut BrokerPair, label: &str, group: &str) {
+fn describe_with_both_apis(pair: &mut BrokerPair, label: &str, group: &str) {
     describe(pair, label, group);
     pair.compare_all_versions(&format!("{label}: described as a classic group"), |_| DescribeGroupsRequest {
         groups: vec![group.into()],
@@ -44,7 +44,7 @@ fn describe_both_ways(pair: &mut BrokerPair, label: &str, group: &str) {
 fn classic_requests(pair: &mut BrokerPair) {
     let member_one = member_one(GROUP);
     member_one.join(pair, "doors: join");
-    describe_both_ways(pair, "doors", GROUP);
+    describe_with_both_apis(pair, "doors", GROUP);
     for (label, generation_id, member) in [("the member", 1, "one"), ("a stranger", 1, "stranger"), ("nobody", -1, "")]
     {
         pair.compare_all_versions(&format!("doors: classic heartbeat of {label}"), |_| HeartbeatRequest {
@@ -87,7 +87,7 @@ fn classic_requests(pair: &mut BrokerPair) {
     }
     classic_member(pair, &member_one);
     member_one.leave(pair, "doors: leave", -1);
-    describe_both_ways(pair, "doors: left", GROUP);
+    describe_with_both_apis(pair, "doors: left", GROUP);
 }
 
 /// An admin client removes members with LeaveGroup.
@@ -139,7 +139,7 @@ fn classic_member(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>) {
     pair.compare_latest("doors: a classic member joins", |side| {
         join(side, GROUP, CLASSIC_MEMBER, &["range", "roundrobin"])
     });
-    describe_both_ways(pair, "doors: mixed", GROUP);
+    describe_with_both_apis(pair, "doors: mixed", GROUP);
     let sync = |side: &BrokerClient, generation_id: i32| SyncGroupRequest {
         group_id: GROUP.into(),
         generation_id,
@@ -162,7 +162,7 @@ fn classic_member(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>) {
     pair.compare_latest("doors: the classic member joins again", |side| join(side, GROUP, CLASSIC_MEMBER, &["range"]));
     pair.compare_latest("doors: the classic member syncs again", |side| sync(side, member_one.epoch(side)));
     pair.compare_latest("doors: the classic member beats again", |side| heartbeat(side, member_one.epoch(side)));
-    describe_both_ways(pair, "doors: mixed and settled", GROUP);
+    describe_with_both_apis(pair, "doors: mixed and settled", GROUP);
     pair.compare_latest("doors: no strategy in common", |side| join(side, GROUP, "", &["sticky"]));
     pair.compare_latest("doors: the classic member leaves", |side| LeaveGroupRequest {
         group_id: GROUP.into(),
@@ -170,20 +170,20 @@ fn classic_member(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>) {
         members: vec![MemberIdentity { member_id: side.name(CLASSIC_MEMBER), ..Default::default() }],
     });
     member_one.heartbeat(pair, "doors: the other inherits");
-    describe_both_ways(pair, "doors: the other is alone", GROUP);
+    describe_with_both_apis(pair, "doors: the other is alone", GROUP);
 }
 
 /// After the last consumer-protocol member leaves, a classic client can take over the group.
-fn emptied_by_consumers(pair: &mut BrokerPair) {
+fn classic_member_joins_empty_consumer_group(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.doors.emptied";
     const CLASSIC_MEMBER: &str = "doors.emptied.old";
     let member_one = member_one(GROUP);
     member_one.join(pair, "emptied: join");
     member_one.leave(pair, "emptied: leave", -1);
-    describe_both_ways(pair, "emptied", GROUP);
+    describe_with_both_apis(pair, "emptied", GROUP);
     let both = pair.compare("emptied: a classic member joins", 3, |side| join(side, GROUP, "", &["range"]));
     classic_groups::store_member_id(pair, CLASSIC_MEMBER, &both);
-    describe_both_ways(pair, "emptied: classic", GROUP);
+    describe_with_both_apis(pair, "emptied: classic", GROUP);
     pair.compare_latest("emptied: a heartbeat of the consumer protocol", |side| member_one.heartbeat_request(side));
     pair.compare_latest("emptied: leaves once more", |_| super::heartbeat_request(GROUP, "one", -1));
     pair.compare_latest("emptied: classic leave", |side| LeaveGroupRequest {
@@ -191,23 +191,23 @@ fn emptied_by_consumers(pair: &mut BrokerPair) {
         member_id: side.name(CLASSIC_MEMBER),
         members: vec![MemberIdentity { member_id: side.name(CLASSIC_MEMBER), ..Default::default() }],
     });
-    describe_both_ways(pair, "emptied: empty and classic", GROUP);
+    describe_with_both_apis(pair, "emptied: empty and classic", GROUP);
     member_one.join(pair, "emptied: a consumer joins again");
-    describe_both_ways(pair, "emptied: consumers again", GROUP);
+    describe_with_both_apis(pair, "emptied: consumers again", GROUP);
     member_one.leave(pair, "emptied: leaves at last", -1);
     delete(pair, "emptied: deleted", GROUP);
-    describe_both_ways(pair, "emptied: deleted", GROUP);
+    describe_with_both_apis(pair, "emptied: deleted", GROUP);
 }
 
 /// Groups with only committed offsets, or with classic members that are not consumers.
-fn emptied_by_classic_members(pair: &mut BrokerPair) {
+fn consumer_joins_non_consumer_groups(pair: &mut BrokerPair) {
     const SIMPLE: &str = "consumer.doors.simple";
     const CONNECT: &str = "consumer.doors.connect";
     pair.compare_latest("simple: commit", |side| crate::scenarios::offset_commits::commit(side, SIMPLE, TOPIC, 0, 3));
-    describe_both_ways(pair, "simple", SIMPLE);
+    describe_with_both_apis(pair, "simple", SIMPLE);
     let simple = member_one(SIMPLE);
     simple.join(pair, "simple: a consumer joins");
-    describe_both_ways(pair, "simple: consumers", SIMPLE);
+    describe_with_both_apis(pair, "simple: consumers", SIMPLE);
     pair.compare_latest("simple: offsets stay", |side| crate::scenarios::offset_commits::fetch(side, SIMPLE, None));
     simple.leave(pair, "simple: leave", -1);
     let both = pair.compare("connect: join", 3, |side| JoinGroupRequest {
@@ -217,5 +217,5 @@ fn emptied_by_classic_members(pair: &mut BrokerPair) {
     classic_groups::store_member_id(pair, "doors.connect", &both);
     pair.compare_latest("connect: a consumer joins", |_| member_one(CONNECT).join_request());
     pair.compare_latest("connect: a consumer is alive", |_| super::heartbeat_request(CONNECT, "one", 1));
-    describe_both_ways(pair, "connect", CONNECT);
+    describe_with_both_apis(pair, "connect", CONNECT);
 }

@@ -14,7 +14,7 @@ use protocol::messages::*;
 use super::create_topic;
 use crate::broker_pair::BrokerPair;
 pub(crate) use member::SimulatedMember;
-pub(crate) use offsets::in_transactions;
+pub(crate) use offsets::transactional_commits;
 
 /// A topic of two partitions.
 const TOPIC: &str = "consumed";

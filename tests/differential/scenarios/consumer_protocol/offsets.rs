@@ -36,7 +36,7 @@ const COMMITTERS: &[(&str, &str, i32)] = &[
     ("nobody of the epoch", "", 0),
 ];
 
-fn epoch_of(test_member: &SimulatedMember<'_>, side: &BrokerClient, epoch_delta: i32) -> i32 {
+fn relative_epoch(test_member: &SimulatedMember<'_>, side: &BrokerClient, epoch_delta: i32) -> i32 {
     if epoch_delta == i32::MIN { -1 } else { test_member.epoch(side) + epoch_delta }
 }
 
@@ -48,7 +48,7 @@ fn commit(
     partition: (&str, i32),
 ) -> OffsetCommitRequest {
     OffsetCommitRequest {
-        generation_id_or_member_epoch: epoch_of(test_member, side, epoch_delta),
+        generation_id_or_member_epoch: relative_epoch(test_member, side, epoch_delta),
         member_id: member.into(),
         ..offset_commits::commit(side, test_member.group, partition.0, partition.1, 3)
     }
@@ -64,7 +64,7 @@ fn fetch(
         groups: vec![OffsetFetchRequestGroup {
             group_id: test_member.group.into(),
             member_id: member.map(Into::into),
-            member_epoch: epoch_of(test_member, side, epoch_delta),
+            member_epoch: relative_epoch(test_member, side, epoch_delta),
             topics: Some(vec![OffsetFetchRequestTopics {
                 name: TOPIC.into(),
                 topic_id: side.topic_id(TOPIC),
@@ -128,7 +128,7 @@ fn offset_deletes(pair: &mut BrokerPair) {
     for partition in [(TOPIC, 0), (TOPIC, 1), (UNSUBSCRIBED_TOPIC, 0)] {
         pair.compare_latest("deleted: commit", |side| commit(&one, side, "one", 0, partition));
     }
-    let offsets = |pair: &mut BrokerPair, label: &str| {
+    let compare_offsets = |pair: &mut BrokerPair, label: &str| {
         pair.compare_latest(label, |side| offset_commits::fetch(side, GROUP, None));
     };
     let cases: &[(&str, offset_commits::Topics<'_>)] = &[
@@ -140,20 +140,20 @@ fn offset_deletes(pair: &mut BrokerPair) {
     ];
     for (label, topics) in cases {
         pair.compare_latest(&format!("deleted: {label}"), |_| offset_commits::delete(GROUP, topics));
-        offsets(pair, &format!("deleted: after {label}"));
+        compare_offsets(pair, &format!("deleted: after {label}"));
     }
     delete(pair, "deleted: the group with a member", GROUP);
-    offsets(pair, "deleted: the group is there");
+    compare_offsets(pair, "deleted: the group is there");
     one.leave(pair, "deleted: leave", -1);
     pair.compare_latest("deleted: of an empty group", |_| offset_commits::delete(GROUP, &[(TOPIC, &[0])]));
-    offsets(pair, "deleted: after of an empty group");
+    compare_offsets(pair, "deleted: after of an empty group");
     delete(pair, "deleted: the group", GROUP);
-    offsets(pair, "deleted: the group is gone");
+    compare_offsets(pair, "deleted: the group is gone");
 }
 
 /// Transactional offset commits for a member. They run separately because the first transaction makes Apache Kafka
 /// create a topic.
-pub(crate) fn in_transactions(pair: &mut BrokerPair) {
+pub(crate) fn transactional_commits(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.offsets.transactional";
     const ID: &str = "moves.offsets";
     let test_member = |member| SimulatedMember { group: GROUP, member, topics: &[TRANSACTIONAL_TOPIC] };
@@ -163,7 +163,7 @@ pub(crate) fn in_transactions(pair: &mut BrokerPair) {
         group_id: GROUP.into(),
         producer_id: side.number(ID),
         producer_epoch: transactions::epoch(side, ID),
-        generation_id: epoch_of(&one, side, epoch_delta),
+        generation_id: relative_epoch(&one, side, epoch_delta),
         member_id: member.into(),
         topics: vec![TxnOffsetCommitRequestTopic {
             name: TRANSACTIONAL_TOPIC.into(),
@@ -182,7 +182,7 @@ pub(crate) fn in_transactions(pair: &mut BrokerPair) {
     };
     create_topic(pair, TRANSACTIONAL_TOPIC, 2, &[]);
     one.join(pair, "of a group: join");
-    transactions::init(pair, ID, ID);
+    transactions::init_producer(pair, ID, ID);
     try_all_committers(pair, "of a group");
     two.join(pair, "of a group: another joins");
     try_all_committers(pair, "of a group: before it hears of it");
@@ -194,5 +194,5 @@ pub(crate) fn in_transactions(pair: &mut BrokerPair) {
         test_member.leave(pair, "of a group: leave", -1);
     }
     try_all_committers(pair, "of a group: empty");
-    transactions::init(pair, ID, ID);
+    transactions::init_producer(pair, ID, ID);
 }

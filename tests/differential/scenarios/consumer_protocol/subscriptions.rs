@@ -98,7 +98,7 @@ fn assignors(pair: &mut BrokerPair) {
 fn regex_subscriptions(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.patterns";
     let one = test_member(GROUP, "one");
-    let only = |side: &BrokerClient, pattern| with_regex(full_heartbeat(&one, side), pattern);
+    let regex_heartbeat = |side: &BrokerClient, pattern| with_regex(full_heartbeat(&one, side), pattern);
     pair.compare_latest("patterns: nothing matches", |_| {
         with_regex(with_topics(one.join_request(), &[]), "no such topic.*")
     });
@@ -112,7 +112,7 @@ fn regex_subscriptions(pair: &mut BrokerPair) {
     describe(pair, "patterns: resolved", GROUP);
     pair.compare_latest("patterns: another that is none", |side| with_regex(one.heartbeat_request(side), "["));
     pair.compare_latest("patterns: what RE2 lacks", |side| with_regex(one.heartbeat_request(side), r"(a)\1"));
-    one.await_assignment(pair, "patterns: less", 2, |side| only(side, r"\Qconsumed\E"));
+    one.await_assignment(pair, "patterns: less", 2, |side| regex_heartbeat(side, r"\Qconsumed\E"));
     one.acknowledge(pair, "patterns: has less");
     describe(pair, "patterns: less", GROUP);
     one.send(pair, "patterns: a list too", |side| with_topics(one.heartbeat_request(side), &[OTHER_TOPIC]));
@@ -137,14 +137,14 @@ fn full_heartbeat(test_member: &SimulatedMember<'_>, side: &BrokerClient) -> Con
 fn topic_changes(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.topics";
     let (one, two) = (test_member(GROUP, "one"), test_member(GROUP, "two"));
-    let everything = |side: &BrokerClient| ConsumerGroupHeartbeatRequest {
+    let resubscribe = |side: &BrokerClient| ConsumerGroupHeartbeatRequest {
         rebalance_timeout_ms: 60_000,
         ..with_topics(one.ack_request(side), &[LATER_TOPIC])
     };
     one.send(pair, "topics: before there is one", |_| with_topics(one.join_request(), &[LATER_TOPIC]));
     describe(pair, "topics: before there is one", GROUP);
     create_topic(pair, LATER_TOPIC, 2, &[]);
-    one.await_assignment(pair, "topics: there is one", 2, everything);
+    one.await_assignment(pair, "topics: there is one", 2, resubscribe);
     describe(pair, "topics: there is one", GROUP);
     two.send(pair, "topics: another joins", |_| with_topics(two.join_request(), &[LATER_TOPIC]));
     one.heartbeat(pair, "topics: told");
@@ -156,7 +156,7 @@ fn topic_changes(pair: &mut BrokerPair) {
         ..Default::default()
     });
     await_leaders(pair, LATER_TOPIC, 4);
-    one.await_assignment(pair, "topics: has grown", 2, everything);
+    one.await_assignment(pair, "topics: has grown", 2, resubscribe);
     two.heartbeat(pair, "topics: has grown for the other");
     describe(pair, "topics: has grown", GROUP);
     pair.compare_latest("topics: deleted", |_| DeleteTopicsRequest {
@@ -165,7 +165,7 @@ fn topic_changes(pair: &mut BrokerPair) {
         timeout_ms: 5000,
     });
     await_deleted(pair, LATER_TOPIC);
-    one.await_assignment(pair, "topics: is gone", 0, everything);
+    one.await_assignment(pair, "topics: is gone", 0, resubscribe);
     one.acknowledge(pair, "topics: has nothing");
     two.heartbeat(pair, "topics: the other is told");
     two.acknowledge(pair, "topics: the other has nothing");

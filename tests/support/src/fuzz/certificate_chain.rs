@@ -39,11 +39,12 @@ pub fn check(mut bytes: &[u8]) -> bool {
     if server_tls().check_client_chain(&chain, UnixTime::now()).is_err() {
         return false;
     }
-    let has = |der: &[u8], genuine: &[u8]| {
+    let contains_tbs = |der: &[u8], genuine: &[u8]| {
         der.windows(tbs_certificate(genuine).len()).any(|part| part == tbs_certificate(genuine))
     };
     let is_presented = |genuine: &[CertificateDer<'_>]| {
-        has(&chain[0], &genuine[0]) && genuine[1..].iter().all(|issuer| chain[1..].iter().any(|der| has(der, issuer)))
+        contains_tbs(&chain[0], &genuine[0])
+            && genuine[1..].iter().all(|issuer| chain[1..].iter().any(|der| contains_tbs(der, issuer)))
     };
     // A CA certificate may itself be presented as the client certificate.
     let mut genuine = VALID.into_iter().chain([CA_PEM]).map(certificates);
@@ -66,7 +67,7 @@ fn tbs_certificate(der: &[u8]) -> &[u8] {
 }
 
 fn server_tls() -> &'static ServerTls {
-    static LISTENER: OnceLock<ServerTls> = OnceLock::new();
+    static SERVER_TLS: OnceLock<ServerTls> = OnceLock::new();
     let get = |key: &str| match key {
         "ssl.keystore.key" => Some(VALID[1].to_owned()),
         "ssl.truststore.certificates" => Some(CA_PEM.to_owned()),
@@ -74,5 +75,5 @@ fn server_tls() -> &'static ServerTls {
         _ => None,
     };
     let load = || ServerTls::load(&TlsSettings::for_server(&get)?);
-    LISTENER.get_or_init(|| load().expect("the settings are valid"))
+    SERVER_TLS.get_or_init(|| load().expect("the settings are valid"))
 }

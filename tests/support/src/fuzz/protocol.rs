@@ -55,7 +55,7 @@ pub fn check_batches(bytes: &[u8]) -> usize {
 /// Returns whether the input is a legacy message set, and checks its up-conversion. Also tries the input with
 /// corrected checksums, so that mutations get past the CRC check.
 pub fn check_messages(bytes: &[u8]) -> bool {
-    is_message_set(&with_checksums(bytes)) | is_message_set(bytes)
+    check_message_set(&with_checksums(bytes)) | check_message_set(bytes)
 }
 
 fn with_checksums(bytes: &[u8]) -> Vec<u8> {
@@ -73,7 +73,7 @@ fn with_checksums(bytes: &[u8]) -> Vec<u8> {
     fixed
 }
 
-fn is_message_set(bytes: &[u8]) -> bool {
+fn check_message_set(bytes: &[u8]) -> bool {
     let limits = UpLimits { max_message_bytes: bytes.len(), max_uncompressed_bytes: MAX_UNCOMPRESSED_BYTES };
     let Ok(Some(converted)) = up_convert(bytes, None, limits) else { return false };
     let batch = Batch::parse(&converted.batch).expect("a built batch is complete");
@@ -140,19 +140,19 @@ fn check_batch(batch: &Batch<'_>) {
 /// Streaming and full decoding must agree on the records or both fail. An accepted batch must be rewritable in every
 /// codec with ordered offsets.
 fn check_walk(batch: &Batch<'_>) {
-    let mut outlines = Vec::new();
-    let walked = walk_records(batch, MAX_UNCOMPRESSED_BYTES, |record| outlines.push(*record));
+    let mut summaries = Vec::new();
+    let walked = walk_records(batch, MAX_UNCOMPRESSED_BYTES, |record| summaries.push(*record));
     let records = batch.records(MAX_UNCOMPRESSED_BYTES);
     let records =
         records.as_ref().map_or(Err(()), |records| records.iter().collect::<Result<Vec<_>, _>>().map_err(drop));
     assert_eq!(walked.is_ok(), records.is_ok(), "{walked:?}");
     let (Ok(walked), Ok(records)) = (walked, records) else { return };
     let is_log_append_time = batch.timestamp_type() == TimestampType::LogAppendTime;
-    assert_eq!(outlines.len(), records.len());
-    for (outline, record) in outlines.iter().zip(&records) {
-        assert_eq!(outline.has_key, record.key.is_some());
-        assert_eq!(batch.base_offset().saturating_add(i64::from(outline.offset_delta)), record.offset);
-        assert!(is_log_append_time || outline.timestamp == record.timestamp);
+    assert_eq!(summaries.len(), records.len());
+    for (summary, record) in summaries.iter().zip(&records) {
+        assert_eq!(summary.has_key, record.key.is_some());
+        assert_eq!(batch.base_offset().saturating_add(i64::from(summary.offset_delta)), record.offset);
+        assert!(is_log_append_time || summary.timestamp == record.timestamp);
     }
     for codec in Codec::ALL {
         let rewritten = rewrite(batch, &walked, (codec, None), usize::MAX).expect("a validated batch can be rewritten");

@@ -106,11 +106,11 @@ fn run_server(mechanism: Mechanism, messages: &[u8]) -> bool {
 }
 
 /// Runs a client exchange. A SCRAM client must never accept a server that does not know the password.
-fn run_client(login: &SaslClient, responses: &[u8]) -> bool {
-    let (mut exchange, _) = login.start(0).expect("a password exchange always starts");
+fn run_client(client: &SaslClient, responses: &[u8]) -> bool {
+    let (mut exchange, _) = client.start(0).expect("a password exchange always starts");
     for response in responses.split(|byte| *byte == SEPARATOR) {
         match exchange.next(response) {
-            Ok(None) => assert_eq!(login.mechanism(), Mechanism::Plain),
+            Ok(None) => assert_eq!(client.mechanism(), Mechanism::Plain),
             Ok(Some(_)) => {}
             Err(_) => return false,
         }

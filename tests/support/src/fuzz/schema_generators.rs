@@ -35,11 +35,11 @@ fn long_name(n: usize) -> String {
     "x".repeat(10 * n)
 }
 
-fn object(_: usize) -> Vec<u8> {
+fn small_object(_: usize) -> Vec<u8> {
     br#"{"a":"b"}"#.to_vec()
 }
 
-fn twos(n: usize) -> Vec<u8> {
+fn payload_of_twos(n: usize) -> Vec<u8> {
     vec![2; 10 * n]
 }
 
@@ -87,7 +87,7 @@ fn field(name: &str, field_type: &str) -> String {
 }
 
 /// Definitions `d0` to `dn`, each referring to the next.
-fn chain(draft: &str, n: usize, link: impl Fn(&str) -> String) -> String {
+fn definition_chain(draft: &str, n: usize, link: impl Fn(&str) -> String) -> String {
     let links = list(n, |at| format!(r#""d{at}":{}"#, link(&format!(r##"{{"$ref":"#/$defs/d{}"}}"##, at + 1))));
     format!(r##"{{{draft},"$ref":"#/$defs/d0","$defs":{{{links},"d{n}":{{"type":"string"}}}}}}"##)
 }
@@ -112,17 +112,29 @@ const fn protobuf(name: &'static str, schema: fn(usize) -> String, payload: fn(u
 }
 
 pub const GENERATORS: &[Generator] = &[
-    protobuf("nested groups", |n| format!("message A{{{}}}", nested("optional group G=1{", "", "}", n)), twos),
-    protobuf("groups in oneofs", |n| format!("message A{{{}}}", nested("oneof o{group G=1{", "", "}}", n)), twos),
-    protobuf("groups in extensions", |n| nested("extend A{optional group A=1{", "", "}}", n), twos),
-    protobuf("nested messages", |n| nested("message A{", "optional int32 a=1;", "}", n), twos),
-    protobuf("nested maps", |n| format!("message A{{{} m=1;}}", nested("map<int32,", "int32", ">", n)), twos),
+    protobuf(
+        "nested groups",
+        |n| format!("message A{{{}}}", nested("optional group G=1{", "", "}", n)),
+        payload_of_twos,
+    ),
+    protobuf(
+        "groups in oneofs",
+        |n| format!("message A{{{}}}", nested("oneof o{group G=1{", "", "}}", n)),
+        payload_of_twos,
+    ),
+    protobuf("groups in extensions", |n| nested("extend A{optional group A=1{", "", "}}", n), payload_of_twos),
+    protobuf("nested messages", |n| nested("message A{", "optional int32 a=1;", "}", n), payload_of_twos),
+    protobuf(
+        "nested maps",
+        |n| format!("message A{{{} m=1;}}", nested("map<int32,", "int32", ">", n)),
+        payload_of_twos,
+    ),
     protobuf(
         "deep option in deep messages",
         |n| nested("message A{", &format!("option(o)={};", nested("{a<b:[", "1", "]>}", n / 2)), "}", n.min(32)),
-        twos,
+        payload_of_twos,
     ),
-    protobuf("long option name", |n| format!("option(a){}=1;", ".b.(c)".repeat(n)), twos),
+    protobuf("long option name", |n| format!("option(a){}=1;", ".b.(c)".repeat(n)), payload_of_twos),
     protobuf(
         "map entry of itself",
         |_| {
@@ -156,17 +168,21 @@ pub const GENERATORS: &[Generator] = &[
     protobuf(
         "nested descriptor",
         |n| base64(&[&[0x22], &*varint(nested_messages(0x1a, n).len()), &nested_messages(0x1a, n)].concat()),
-        twos,
+        payload_of_twos,
     ),
-    protobuf("descriptor of empty messages", |n| base64(&[0x22, 0].repeat(n)), twos),
-    protobuf("many messages", |n| joined(n, "", |at| format!("message a{at}{{}}")), twos),
+    protobuf("descriptor of empty messages", |n| base64(&[0x22, 0].repeat(n)), payload_of_twos),
+    protobuf("many messages", |n| joined(n, "", |at| format!("message a{at}{{}}")), payload_of_twos),
     protobuf(
         "many fields",
         |n| format!("{PROTO3}message a{{repeated a r=1;{}}}", joined(n, "", |at| format!("bool b{at}={};", at + 2))),
         |n| [0x0a, 0].repeat(n),
     ),
-    protobuf("many maps", |n| format!("message a{{{}}}", joined(n, "", |at| format!("map<bool,a>b={at};"))), twos),
-    protobuf("many list items", |n| format!("option a=[{}];", repeated(n, "1")), twos),
+    protobuf(
+        "many maps",
+        |n| format!("message a{{{}}}", joined(n, "", |at| format!("map<bool,a>b={at};"))),
+        payload_of_twos,
+    ),
+    protobuf("many list items", |n| format!("option a=[{}];", repeated(n, "1")), payload_of_twos),
     protobuf(
         "options of many ranges",
         |n| {
@@ -176,17 +192,17 @@ pub const GENERATORS: &[Generator] = &[
                 long_name(n)
             )
         },
-        twos,
+        payload_of_twos,
     ),
     protobuf(
         "long package",
         |n| format!("{PROTO3}package {};message a{{{}}}", long_name(49), "a b=1;".repeat(n)),
-        twos,
+        payload_of_twos,
     ),
     protobuf(
         "long constant",
         |n| format!("{PROTO3}message a{{repeated e b=1;}}enum e{{{}=2;}}", long_name(n)),
-        |n| [vec![0x0a], varint(10 * n), twos(n)].concat(),
+        |n| [vec![0x0a], varint(10 * n), payload_of_twos(n)].concat(),
     ),
     protobuf(
         "many map keys",
@@ -198,7 +214,7 @@ pub const GENERATORS: &[Generator] = &[
         |n| nested(r#"{"type":"array","items":"#, r#""int""#, "}", n),
         |n| nested("[", "1", "]", n).into_bytes(),
     ),
-    avro("recursive list", |_| record("R", &field("f", r#"["null","R"]"#)), twos),
+    avro("recursive list", |_| record("R", &field("f", r#"["null","R"]"#)), payload_of_twos),
     avro(
         "chain of names",
         |n| {
@@ -208,7 +224,7 @@ pub const GENERATORS: &[Generator] = &[
                 record(&format!("R{n}"), "")
             )
         },
-        twos,
+        payload_of_twos,
     ),
     avro(
         "chain of repeated definitions",
@@ -218,7 +234,7 @@ pub const GENERATORS: &[Generator] = &[
                 |at: usize| if at == 0 { link(0, r#""int""#) } else { link(at, &format!(r#""R{}""#, at - 1)) };
             format!("[{},{}]", by_name(0), list(n, |at| link(at + 1, &by_name(at))))
         },
-        twos,
+        payload_of_twos,
     ),
     avro(
         "doubling records",
@@ -230,7 +246,7 @@ pub const GENERATORS: &[Generator] = &[
                 record(&format!("R{n}"), "")
             )
         },
-        twos,
+        payload_of_twos,
     ),
     avro(
         "fields that alias one member",
@@ -240,12 +256,12 @@ pub const GENERATORS: &[Generator] = &[
     avro(
         "items of no size",
         |_| r#"{"type":"array","items":"null"}"#.to_owned(),
-        |n| [varint(n << 20), twos(n)].concat(),
+        |n| [varint(n << 20), payload_of_twos(n)].concat(),
     ),
     avro(
         "long namespace",
         |n| record(&format!("{}.R", long_name(n)), &list(n, |at| field(&format!("f{at}"), r#"["int","R"]"#))),
-        twos,
+        payload_of_twos,
     ),
     avro(
         "many aliases",
@@ -256,7 +272,7 @@ pub const GENERATORS: &[Generator] = &[
                 list(n, |at| format!(r#""a{at}""#))
             )
         },
-        twos,
+        payload_of_twos,
     ),
     avro(
         "many numbers",
@@ -281,33 +297,39 @@ pub const GENERATORS: &[Generator] = &[
     json(
         "nested items of a later draft",
         |n| format!(r#"{{{DRAFT_2020_12},"items":{}}}"#, nested(r#"{"items":"#, "{}", "}", n)),
-        object,
+        small_object,
     ),
-    json("chain of references", |n| chain(r#""title":"t""#, n, str::to_owned), object),
-    json("chain of branches", |n| chain(r#""title":"t""#, n, |next| format!(r#"{{"anyOf":[{next},{next}]}}"#)), object),
+    json("chain of references", |n| definition_chain(r#""title":"t""#, n, str::to_owned), small_object),
+    json(
+        "chain of branches",
+        |n| definition_chain(r#""title":"t""#, n, |next| format!(r#"{{"anyOf":[{next},{next}]}}"#)),
+        small_object,
+    ),
     json(
         "chain of allOf",
-        |n| chain(DRAFT_2020_12, n, |next| format!(r#"{{"allOf":[{next},{next}]}}"#)),
+        |n| definition_chain(DRAFT_2020_12, n, |next| format!(r#"{{"allOf":[{next},{next}]}}"#)),
         |_| br#""a""#.to_vec(),
     ),
     json(
         "chain of unevaluated",
         |n| {
-            chain(DRAFT_2020_12, n, |next| format!(r#"{{"unevaluatedProperties":true,"if":false,"else":{next}}}"#))
-                .replace("string", "object")
+            definition_chain(DRAFT_2020_12, n, |next| {
+                format!(r#"{{"unevaluatedProperties":true,"if":false,"else":{next}}}"#)
+            })
+            .replace("string", "object")
         },
-        object,
+        small_object,
     ),
     json(
         "chain of dependencies",
-        |n| chain(DRAFT_2020_12, n.min(190), |next| format!(r#"{{"dependentSchemas":{{"p0":{next}}}}}"#)),
+        |n| definition_chain(DRAFT_2020_12, n.min(190), |next| format!(r#"{{"dependentSchemas":{{"p0":{next}}}}}"#)),
         wide_object,
     ),
-    json("chain of inlined references", |n| inlined_chain(n, |before| format!(r#"{{"not":{before}}}"#)), object),
+    json("chain of inlined references", |n| inlined_chain(n, |before| format!(r#"{{"not":{before}}}"#)), small_object),
     json(
         "doubling inlined references",
         |n| inlined_chain(n, |before| format!(r#"{{"oneOf":[{before},{before}]}}"#)),
-        object,
+        small_object,
     ),
     json(
         "deep definitions that refer to each other",
@@ -318,12 +340,12 @@ pub const GENERATORS: &[Generator] = &[
                 list(5, |at| nested(r#"{"items":"#, &bottom(at), "}", n))
             )
         },
-        object,
+        small_object,
     ),
     json(
         "repeated types",
         |n| nested(r#"{"type":["array","array"],"items":"#, &format!(r#"{{"title":"{}"}}"#, long_name(n)), "}", 17),
-        object,
+        small_object,
     ),
     json(
         "many references to a large enum",
@@ -334,7 +356,7 @@ pub const GENERATORS: &[Generator] = &[
                 list(n, |at| format!(r##""d{at}":{{"$ref":"#/$defs/e"}}"##))
             )
         },
-        object,
+        small_object,
     ),
     json(
         "many names for one schema",
@@ -345,7 +367,7 @@ pub const GENERATORS: &[Generator] = &[
                 list(n, |at| format!(r##"{{"$ref":"#{at}/x"}}"##))
             )
         },
-        object,
+        small_object,
     ),
     json(
         "long base URI",
@@ -356,17 +378,17 @@ pub const GENERATORS: &[Generator] = &[
                 list(n, |at| format!(r#"{{"$id":"{at}"}}"#))
             )
         },
-        object,
+        small_object,
     ),
     json(
         "many patterns",
         |n| format!(r#"{{"patternProperties":{{{}}}}}"#, list(n, |at| format!(r#""^{at}.{{1000}}.{{1000}}$":{{}}"#))),
-        object,
+        small_object,
     ),
     json(
         "pattern of many classes",
         |n| format!(r#"{{"patternProperties":{{"{0}":{{}},"[{0}]":{{}}}}}}"#, r"\\pL".repeat(n)),
-        object,
+        small_object,
     ),
     json(
         "deep pattern in a deep value",
@@ -382,7 +404,7 @@ pub const GENERATORS: &[Generator] = &[
                 list(n, |at| format!(r#""p{at}":{{"type":"string"}}"#))
             )
         },
-        object,
+        small_object,
     ),
     json(
         "many branches",

@@ -59,7 +59,7 @@ enum Corruption {
     Lengthen,
 }
 
-struct Step<'a> {
+struct RecordSpec<'a> {
     kind: ContentType,
     corruption: Corruption,
     argument: u8,
@@ -70,33 +70,36 @@ struct Step<'a> {
 pub fn check(bytes: &[u8]) -> bool {
     let Some((suite, mut rest)) = bytes.split_first() else { return false };
     let (tls, client) = &configurations()[usize::from(*suite) % SUITES.len()];
-    let ((mut ours, mut our_client), (mut theirs, mut their_client)) = (ours(tls, client), theirs(tls, client));
-    while let Some(step) = Step::read(&mut rest) {
-        let mut record = our_client.seal(&step);
+    let ((mut ottla, mut ottla_client), (mut reference, mut rustls_client)) =
+        (handshake_with_ottla(tls, client), handshake_with_rustls(tls, client));
+    while let Some(step) = RecordSpec::read(&mut rest) {
+        let mut record = ottla_client.encrypt(&step);
         let is_handshake = step.kind == ContentType::Handshake || (step.kind == 0.into() && step.payload.contains(&22));
-        let our_data =
-            ours.record_bytes(&record).and_then(|_| ours.decrypt_record(&mut record)).map(|data| record[data].to_vec());
-        match (our_data, receive(&mut theirs, &their_client.seal(&step))) {
-            (Ok(our_data), Ok((their_data, is_closed))) => {
-                assert_eq!((our_data, ours.has_peer_closed()), (their_data, is_closed));
+        let ottla_data = ottla
+            .record_bytes(&record)
+            .and_then(|_| ottla.decrypt_record(&mut record))
+            .map(|data| record[data].to_vec());
+        match (ottla_data, receive(&mut reference, &rustls_client.encrypt(&step))) {
+            (Ok(ottla_data), Ok((rustls_data, is_closed))) => {
+                assert_eq!((ottla_data, ottla.has_peer_closed()), (rustls_data, is_closed));
                 // rustls waits for the rest of a renegotiation message, which Ottla declines at the first byte.
-                if is_closed || (is_handshake && !our_client.is_tls13) {
+                if is_closed || (is_handshake && !ottla_client.is_tls13) {
                     return false;
                 }
             }
-            (Err(error), theirs) => {
+            (Err(error), reference) => {
                 // Ottla rejects a handshake message that cannot become valid before it is complete.
                 let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
-                assert!(theirs.is_err() || is_stricter, "only rustls accepts the input: {error}");
-                check_alert(ours, our_client, &error);
+                assert!(reference.is_err() || is_stricter, "only rustls accepts the input: {error}");
+                check_alert(ottla, ottla_client, &error);
                 return true;
             }
-            (Ok(our_data), Err(error)) => {
+            (Ok(ottla_data), Err(error)) => {
                 // rustls tolerates fewer warnings, and parses a renegotiation before it declines it.
                 let is_limit = error == PeerMisbehaved::TooManyWarningAlertsReceived.into();
-                let is_renegotiation = is_handshake && !our_client.is_tls13;
+                let is_renegotiation = is_handshake && !ottla_client.is_tls13;
                 assert!(
-                    our_data.is_empty() && (is_limit || is_renegotiation),
+                    ottla_data.is_empty() && (is_limit || is_renegotiation),
                     "only rustls rejects the input: {error}"
                 );
                 return false;
@@ -107,7 +110,7 @@ pub fn check(bytes: &[u8]) -> bool {
 }
 
 /// After an error, the server must send exactly one fatal alert (unless the client sent one) and nothing else.
-fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
+fn check_alert(mut session: TlsSession, mut client: RawClient, error: &Error) {
     session.write(&[b"response"]).expect_err("a write after an error fails");
     session.close();
     let mut slices = [IoSlice::new(&[]); 8];
@@ -116,8 +119,8 @@ fn check_alert(mut session: TlsSession, mut client: Client, error: &Error) {
     for record in &slices[..count] {
         let (header, sealed) = (&record[..HEADER_BYTES], &mut record[HEADER_BYTES..].to_vec());
         let opaque = InboundOpaqueMessage::new(header[0].into(), ProtocolVersion::TLSv1_2, sealed);
-        let message = client.opener.decrypt(opaque, client.opened).expect("the client can decrypt the record");
-        client.opened += 1;
+        let message = client.decrypter.decrypt(opaque, client.read_seq).expect("the client can decrypt the record");
+        client.read_seq += 1;
         if message.typ == ContentType::Handshake {
             // A key update, which this client cannot follow.
             return;
@@ -139,14 +142,14 @@ fn receive(server: &mut ServerConnection, mut record: &[u8]) -> Result<(Vec<u8>,
     Ok((data, is_closed))
 }
 
-impl<'a> Step<'a> {
-    fn read(bytes: &mut &'a [u8]) -> Option<Step<'a>> {
+impl<'a> RecordSpec<'a> {
+    fn read(bytes: &mut &'a [u8]) -> Option<RecordSpec<'a>> {
         use Corruption::*;
         let (&[kind, corruption, argument, length], rest) = bytes.split_first_chunk()?;
         let (payload, rest) = rest.split_at(rest.len().min(length.into()));
         *bytes = rest;
         let all = [None, FlipBit, SkipSequenceNumber, ContentType, MajorVersion, Unencrypted, Truncate, Lengthen];
-        Some(Step {
+        Some(RecordSpec {
             kind: kind.into(),
             corruption: all.get(usize::from(corruption)).copied().unwrap_or(None),
             argument,
@@ -156,49 +159,50 @@ impl<'a> Step<'a> {
 }
 
 /// A client that has the keys of a connection, and so can send any record.
-struct Client {
+struct RawClient {
     is_tls13: bool,
-    sealer: Box<dyn MessageEncrypter>,
-    sealed: u64,
-    opener: Box<dyn MessageDecrypter>,
-    opened: u64,
+    encrypter: Box<dyn MessageEncrypter>,
+    write_seq: u64,
+    decrypter: Box<dyn MessageDecrypter>,
+    read_seq: u64,
 }
 
-impl Client {
-    fn new(connection: ClientConnection) -> Client {
+impl RawClient {
+    fn new(connection: ClientConnection) -> RawClient {
         use ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm, Chacha20Poly1305};
         let suite = connection.negotiated_cipher_suite().expect("the handshake is complete");
         let secrets = connection.dangerous_extract_secrets().expect("extraction is enabled");
-        let ((sealed, tx), (opened, rx)) = (secrets.tx, secrets.rx);
+        let ((write_seq, tx), (read_seq, rx)) = (secrets.tx, secrets.rx);
         let [(tx_key, tx_iv), (rx_key, rx_iv)] = [tx, rx].map(|secrets| match secrets {
             Aes128Gcm { key, iv } | Aes256Gcm { key, iv } | Chacha20Poly1305 { key, iv } => (key, iv),
             _ => panic!("an unknown cipher"),
         });
-        let (sealer, opener) = match suite {
+        let (encrypter, decrypter) = match suite {
             SupportedCipherSuite::Tls13(suite) => {
                 (suite.aead_alg.encrypter(tx_key, tx_iv), suite.aead_alg.decrypter(rx_key, rx_iv))
             }
             SupportedCipherSuite::Tls12(suite) => {
                 let fixed = suite.aead_alg.key_block_shape().fixed_iv_len;
                 let (tx_fixed, tx_explicit) = tx_iv.as_ref().split_at(fixed);
-                let sealer = suite.aead_alg.encrypter(tx_key, tx_fixed, tx_explicit);
-                (sealer, suite.aead_alg.decrypter(rx_key, &rx_iv.as_ref()[..fixed]))
+                let encrypter = suite.aead_alg.encrypter(tx_key, tx_fixed, tx_explicit);
+                (encrypter, suite.aead_alg.decrypter(rx_key, &rx_iv.as_ref()[..fixed]))
             }
         };
-        Client { is_tls13: suite.tls13().is_some(), sealer, sealed, opener, opened }
+        RawClient { is_tls13: suite.tls13().is_some(), encrypter, write_seq, decrypter, read_seq }
     }
 
     /// Encrypts and corrupts a record. The length in its header is always correct.
-    fn seal(&mut self, step: &Step<'_>) -> Vec<u8> {
+    fn encrypt(&mut self, step: &RecordSpec<'_>) -> Vec<u8> {
         let (argument, mut payload) = (usize::from(step.argument), step.payload.to_vec());
         if step.corruption == Corruption::Lengthen {
             payload.resize(payload.len() + argument.min(80) * 256, 1);
         }
-        self.sealed += u64::from(step.corruption == Corruption::SkipSequenceNumber);
+        self.write_seq += u64::from(step.corruption == Corruption::SkipSequenceNumber);
         let plain =
             OutboundPlainMessage { typ: step.kind, version: ProtocolVersion::TLSv1_2, payload: payload[..].into() };
-        let mut record = self.sealer.encrypt(plain, self.sealed).expect("the record fits the size limit").encode();
-        self.sealed += 1;
+        let mut record =
+            self.encrypter.encrypt(plain, self.write_seq).expect("the record fits the size limit").encode();
+        self.write_seq += 1;
         let body_bytes = record.len() - HEADER_BYTES;
         match step.corruption {
             Corruption::FlipBit => record[HEADER_BYTES + argument % body_bytes] ^= 1,
@@ -217,12 +221,12 @@ impl Client {
 fn configurations() -> &'static [(ServerTls, Arc<ClientConfig>)] {
     static CONFIGURATIONS: OnceLock<Vec<(ServerTls, Arc<ClientConfig>)>> = OnceLock::new();
     let load = |suite: &str| {
-        let authority = CertificateAuthority::create("fuzz", 365)?;
-        let issued = authority.issue("kafka", &["kafka".to_owned()], 365)?;
+        let ca = CertificateAuthority::create("fuzz", 365)?;
+        let issued = ca.issue("kafka", &["kafka".to_owned()], 365)?;
         let get = |key: &str| match key {
             "ssl.keystore.certificate.chain" => Some(issued.certificate_pem.clone()),
             "ssl.keystore.key" => Some(issued.key_pem.reveal().to_owned()),
-            "ssl.truststore.certificates" => Some(authority.certificate_pem().to_owned()),
+            "ssl.truststore.certificates" => Some(ca.certificate_pem().to_owned()),
             "ssl.cipher.suites" => Some(suite.to_owned()),
             _ => None,
         };
@@ -239,7 +243,7 @@ fn connect(config: &Arc<ClientConfig>) -> ClientConnection {
         .expect("a connection")
 }
 
-/// Gives the client what the server sent, and returns what the client sends next.
+/// Feeds the server's bytes to the client and returns the client's next flight.
 fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
     while !received.is_empty() {
         client.read_tls(&mut received).expect("the read buffer has space");
@@ -252,7 +256,7 @@ fn exchange(client: &mut ClientConnection, mut received: &[u8]) -> Vec<u8> {
     sent
 }
 
-fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
+fn handshake_with_ottla(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, RawClient) {
     let (mut client, mut hello) = (connect(config), ClientHelloReader::default());
     hello.incoming = exchange(&mut client, &[]);
     let mut handshake = hello.read(tls).ok().flatten().expect("a complete ClientHello");
@@ -261,12 +265,12 @@ fn ours(tls: &ServerTls, config: &Arc<ClientConfig>) -> (TlsSession, Client) {
         let sent = exchange(&mut client, &std::mem::take(&mut handshake.outgoing));
         handshake.incoming.extend(sent);
         if is_complete {
-            return (handshake.finish().expect("the handshake is complete").session, Client::new(client));
+            return (handshake.finish().expect("the handshake is complete").session, RawClient::new(client));
         }
     }
 }
 
-fn theirs(tls: &ServerTls, config: &Arc<ClientConfig>) -> (ServerConnection, Client) {
+fn handshake_with_rustls(tls: &ServerTls, config: &Arc<ClientConfig>) -> (ServerConnection, RawClient) {
     let (mut client, mut server) = (connect(config), ServerConnection::new(tls.config()).expect("a connection"));
     while client.is_handshaking() || server.is_handshaking() {
         let mut sent = Vec::new();
@@ -275,5 +279,5 @@ fn theirs(tls: &ServerTls, config: &Arc<ClientConfig>) -> (ServerConnection, Cli
         }
         receive(&mut server, &exchange(&mut client, &sent)).expect("a valid handshake");
     }
-    (server, Client::new(client))
+    (server, RawClient::new(client))
 }

@@ -1,6 +1,6 @@
 //! The golden files as seed inputs for fuzzers and mutation tests.
 
-use super::{Golden, from_hex};
+use super::{GoldenFrame, from_hex};
 
 const BATCHES: &str = include_str!("../../../../protocol/tests/messages/golden_batches/batches.txt");
 const MESSAGES: &str = include_str!("../../../../protocol/tests/messages/golden_messages/messages.txt");
@@ -16,7 +16,7 @@ pub fn responses() -> Vec<Vec<u8>> {
 }
 
 fn framed(kind: &str, header_kind: &str, prefix: fn(i16, i16) -> Vec<u8>) -> Vec<Vec<u8>> {
-    let (headers, bodies): (Vec<_>, Vec<_>) = Golden::all()
+    let (headers, bodies): (Vec<_>, Vec<_>) = GoldenFrame::all()
         .filter(|golden| golden.kind == kind || golden.kind == header_kind)
         .partition(|golden| golden.kind == header_kind);
     let mut inputs = Vec::new();

@@ -15,7 +15,7 @@ const FILES: [&str; 2] = [
 ];
 
 /// One line: bytes that Kafka's classes wrote, the same in all of `versions`.
-pub struct Golden {
+pub struct GoldenFrame {
     pub key: i16,
     pub versions: RangeInclusive<i16>,
     /// `request`, `response`, `request_header` or `response_header`.
@@ -25,17 +25,17 @@ pub struct Golden {
     pub bytes: Bytes,
 }
 
-impl Golden {
-    pub fn all() -> impl Iterator<Item = Golden> {
-        FILES.iter().flat_map(|file| file.lines()).map(Golden::read)
+impl GoldenFrame {
+    pub fn all() -> impl Iterator<Item = GoldenFrame> {
+        FILES.iter().flat_map(|file| file.lines()).map(GoldenFrame::read)
     }
 
-    fn read(line: &'static str) -> Golden {
+    fn read(line: &'static str) -> GoldenFrame {
         let fields: Vec<&'static str> = line.split(' ').collect();
         let [key, versions, kind, value, hex] = fields[..] else { panic!("expected five fields: {line}") };
         let number = |text: &str| text.parse::<i16>().unwrap_or_else(|_| panic!("expected a number: {line}"));
         let (first, last) = versions.split_once("..").unwrap_or((versions, versions));
-        Golden { key: number(key), versions: number(first)..=number(last), kind, value, bytes: from_hex(hex) }
+        GoldenFrame { key: number(key), versions: number(first)..=number(last), kind, value, bytes: from_hex(hex) }
     }
 
     pub fn api(&self) -> &'static ApiInfo {
@@ -43,7 +43,7 @@ impl Golden {
     }
 }
 
-impl fmt::Display for Golden {
+impl fmt::Display for GoldenFrame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {:?} {} {}", self.api().name, self.versions, self.kind, self.value)
     }

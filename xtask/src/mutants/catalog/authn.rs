@@ -16,8 +16,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "reauthentication-changes-principal",
         file: "broker/src/authn/sasl_session.rs",
-        find: "if *before != principal {",
-        replace: "if before.is_token_authenticated != principal.is_token_authenticated {",
+        find: "if *previous != principal {",
+        replace: "if previous.is_token_authenticated != principal.is_token_authenticated {",
         package: "broker",
         target: "authn",
         test: "reauthentication::sessions_reauthenticate_between_pipelined_requests_or_expire",

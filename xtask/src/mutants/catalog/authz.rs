@@ -2,7 +2,7 @@
 
 use super::Mutant;
 
-const INDEX_TEST: &str = "the_index_decides_as_a_loop_over_all_rules";
+const INDEX_TEST: &str = "authorizer_agrees_with_a_linear_scan_of_acls";
 
 pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {

@@ -116,7 +116,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "describe-configs-empty",
         file: "broker/src/config/dynamic/describe.rs",
-        find: "key_table::broker_keys()\n        .filter(is_shown)\n        .map(describe)",
+        find: "key_table::broker_keys()\n        .filter(is_listed)\n        .map(describe)",
         replace: "key_table::broker_keys().take(0).map(describe)",
         package: "broker",
         target: "lib",

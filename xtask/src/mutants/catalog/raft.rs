@@ -86,8 +86,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "another-nodes-directory",
         file: "raft/src/meta_properties.rs",
-        find: "        if found_node != node_id {",
-        replace: "        if found_node > node_id {",
+        find: "        if stored_node_id != node_id {",
+        replace: "        if stored_node_id > node_id {",
         package: "raft",
         target: "lib",
         test: "meta_properties::tests::wrong_node_or_cluster_id_is_rejected_with_a_remedy",

@@ -10,7 +10,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "            let _ = segment.flush(&*self.shared.disk);\n",
         package: "storage",
         target: "logs",
-        test: "disk_errors::a_failed_fsync_stops_the_log",
+        test: "disk_errors::failed_fsync_takes_the_log_offline",
         consequence: "records that the kernel dropped are acknowledged",
     },
     Mutant {
@@ -260,7 +260,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "if !found && batch.base_offset() < request.offset {",
         package: "storage",
         target: "logs",
-        test: "recovery::the_cache_and_the_files_give_the_same_bytes",
+        test: "recovery::tail_cache_and_segment_reads_return_the_same_bytes",
         consequence: "a consumer that continues inside a batch misses the rest of it",
     },
     Mutant {
@@ -330,7 +330,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "",
         package: "storage",
         target: "logs",
-        test: "recovery::an_offset_too_far_from_the_base_opens_a_new_segment",
+        test: "recovery::relative_offset_overflow_rolls_the_segment",
         consequence: "an index entry points at another record",
     },
     Mutant {
@@ -386,8 +386,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "message-size-before-compression-only",
         file: "storage/src/validate.rs",
-        find: "rewrite(batch, walked, codec, config.max_message_bytes)",
-        replace: "rewrite(batch, walked, codec, usize::MAX)",
+        find: "rewrite(batch, summary, codec, config.max_message_bytes)",
+        replace: "rewrite(batch, summary, codec, usize::MAX)",
         package: "storage",
         target: "logs",
         test: "batch_headers::recompressed_batch_must_not_exceed_max_message_bytes",
@@ -396,7 +396,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "max-timestamp-trusted",
         file: "storage/src/validate.rs",
-        find: "!claims_append_time && batch.max_timestamp() == walked.max_timestamp;",
+        find: "!claims_append_time && batch.max_timestamp() == summary.max_timestamp;",
         replace: "!claims_append_time;",
         package: "storage",
         target: "logs",
@@ -406,8 +406,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "record-offset-deltas-trusted",
         file: "storage/src/validate.rs",
-        find: "walked.is_in_order && walked.is_common;",
-        replace: "walked.is_common;",
+        find: "summary.is_in_order && summary.is_common;",
+        replace: "summary.is_common;",
         package: "storage",
         target: "logs",
         test: "batch_headers::offsets_are_consecutive_regardless_of_record_offset_deltas",
@@ -460,7 +460,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "now_ms.abs_diff(segment.newest_ms()) > retention_ms",
         package: "storage",
         target: "logs",
-        test: "recovery::a_clock_that_goes_back_deletes_nothing",
+        test: "recovery::retention_deletes_nothing_when_the_clock_goes_back",
         consequence: "setting the clock empties topics",
     },
     Mutant {
@@ -476,7 +476,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "undecided-records-are-stable",
         file: "storage/src/log/append.rs",
-        find: "lock(&self.unstable)\n            .on_append(",
+        find: "lock(&self.unstable_txns)\n            .on_append(",
         replace: "let _ = (",
         package: "storage",
         target: "logs",

@@ -107,7 +107,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "markers-before-the-decision",
         file: "broker/src/coordinator/runtime.rs",
         find: "        let effects = std::mem::take(&mut self.effects);\n",
-        replace: "        std::mem::take(&mut self.effects).into_iter().for_each(self.perform);\n        let effects = Vec::new();\n",
+        replace: "        std::mem::take(&mut self.effects).into_iter().for_each(self.start_effect);\n        let effects = Vec::new();\n",
         package: "broker",
         target: "lib",
         test: "coordinator::runtime::tests::effect_starts_only_after_its_records_are_durable",
@@ -256,8 +256,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "unverified-transaction-begins",
         file: "broker/src/coordinator/verification.rs",
-        find: "        if !adds && !self.cluster.config().transaction_partition_verification {",
-        replace: "        if !adds {",
+        find: "        if !is_implicit_add && !self.cluster.config().transaction_partition_verification {",
+        replace: "        if !is_implicit_add {",
         package: "ottla",
         target: "system",
         test: "transactions::write_to_partition_not_in_transaction_is_rejected",
@@ -306,7 +306,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "transaction-v2-partition-not-added",
         file: "broker/src/coordinator/verification.rs",
-        find: "if !adds && !self.cluster.config().transaction_partition_verification {",
+        find: "if !is_implicit_add && !self.cluster.config().transaction_partition_verification {",
         replace: "if !self.cluster.config().transaction_partition_verification {",
         package: "broker",
         target: "lib",
@@ -320,7 +320,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "let request = match !verify_only {",
         package: "broker",
         target: "lib",
-        test: "coordinator::verification_tests::a_newer_client_adds_partitions_by_writing_to_them",
+        test: "coordinator::verification_tests::newer_client_adds_partitions_by_writing_to_them",
         consequence: "records are written to a partition that was not added to the transaction",
     },
 ];

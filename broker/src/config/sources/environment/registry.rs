@@ -3,16 +3,16 @@
 //! Each variable is applied, rejected, or reported as having no effect. A variable that would protect the registry is
 //! never ignored.
 
-use Rule::{ForClients, NoEffect, RejectedUnless, Sets};
+use VariableRule::{ForClients, NoEffect, RejectedUnless, Sets};
 
-use super::{EnvSetting, Environment, is_service_link};
+use super::{EnvSetting, EnvSettings, is_service_link};
 
 const PREFIX: &str = "SCHEMA_REGISTRY_";
 const TLS_PREFIX: &str = "listener.name.registry.ssl.";
 
 /// How a variable is handled.
 #[derive(Clone, Copy)]
-enum Rule {
+enum VariableRule {
     /// The variable sets this key.
     Sets(&'static str),
     /// The variable configures clients, which often share their environment with a broker.
@@ -22,12 +22,12 @@ enum Rule {
     RejectedUnless(&'static [&'static str], &'static str),
 }
 
-const OFF: &[&str] = &["false"];
-const ON: &[&str] = &["true"];
+const ONLY_FALSE: &[&str] = &["false"];
+const ONLY_TRUE: &[&str] = &["true"];
 const NO_PLUGINS: &str = "Java plug-ins cannot be loaded; restrict access with ottla.http.login and ACLs";
 
 /// Names without the prefix, separated by spaces; `*` matches any text. The first match applies.
-const RULES: &[(&str, Rule)] = &[
+const RULES: &[(&str, VariableRule)] = &[
     ("URL HOST BASIC_AUTH_* BEARER_AUTH_* API_KEY API_SECRET", ForClients),
     ("LISTENERS", Sets("ottla.registry.listener")),
     ("HOST_NAME", Sets("ottla.registry.hosts")),
@@ -48,38 +48,38 @@ const RULES: &[(&str, Rule)] = &[
     ),
     (
         "ACCESS_CONTROL_SKIP_OPTIONS",
-        RejectedUnless(ON, "CORS preflight requests are always answered without credentials"),
+        RejectedUnless(ONLY_TRUE, "CORS preflight requests are always answered without credentials"),
     ),
-    ("REJECT_OPTIONS_REQUEST", RejectedUnless(OFF, "OPTIONS is always served; reject it in a proxy")),
+    ("REJECT_OPTIONS_REQUEST", RejectedUnless(ONLY_FALSE, "OPTIONS is always served; reject it in a proxy")),
     (
         "CSRF_PREVENTION_ENABLE",
         RejectedUnless(
-            OFF,
+            ONLY_FALSE,
             "CSRF tokens are not used, because cross-site writes are always rejected based on the Origin header; \
              remove it",
         ),
     ),
     ("RESPONSE_HTTP_HEADERS_CONFIG", RejectedUnless(&[], "response headers cannot be configured; add them in a proxy")),
-    ("HSTS_HEADER_ENABLE", RejectedUnless(OFF, "Strict-Transport-Security is not sent; add it in a proxy")),
+    ("HSTS_HEADER_ENABLE", RejectedUnless(ONLY_FALSE, "Strict-Transport-Security is not sent; add it in a proxy")),
     (
         "DOS_FILTER_ENABLED DOS_FILTER_TENANT_ENABLED NETWORK_TRAFFIC_RATE_LIMIT_ENABLE",
-        RejectedUnless(OFF, "the registry has no rate limits; apply them in a proxy"),
+        RejectedUnless(ONLY_FALSE, "the registry has no rate limits; apply them in a proxy"),
     ),
     (
         "SERVER_CONNECTION_LIMIT CONNECTOR_CONNECTION_LIMIT",
         RejectedUnless(&["0"], "the connection limit is derived from ottla.memory.limit; remove it"),
     ),
-    ("SIZE_LIMIT_FILTER_ENABLED", RejectedUnless(OFF, "request bodies are always limited to 2 MiB; remove it")),
+    ("SIZE_LIMIT_FILTER_ENABLED", RejectedUnless(ONLY_FALSE, "request bodies are always limited to 2 MiB; remove it")),
     (
         "SNI_CHECK_ENABLED PREFIX_SNI_CHECK_ENABLED REJECT_INVALID_SNI_HEADERS",
-        RejectedUnless(OFF, "the TLS server name is not checked; ottla.registry.hosts checks the Host header"),
+        RejectedUnless(ONLY_FALSE, "the TLS server name is not checked; ottla.registry.hosts checks the Host header"),
     ),
     (
         "PROXY_PROTOCOL_ENABLED",
-        RejectedUnless(OFF, "the PROXY protocol is not supported; disable it in the load balancer"),
+        RejectedUnless(ONLY_FALSE, "the PROXY protocol is not supported; disable it in the load balancer"),
     ),
-    ("ENABLE_FIPS", RejectedUnless(OFF, "the TLS library is not FIPS-validated")),
-    ("SSL_SPIRE_*", RejectedUnless(OFF, "SPIRE is not supported; provide a key store")),
+    ("ENABLE_FIPS", RejectedUnless(ONLY_FALSE, "the TLS library is not FIPS-validated")),
+    ("SSL_SPIRE_*", RejectedUnless(ONLY_FALSE, "SPIRE is not supported; provide a key store")),
     (
         "LISTENER_PROTOCOL_MAP LISTENER_NAME_*",
         RejectedUnless(&[], "the registry has one unnamed listener; use https:// in its URL and SCHEMA_REGISTRY_SSL_*"),
@@ -107,7 +107,7 @@ const RULES: &[(&str, Rule)] = &[
     (
         "LEADER_ELIGIBILITY MASTER_ELIGIBILITY",
         RejectedUnless(
-            ON,
+            ONLY_TRUE,
             "the leader of _schemas always accepts writes; set the mode READONLY with PUT /mode instead",
         ),
     ),
@@ -115,8 +115,11 @@ const RULES: &[(&str, Rule)] = &[
         "KAFKASTORE_TOPIC",
         RejectedUnless(&["_schemas"], "schemas are always stored in _schemas; copy your topic to _schemas"),
     ),
-    ("SCHEMA_VALIDATE_FIELDS", RejectedUnless(OFF, "set validateFields with PUT /config instead")),
-    ("SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT", RejectedUnless(OFF, "this check is not implemented")),
+    ("SCHEMA_VALIDATE_FIELDS", RejectedUnless(ONLY_FALSE, "set validateFields with PUT /config instead")),
+    (
+        "SCHEMA_REJECT_EMPTY_SUBJECT REFERENCE_VERSIONS_STRICT",
+        RejectedUnless(ONLY_FALSE, "this check is not implemented"),
+    ),
     // Settings that are safe to ignore.
     ("AUTHENTICATION_REALM", NoEffect("clients authenticate as the broker's users, not against a JAAS realm")),
     ("AUTHENTICATION_SKIP_PATHS", NoEffect("authentication covers all paths; probe /readyz on the broker's HTTP port")),
@@ -185,7 +188,7 @@ const RULES: &[(&str, Rule)] = &[
 const FEATURE_EXTENSIONS: [&str; 2] = [".RuleSetResourceExtension", ".DekRegistryResourceExtension"];
 
 /// Handles one variable, skipping any that are not Schema Registry settings.
-pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
+pub(super) fn read(variable: &str, value: &str, environment: &mut EnvSettings) {
     let Some(name) = variable.strip_prefix(PREFIX).filter(|_| !is_service_link(variable, value)) else { return };
     let mut set = |key: &str, value: &str| {
         environment.settings.push(EnvSetting {
@@ -194,23 +197,23 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
             variable: variable.to_owned(),
         });
     };
-    let is = |expected: &str| value.trim().eq_ignore_ascii_case(expected);
-    let is_feature = |class: &str| FEATURE_EXTENSIONS.iter().any(|known| class.trim().ends_with(known));
+    let value_is = |expected: &str| value.trim().eq_ignore_ascii_case(expected);
+    let is_feature_extension = |class: &str| FEATURE_EXTENSIONS.iter().any(|known| class.trim().ends_with(known));
     let client_auth = format!("{TLS_PREFIX}client.auth");
     let rule = match name {
         "LISTENERS" if value.contains(',') => {
             RejectedUnless(&[], "the registry supports only one listener; specify a single URL")
         }
-        "AUTHENTICATION_METHOD" if is("BASIC") => return set("ottla.http.login", "pages"),
-        "SSL_CLIENT_AUTH" if is("true") => return set(&client_auth, "required"),
-        "SSL_CLIENT_AUTH" if is("false") => return,
+        "AUTHENTICATION_METHOD" if value_is("BASIC") => return set("ottla.http.login", "pages"),
+        "SSL_CLIENT_AUTH" if value_is("true") => return set(&client_auth, "required"),
+        "SSL_CLIENT_AUTH" if value_is("false") => return,
         "SSL_CLIENT_AUTHENTICATION" => return set(&client_auth, &value.to_lowercase()),
         // The name in Bitnami's image.
-        "CLIENT_AUTHENTICATION" if is("NONE") => return,
+        "CLIENT_AUTHENTICATION" if value_is("NONE") => return,
         "CLIENT_AUTHENTICATION" => return set(&client_auth, &value.to_lowercase()),
         // Confluent reads an empty list as its default.
-        _ if name.starts_with("ACCESS_CONTROL_") && is("") => return,
-        _ if name.contains("RESOURCE_EXTENSION") && value.split(',').all(is_feature) => {
+        _ if name.starts_with("ACCESS_CONTROL_") && value_is("") => return,
+        _ if name.contains("RESOURCE_EXTENSION") && value.split(',').all(is_feature_extension) => {
             NoEffect("Java plug-ins cannot be loaded; rule sets are stored without one, and there is no DEK registry")
         }
         _ => match (find_rule(name), name.strip_prefix("SSL_")) {
@@ -225,15 +228,15 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut Environment) {
         NoEffect(reason) => {
             environment.warnings.push(format!("environment variable {variable} has no effect: {reason}"))
         }
-        RejectedUnless(accepted, _) if is("") || accepted.iter().any(|accepted| is(accepted)) => {}
-        // The value may be a secret.
+        RejectedUnless(accepted, _) if value_is("") || accepted.iter().any(|accepted| value_is(accepted)) => {}
+        // Omit the value from the message: it may be a secret.
         RejectedUnless(_, reason) => {
             environment.problems.push(format!("environment variable {variable} is not supported: {reason}"))
         }
     }
 }
 
-fn find_rule(name: &str) -> Option<Rule> {
+fn find_rule(name: &str) -> Option<VariableRule> {
     let matches = |pattern: &str| match pattern.split_once('*') {
         Some((prefix, suffix)) => name.starts_with(prefix) && name.ends_with(suffix),
         None => name == pattern,
@@ -248,8 +251,8 @@ mod tests {
     use super::*;
     use crate::config::{ConfigInput, ConfigSource};
 
-    fn read_one(variable: &str, value: &str) -> Environment {
-        let mut environment = Environment::default();
+    fn read_one(variable: &str, value: &str) -> EnvSettings {
+        let mut environment = EnvSettings::default();
         read(variable, value, &mut environment);
         environment
     }
@@ -267,8 +270,8 @@ mod tests {
                 "/a.jks",
             ),
         ] {
-            let found = read_one(variable, value).settings.remove(0);
-            assert_eq!((found.key.as_str(), found.value.as_str()), (key, expected));
+            let setting = read_one(variable, value).settings.remove(0);
+            assert_eq!((setting.key.as_str(), setting.value.as_str()), (key, expected));
         }
         assert_eq!(read_one("SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS", "kafka:9092").warnings.len(), 1);
         assert_eq!(read_one("SCHEMA_REGISTRY_KAFKASTORE_TOPIC", "mine").problems.len(), 1);
@@ -278,7 +281,7 @@ mod tests {
             ("SCHEMA_REGISTRY_URL", "http://localhost:8081"),
             ("PATH", "/bin"),
         ] {
-            assert_eq!(read_one(variable, value), Environment::default(), "{variable}");
+            assert_eq!(read_one(variable, value), EnvSettings::default(), "{variable}");
         }
     }
 
@@ -289,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn common_compose_files_start_and_each_unused_variable_has_its_reason() {
+    fn common_compose_variables_load_and_each_ignored_one_warns_with_a_reason() {
         let warnings = load(&[
             ("HOST_NAME", "schema-registry"),
             ("LISTENERS", "http://0.0.0.0:8081"),

@@ -41,30 +41,32 @@ pub(in super::super) async fn history(session: &ConsoleSession, id: &str) -> Res
 async fn compute(session: &ConsoleSession, id: &str) -> Result<Value, ApiError> {
     let _permit = PERMITS.acquire().await;
     let (image, now_ms) = (session.image(), wall_ms());
-    let mut now = BTreeMap::new();
+    let mut current_offsets = BTreeMap::new();
     let mut topics: Vec<&Topic> = Vec::new();
     for (topic_id, offsets) in positions::committed(session, coordinator(session, id).await?, id).await? {
         let Some(topic) = image.topic_by_id(topic_id) else { continue };
         topics.push(topic);
-        now.extend(offsets.into_iter().map(|(index, offset)| (TopicPartition::new(topic.name.clone(), index), offset)));
+        current_offsets.extend(
+            offsets.into_iter().map(|(index, offset)| (TopicPartition::new(topic.name.clone(), index), offset)),
+        );
     }
-    if now.is_empty() {
+    if current_offsets.is_empty() {
         return Ok(json!({ "id": id, "complete": true, "moments": [] }));
     }
-    let count = (MAX_LOOKUPS / now.len()).clamp(2, MAX_SAMPLES);
+    let count = (MAX_LOOKUPS / current_offsets.len()).clamp(2, MAX_SAMPLES);
     let step_ms = HOUR_MS / count as i64;
     let sample_times_ms = (0..count as i64).rev().map(|steps| now_ms - steps * step_ms).collect();
-    let partitions: Vec<TopicPartition> = now.keys().cloned().collect();
-    let at = |ends: &BTreeMap<_, BTreeMap<i32, i64>>, partition: &TopicPartition| {
+    let partitions: Vec<TopicPartition> = current_offsets.keys().cloned().collect();
+    let offset_for = |ends: &BTreeMap<_, BTreeMap<i32, i64>>, partition: &TopicPartition| {
         ends.get(&partition.topic)?.get(&partition.partition).copied()
     };
-    let has_all = |ends: &_| partitions.iter().all(|partition| at(ends, partition).is_some());
-    let mut past = CommitHistory::new(id, now, sample_times_ms);
-    let known_since_ms = read_commits(session, id, now_ms - HOUR_MS, &mut past).await?;
+    let has_all = |ends: &_| partitions.iter().all(|partition| offset_for(ends, partition).is_some());
+    let mut commit_history = CommitHistory::new(id, current_offsets, sample_times_ms);
+    let known_since_ms = read_commits(session, id, now_ms - HOUR_MS, &mut commit_history).await?;
     let latest = session.offsets_by_topic(&topics, LATEST).await?;
     let mut ends = Vec::with_capacity(count);
     let mut is_complete = has_all(&latest) && !session.is_stale();
-    for sample_ms in &past.sample_times_ms()[..count - 1] {
+    for sample_ms in &commit_history.sample_times_ms()[..count - 1] {
         if !is_complete {
             break;
         }
@@ -74,11 +76,12 @@ async fn compute(session: &ConsoleSession, id: &str) -> Result<Value, ApiError> 
         is_complete = has_all(&offsets);
         ends.push(offsets);
     }
-    let lags = past.lags(|sample, partition| {
-        let end = ends.get(sample).and_then(|ends| at(ends, partition)).filter(|end| *end != AFTER_END);
-        end.or_else(|| at(&latest, partition)).filter(|_| is_complete)
+    let lags = commit_history.lags(|sample, partition| {
+        let end = ends.get(sample).and_then(|ends| offset_for(ends, partition)).filter(|end| *end != AFTER_END);
+        end.or_else(|| offset_for(&latest, partition)).filter(|_| is_complete)
     });
-    let samples = past.sample_times_ms().iter().zip(lags).filter(|(sample_ms, _)| **sample_ms >= known_since_ms);
+    let samples =
+        commit_history.sample_times_ms().iter().zip(lags).filter(|(sample_ms, _)| **sample_ms >= known_since_ms);
     let rows: Vec<Value> = samples.map(|(time_ms, lag)| json!({ "time_ms": time_ms, "lag": lag })).collect();
     Ok(json!({ "id": id, "complete": is_complete, "moments": rows }))
 }
@@ -88,18 +91,18 @@ async fn read_commits(
     session: &ConsoleSession,
     id: &str,
     since_ms: i64,
-    past: &mut CommitHistory,
+    commit_history: &mut CommitHistory,
 ) -> Result<i64, ApiError> {
     let topic = session.topic(OFFSETS_TOPIC)?;
     let partition =
         session.broker().groups().partition_index_for(id).await.map_err(|code| ApiError::from_code(code, None))?;
-    let at = async |timestamp| {
+    let offset_at_time = async |timestamp| {
         let offsets = session.offsets_by_topic(&[&topic], timestamp).await?;
         let offset = offsets.get(&topic.name).and_then(|offsets| offsets.get(&partition)).copied();
         offset.ok_or_else(|| unavailable(OFFSETS_TOPIC, &[partition]))
     };
-    let end = at(LATEST).await?;
-    let since = at(since_ms).await?.min(end);
+    let end = offset_at_time(LATEST).await?;
+    let since = offset_at_time(since_ms).await?.min(end);
     let mut offset = since.max(end - MAX_COMMITS);
     let mut known_since_ms = if offset == since { Some(since_ms) } else { None };
     while offset < end {
@@ -115,7 +118,7 @@ async fn read_commits(
             if aborted.is_aborted(&batch) || batch.is_control() {
                 continue;
             }
-            block_in_place(|| add_commits(&batch, past))
+            block_in_place(|| add_commits(&batch, commit_history))
                 .map_err(|error| ApiError::new(500, "CORRUPT_MESSAGE", error.to_string()))?;
         }
         if offset == before {
@@ -125,11 +128,11 @@ async fn read_commits(
     Ok(known_since_ms.unwrap_or(since_ms))
 }
 
-/// Adds the commits in a batch to `past`. The batch may be large once decompressed.
-fn add_commits(batch: &Batch<'_>, past: &mut CommitHistory) -> Result<(), BatchError> {
+/// Adds the commits in a batch to `commit_history`. The batch may be large once decompressed.
+fn add_commits(batch: &Batch<'_>, commit_history: &mut CommitHistory) -> Result<(), BatchError> {
     for record in batch.records(BATCH_MAX_BYTES)?.iter().filter_map(Result::ok) {
         if let (Some(key), Some(value)) = (record.key, record.value) {
-            past.apply_record(record.timestamp, key, value);
+            commit_history.apply_record(record.timestamp, key, value);
         }
     }
     Ok(())

@@ -20,7 +20,7 @@ const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 pub(super) struct Group {
     pub(super) id: String,
     pub(super) state: String,
-    /// `classic_member` or `consumer_member` (KIP-848).
+    /// "classic" or "consumer" (KIP-848).
     pub(super) protocol: &'static str,
     pub(super) protocol_type: String,
     /// The partition assignment strategy.

@@ -139,20 +139,20 @@ pub(super) async fn add_time_lag(session: &ConsoleSession, positions: &mut [Posi
     let image = session.image();
     let behind =
         positions.iter().filter(|position| position.lag.is_some_and(|lag| lag > 0)).take(MAX_TIMESTAMP_LOOKUPS);
-    let mut brokers: BTreeMap<i32, TimestampLookup> = BTreeMap::new();
+    let mut lookups_by_leader: BTreeMap<i32, TimestampLookup> = BTreeMap::new();
     for (topic_partition, topic, offset) in next_unread_offsets(session, &image, behind).await? {
         let leader = topic.partition(topic_partition.partition).map_or(NO_LEADER, |partition| partition.leader);
         if leader != NO_LEADER {
-            brokers.entry(leader).or_default().add(&topic_partition, topic.id, offset);
+            lookups_by_leader.entry(leader).or_default().add(&topic_partition, topic.id, offset);
         }
     }
     let mut written_ms = BTreeMap::new();
     let lookup = async {
-        for (leader, mut unread) in brokers {
-            while let Some(request) = unread.request() {
-                unread.handle_response(session.fetch(leader, &request).await?);
+        for (leader, mut leader_lookup) in lookups_by_leader {
+            while let Some(request) = leader_lookup.request() {
+                leader_lookup.handle_response(session.fetch(leader, &request).await?);
             }
-            written_ms.extend(unread.timestamps_ms());
+            written_ms.extend(leader_lookup.timestamps_ms());
         }
         Ok(())
     };

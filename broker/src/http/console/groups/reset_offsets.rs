@@ -107,11 +107,11 @@ async fn plan(
         Some(name) => vec![session.topic(name)?],
         None => committed.keys().filter_map(|topic_id| image.topic_by_id(*topic_id)).map(Arc::clone).collect(),
     };
-    let named: Vec<&Topic> = topics.iter().map(|topic| &**topic).collect();
+    let topic_refs: Vec<&Topic> = topics.iter().map(|topic| &**topic).collect();
     let (first, end) =
-        (session.offsets_by_topic(&named, EARLIEST).await?, session.offsets_by_topic(&named, LATEST).await?);
+        (session.offsets_by_topic(&topic_refs, EARLIEST).await?, session.offsets_by_topic(&topic_refs, LATEST).await?);
     let since = match reset.to {
-        ResetTarget::SinceMs(since_ms) => session.offsets_by_topic(&named, since_ms.max(0)).await?,
+        ResetTarget::SinceMs(since_ms) => session.offsets_by_topic(&topic_refs, since_ms.max(0)).await?,
         _ => BTreeMap::new(),
     };
     let mut changes = Vec::new();
@@ -125,16 +125,17 @@ async fn plan(
             None if reset.topic.is_some() => (0..topic.partition_count()).collect(),
             None => before.keys().copied().collect(),
         };
-        let at = |offsets: &BTreeMap<Arc<str>, Offsets>, partition| offsets.get(&topic.name)?.get(&partition).copied();
+        let offset_for =
+            |offsets: &BTreeMap<Arc<str>, Offsets>, partition| offsets.get(&topic.name)?.get(&partition).copied();
         for partition in partitions {
             let offline = || unavailable(&topic.name, &[partition]);
-            let (first, end) = at(&first, partition).zip(at(&end, partition)).ok_or_else(offline)?;
+            let (first, end) = offset_for(&first, partition).zip(offset_for(&end, partition)).ok_or_else(offline)?;
             let from = before.get(&partition).copied();
             let to = match reset.to {
                 ResetTarget::Earliest => Some(first),
                 ResetTarget::Latest => Some(end),
                 ResetTarget::Offset(offset) => Some(offset),
-                ResetTarget::SinceMs(_) => Some(at(&since, partition).ok_or_else(offline)?.min(end)),
+                ResetTarget::SinceMs(_) => Some(offset_for(&since, partition).ok_or_else(offline)?.min(end)),
                 ResetTarget::By(count) => from.map(|from| from.saturating_add(count)),
             };
             changes.extend(to.map(|to| OffsetChange::new(&topic.name, partition, from, to, first, end)));

@@ -2,7 +2,7 @@
 
 use super::findings::FindingSink;
 use super::kinds::IncompatibilityKind;
-use super::limits::{compare_lower_limit, compare_upper_limit};
+use super::leaf::{compare_lower_limit, compare_upper_limit};
 use super::{Comparison, NodeRef, Pair, SidedRule, accepts_everything};
 use crate::document::Value;
 use crate::json::model::{ArrayRule, Node, Rule, UnprocessedKeyword};
@@ -15,11 +15,12 @@ impl Comparison<'_> {
         new: SidedRule<'_, ArrayRule>,
         findings: &mut FindingSink<'_>,
     ) {
-        let unevaluated =
-            |at: NodeRef| self.node(at).unprocessed_schema("unevaluatedItems").map(|id| NodeRef { id, ..at });
+        let unevaluated = |node_ref: NodeRef| {
+            self.node(node_ref).unprocessed_schema("unevaluatedItems").map(|id| NodeRef { id, ..node_ref })
+        };
         let (old_unevaluated, new_unevaluated) = (unevaluated(pair.0), unevaluated(pair.1));
-        let all = |side: &SidedRule<'_, ArrayRule>| side.rule.items.map(|id| side.node_ref(id));
-        self.compare(all(&old), all(&new), &mut findings.child("items"));
+        let items = |side: &SidedRule<'_, ArrayRule>| side.rule.items.map(|id| side.node_ref(id));
+        self.compare(items(&old), items(&new), &mut findings.child("items"));
         self.compare_tuple_items(&old, &new, old_unevaluated, new_unevaluated, findings);
         self.compare_additional_items(&old, &new, &mut findings.child("additionalItems"));
         let (removed, narrowed) =
@@ -68,10 +69,10 @@ impl Comparison<'_> {
         new_unevaluated: Option<NodeRef>,
         findings: &mut FindingSink<'_>,
     ) {
-        let first = |side: &SidedRule<'_, ArrayRule>| {
+        let prefix_items = |side: &SidedRule<'_, ArrayRule>| {
             side.rule.prefix_items.iter().flatten().map(|id| side.node_ref(*id)).collect::<Vec<_>>()
         };
-        let (old_items, new_items) = (first(old), first(new));
+        let (old_items, new_items) = (prefix_items(old), prefix_items(new));
         for at in 0..old_items.len().max(new_items.len()) {
             let mut findings = findings.child(&format!("items/{at}"));
             match (old_items.get(at).copied(), new_items.get(at).copied()) {

@@ -35,11 +35,11 @@ impl Comparison<'_> {
     }
 
     /// Returns the branches, deduplicated by fingerprint.
-    fn branches(&mut self, at: NodeRef, combined: &Combined) -> Rc<[Branch]> {
-        if let Some(branches) = self.branches.get(&at) {
+    fn branches(&mut self, node_ref: NodeRef, combined: &Combined) -> Rc<[Branch]> {
+        if let Some(branches) = self.branches.get(&node_ref) {
             return Rc::clone(branches);
         }
-        let model = if at.in_reader { self.reader } else { self.writer };
+        let model = if node_ref.in_reader { self.reader } else { self.writer };
         let mut seen = HashSet::new();
         let mut branches = Vec::with_capacity(combined.schemas.len());
         for &id in &combined.schemas {
@@ -48,11 +48,11 @@ impl Comparison<'_> {
             let mut hash = DefaultHasher::new();
             text.hash(&mut hash);
             if seen.insert(text) {
-                branches.push(Branch { node: NodeRef { id, ..at }, fingerprint_hash: hash.finish() });
+                branches.push(Branch { node: NodeRef { id, ..node_ref }, fingerprint_hash: hash.finish() });
             }
         }
         let branches: Rc<[Branch]> = branches.into();
-        self.branches.insert(at, Rc::clone(&branches));
+        self.branches.insert(node_ref, Rc::clone(&branches));
         branches
     }
 
@@ -61,11 +61,12 @@ impl Comparison<'_> {
     fn has_matching(&mut self, old: &[Branch], new: &[Branch]) -> bool {
         let mut matching = Matching { old_to_new: vec![None; old.len()], new_to_old: vec![None; new.len()] };
         // Most branches are unchanged or in the same position. Trying those first avoids a quadratic comparison.
-        let same: HashMap<u64, usize> =
+        let new_by_fingerprint: HashMap<u64, usize> =
             new.iter().enumerate().map(|(at, branch)| (branch.fingerprint_hash, at)).collect();
         let mut next = 0;
         for (at, branch) in old.iter().enumerate() {
-            let likely = [same.get(&branch.fingerprint_hash).copied(), Some(next), Some(at)].into_iter().flatten();
+            let likely =
+                [new_by_fingerprint.get(&branch.fingerprint_hash).copied(), Some(next), Some(at)].into_iter().flatten();
             let mut likely = likely.filter(|&new_index| matching.new_to_old.get(new_index) == Some(&None));
             if let Some(new_index) = likely.find(|&new_index| self.is_compatible(branch.node, new[new_index].node)) {
                 matching.link(at, new_index);
@@ -73,17 +74,17 @@ impl Comparison<'_> {
             }
         }
         let mut compatible: Vec<Option<Vec<usize>>> = vec![None; old.len()];
-        let mut spare = old.len().saturating_sub(new.len());
+        let mut unmatched_allowed = old.len().saturating_sub(new.len());
         for at in 0..old.len() {
             if matching.old_to_new[at].is_some()
                 || self.find_augmenting_path(at, old, new, &mut matching, &mut compatible)
             {
                 continue;
             }
-            if spare == 0 || self.is_too_large {
+            if unmatched_allowed == 0 || self.is_too_large {
                 return false;
             }
-            spare -= 1;
+            unmatched_allowed -= 1;
         }
         true
     }

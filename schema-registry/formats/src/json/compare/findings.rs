@@ -53,7 +53,7 @@ impl FindingList {
     }
 }
 
-/// A list of [`Finding`], and the current path.
+/// Adds findings to a [`FindingList`] at the current path.
 pub(super) struct FindingSink<'a> {
     list: &'a mut FindingList,
     path: String,

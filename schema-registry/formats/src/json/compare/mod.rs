@@ -8,7 +8,7 @@ mod array;
 mod combined;
 mod findings;
 mod kinds;
-mod limits;
+mod leaf;
 mod object;
 
 use std::collections::{HashMap, HashSet};
@@ -31,7 +31,7 @@ const DEPTH_MAX: usize = 200;
 /// Comparing rules of this size counts as one more step.
 const RULE_BYTES_PER_STEP: usize = 2048;
 /// Limits the total size of the rules on the stack, because the comparison holds lists of their property names.
-const OPEN_MAX_BYTES: usize = 12 << 20;
+const STACK_RULES_MAX_BYTES: usize = 12 << 20;
 /// Above this size the memo takes only results that were expensive or that may depend on an assumption.
 const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
 const MEMO_MAX_BYTES: usize = 6 << 20;
@@ -65,7 +65,7 @@ struct Comparison<'a> {
     has_assumed: bool,
     steps: usize,
     depth: usize,
-    open_bytes: usize,
+    stack_rule_bytes: usize,
     memo_bytes: usize,
     is_too_large: bool,
 }
@@ -83,7 +83,7 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         has_assumed: false,
         steps: 0,
         depth: 0,
-        open_bytes: 0,
+        stack_rule_bytes: 0,
         memo_bytes: 0,
         is_too_large: false,
     };
@@ -154,7 +154,7 @@ impl<'a> Comparison<'a> {
         let steps_before = self.steps;
         self.steps += 1 + rule_bytes / RULE_BYTES_PER_STEP;
         self.is_too_large |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
-        self.is_too_large |= self.open_bytes > OPEN_MAX_BYTES || self.memo_bytes > MEMO_MAX_BYTES;
+        self.is_too_large |= self.stack_rule_bytes > STACK_RULES_MAX_BYTES || self.memo_bytes > MEMO_MAX_BYTES;
         if self.is_too_large {
             return nothing();
         }
@@ -166,10 +166,10 @@ impl<'a> Comparison<'a> {
             });
         }
         self.depth += 1;
-        self.open_bytes += rule_bytes;
+        self.stack_rule_bytes += rule_bytes;
         let mut list = FindingList::at_depth(self.depth);
         self.compare_rules(pair, &mut FindingSink::new(&mut list, self.policy));
-        self.open_bytes -= rule_bytes;
+        self.stack_rule_bytes -= rule_bytes;
         self.depth -= 1;
         let found: Rc<[Finding]> = list.items.into();
         if has_subschemas {
@@ -198,10 +198,10 @@ impl<'a> Comparison<'a> {
         }
         let (old_side, new_side) = (pair.0.in_reader, pair.1.in_reader);
         match (&old.rule, &new.rule) {
-            (Rule::String(old), Rule::String(new)) => limits::compare_strings(old, new, findings),
-            (Rule::Number(old), Rule::Number(new)) => limits::compare_numbers(old, new, findings),
-            (Rule::Const(old), Rule::Const(new)) => limits::compare_constants(old, new, findings),
-            (Rule::Enum(old), Rule::Enum(new)) => limits::compare_enums(old, new, findings),
+            (Rule::String(old), Rule::String(new)) => leaf::compare_strings(old, new, findings),
+            (Rule::Number(old), Rule::Number(new)) => leaf::compare_numbers(old, new, findings),
+            (Rule::Const(old), Rule::Const(new)) => leaf::compare_constants(old, new, findings),
+            (Rule::Enum(old), Rule::Enum(new)) => leaf::compare_enums(old, new, findings),
             (Rule::Combined(old), Rule::Combined(new)) => {
                 self.compare_combined(pair, old, new, findings);
             }

@@ -5,7 +5,7 @@ use std::collections::HashSet;
 
 use super::findings::FindingSink;
 use super::kinds::IncompatibilityKind;
-use super::limits::{compare_lower_limit, compare_upper_limit};
+use super::leaf::{compare_lower_limit, compare_upper_limit};
 use super::{Comparison, NodeRef, Pair, STEPS_MAX, SidedRule, accepts_everything};
 use crate::java_order;
 use crate::json::model::{ObjectRule, Rule};
@@ -26,8 +26,9 @@ impl Comparison<'_> {
         new: SidedRule<'_, ObjectRule>,
         findings: &mut FindingSink<'_>,
     ) {
-        let unevaluated =
-            |at: NodeRef| self.node(at).unprocessed_schema("unevaluatedProperties").map(|id| NodeRef { id, ..at });
+        let unevaluated = |node_ref: NodeRef| {
+            self.node(node_ref).unprocessed_schema("unevaluatedProperties").map(|id| NodeRef { id, ..node_ref })
+        };
         let (old_unevaluated, new_unevaluated) = (unevaluated(pair.0), unevaluated(pair.1));
         let objects = ObjectPair { old, new, old_unevaluated, new_unevaluated };
         self.compare_required(&objects, &mut findings.child("required"));
@@ -81,9 +82,9 @@ impl Comparison<'_> {
         if self.is_open(new.rule, objects.new_unevaluated) {
             return;
         }
-        match self.covering(new, objects.new_unevaluated, name) {
-            Some(covering) => {
-                let found = self.findings_for(schema, covering);
+        match self.covering_schema(new, objects.new_unevaluated, name) {
+            Some(covering_schema) => {
+                let found = self.findings_for(schema, covering_schema);
                 findings.extend(&found);
                 if !found.is_empty() {
                     findings.report(IncompatibilityKind::PropertyRemovedNotCovered);
@@ -114,8 +115,8 @@ impl Comparison<'_> {
             }
             return;
         }
-        if let Some(covering) = self.covering(old, objects.old_unevaluated, name) {
-            let found = self.findings_for(covering, schema);
+        if let Some(covering_schema) = self.covering_schema(old, objects.old_unevaluated, name) {
+            let found = self.findings_for(covering_schema, schema);
             findings.extend(&found);
             if !found.is_empty() {
                 findings.report(IncompatibilityKind::PropertyAddedNotCovered);
@@ -135,7 +136,7 @@ impl Comparison<'_> {
     }
 
     /// Returns the schema that applies to an unlisted property, if any.
-    fn covering(
+    fn covering_schema(
         &mut self,
         side: &SidedRule<'_, ObjectRule>,
         unevaluated: Option<NodeRef>,
@@ -215,7 +216,7 @@ impl Comparison<'_> {
         findings: &mut FindingSink<'_>,
     ) {
         let Some(new) = new else { return };
-        let is_false = |at: NodeRef| matches!(self.node(at).rule, Rule::False);
+        let is_false = |node_ref: NodeRef| matches!(self.node(node_ref).rule, Rule::False);
         match old {
             None => findings.report(if is_false(new) { removed } else { narrowed }),
             Some(old) if is_false(old) && !is_false(new) => {}

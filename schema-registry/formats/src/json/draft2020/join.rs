@@ -16,28 +16,28 @@ pub(super) fn join(nodes: &mut ModelBuilder, before: Node, next: Node) -> Option
         Ok(merged) => return Some(merged),
         Err(unmerged) => unmerged,
     };
-    if is_implied(&before, Criterion::Any) && has_type_of(nodes, &before, &next) {
-        return with_type(nodes, before, next);
+    if is_implicit_combination(&before, Criterion::Any) && has_type_of(nodes, &before, &next) {
+        return merge_into_type_list(nodes, before, next);
     }
-    if is_implied(&next, Criterion::Any) && has_type_of(nodes, &next, &before) {
-        return with_type(nodes, next, before);
+    if is_implicit_combination(&next, Criterion::Any) && has_type_of(nodes, &next, &before) {
+        return merge_into_type_list(nodes, next, before);
     }
     let mut schemas = Vec::new();
     for part in [before, next] {
-        for schema in schemas_of(nodes, part)? {
-            add(nodes, &mut schemas, schema)?;
+        for schema in all_of_branches(nodes, part)? {
+            add_or_merge(nodes, &mut schemas, schema)?;
         }
     }
     Some(Rule::Combined(Combined { criterion: Criterion::All, schemas, is_implicit: true }).into())
 }
 
 /// Whether the node is an implicit combination, created by joining or by a list of types.
-pub(super) fn is_implied(node: &Node, criterion: Criterion) -> bool {
+pub(super) fn is_implicit_combination(node: &Node, criterion: Criterion) -> bool {
     matches!(&node.rule, Rule::Combined(combined) if combined.is_implicit && combined.criterion == criterion)
 }
 
 /// Returns the branches of an implicit `allOf`, or else the schema itself.
-pub(super) fn schemas_of(nodes: &mut ModelBuilder, mut node: Node) -> Option<Vec<NodeId>> {
+pub(super) fn all_of_branches(nodes: &mut ModelBuilder, mut node: Node) -> Option<Vec<NodeId>> {
     match &mut node.rule {
         Rule::Combined(combined) if combined.is_implicit && combined.criterion == Criterion::All => {
             Some(take(&mut combined.schemas))
@@ -52,16 +52,16 @@ fn has_type_of(nodes: &ModelBuilder, types: &Node, node: &Node) -> bool {
 }
 
 /// Merges a node's constraints into the matching branch of a list of types.
-fn with_type(nodes: &mut ModelBuilder, mut types: Node, node: Node) -> Option<Node> {
+fn merge_into_type_list(nodes: &mut ModelBuilder, mut types: Node, node: Node) -> Option<Node> {
     let Rule::Combined(combined) = &mut types.rule else { return None };
     let mut schemas = take(&mut combined.schemas);
     let node = nodes.add(node)?;
-    add(nodes, &mut schemas, node)?;
+    add_or_merge(nodes, &mut schemas, node)?;
     Some(Rule::Combined(Combined { criterion: Criterion::Any, schemas, is_implicit: true }).into())
 }
 
 /// Adds a schema to a list. An array, number, object or string schema is merged into the first one of the same type.
-fn add(nodes: &mut ModelBuilder, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<()> {
+fn add_or_merge(nodes: &mut ModelBuilder, schemas: &mut Vec<NodeId>, schema: NodeId) -> Option<()> {
     let rule = &nodes.get(schema).rule;
     let is_merged = matches!(rule, Rule::Array(_) | Rule::Number(_) | Rule::Object(_) | Rule::String(_));
     let kind = discriminant(rule);
@@ -158,8 +158,8 @@ fn merged_objects(before: ObjectRule, next: ObjectRule) -> ObjectRule {
 }
 
 fn merged_arrays(before: ArrayRule, next: ArrayRule) -> ArrayRule {
-    let all = next.items.or(before.items);
-    let first = match (before.prefix_items, next.prefix_items) {
+    let items = next.items.or(before.items);
+    let prefix_items = match (before.prefix_items, next.prefix_items) {
         (Some(mut before), Some(next)) => {
             before.extend(next);
             Some(before)
@@ -171,9 +171,9 @@ fn merged_arrays(before: ArrayRule, next: ArrayRule) -> ArrayRule {
         min_items: next.min_items.or(before.min_items),
         max_items: next.max_items.or(before.max_items),
         has_unique_items: before.has_unique_items || next.has_unique_items,
-        allows_additional: all.is_some() || before.allows_additional && next.allows_additional,
-        items: all,
-        prefix_items: first,
+        allows_additional: items.is_some() || before.allows_additional && next.allows_additional,
+        items,
+        prefix_items,
         additional: next.additional.or(before.additional),
         contains: next.contains.or(before.contains),
         min_contains: next.min_contains.or(before.min_contains),

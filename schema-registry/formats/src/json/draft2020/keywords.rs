@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::join::{is_implied, join, schemas_of};
+use super::join::{all_of_branches, is_implicit_combination, join};
 use super::{Parser, Scope};
 use crate::SchemaError;
 use crate::document::Value;
@@ -92,10 +92,10 @@ pub(super) fn read<'a>(
     let mut keywords = KeywordParser { parser, members, scope, location };
     let dynamic = keywords.get("$dynamicRef").map(|value| {
         let location = location.child("$dynamicRef");
-        keywords.parser.inlined(location.text(value)?, scope, &location)
+        keywords.parser.inline_dynamic_ref(location.text(value)?, scope, &location)
     });
     let dynamic = dynamic.transpose()?;
-    let mut node = keywords.joined()?;
+    let mut node = keywords.join_all_keywords()?;
     keywords.add_annotations(&mut node)?;
     if let Some(uri) = uri {
         keywords.parser.nodes.charge_copy(&node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?;
@@ -130,24 +130,24 @@ impl<'a> KeywordParser<'a, '_> {
     }
 
     /// Joins all constraints of the schema.
-    fn joined(&mut self) -> Result<Node, SchemaError> {
-        let mut joined = None;
+    fn join_all_keywords(&mut self) -> Result<Node, SchemaError> {
+        let mut join_all_keywords = None;
         for (name, value) in self.ordered(self.members) {
             if let Some(node) = self.keyword(name, value)? {
-                joined = Some(self.join(joined, node)?);
+                join_all_keywords = Some(self.join(join_all_keywords, node)?);
             }
         }
-        let mut joined = joined.unwrap_or_else(empty_all_of);
+        let mut join_all_keywords = join_all_keywords.unwrap_or_else(empty_all_of);
         for node in
             [self.properties()?, self.pattern_properties()?, self.unevaluated_items()?, self.unevaluated_properties()?]
                 .into_iter()
                 .flatten()
         {
-            joined = self.join(Some(joined), node)?;
+            join_all_keywords = self.join(Some(join_all_keywords), node)?;
         }
-        if is_implied(&joined, Criterion::All) {
-            let mut schemas = schemas_of(&mut self.parser.nodes, joined).unwrap_or_default();
-            joined = match schemas.as_slice() {
+        if is_implicit_combination(&join_all_keywords, Criterion::All) {
+            let mut schemas = all_of_branches(&mut self.parser.nodes, join_all_keywords).unwrap_or_default();
+            join_all_keywords = match schemas.as_slice() {
                 [] => Rule::Empty.into(),
                 [only] => self.parser.nodes.get(*only).clone(),
                 _ => Rule::Combined(Combined {
@@ -158,7 +158,7 @@ impl<'a> KeywordParser<'a, '_> {
                 .into(),
             };
         }
-        Ok(joined)
+        Ok(join_all_keywords)
     }
 
     fn keyword(&mut self, name: &str, value: &'a Value) -> Result<Option<Node>, SchemaError> {
@@ -214,12 +214,16 @@ impl<'a> KeywordParser<'a, '_> {
         self.parser.add(node, location)
     }
 
-    fn named(&mut self, value: &'a Value, location: &Location<'_>) -> Result<Vec<(String, NodeId)>, SchemaError> {
+    fn named_children(
+        &mut self,
+        value: &'a Value,
+        location: &Location<'_>,
+    ) -> Result<Vec<(String, NodeId)>, SchemaError> {
         let members = self.ordered(location.object(value)?).into_iter();
         members.map(|(name, value)| Ok((name.clone(), self.child(value, &location.child(name))?))).collect()
     }
 
-    fn list(&mut self, value: &'a Value, location: &Location<'_>) -> Result<Vec<NodeId>, SchemaError> {
+    fn children(&mut self, value: &'a Value, location: &Location<'_>) -> Result<Vec<NodeId>, SchemaError> {
         let items = location.list(value)?.iter().enumerate();
         items.map(|(at, value)| self.child(value, &location.child(&at.to_string()))).collect()
     }
@@ -233,7 +237,9 @@ impl<'a> KeywordParser<'a, '_> {
         let mut schemas = Vec::new();
         for (at, value) in location.list(value)?.iter().enumerate() {
             let node = self.parser.schema(value, self.scope, &location.child(&at.to_string()), None)?;
-            schemas.extend(schemas_of(&mut self.parser.nodes, node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?);
+            schemas.extend(
+                all_of_branches(&mut self.parser.nodes, node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?,
+            );
         }
         Ok(Rule::Combined(Combined { criterion, schemas, is_implicit: false }).into())
     }
@@ -265,7 +271,10 @@ impl<'a> KeywordParser<'a, '_> {
             "minItems" => rule.min_items = Some(location.narrowed_integer(value)?),
             "maxItems" => rule.max_items = Some(location.narrowed_integer(value)?),
             "uniqueItems" => rule.has_unique_items = location.boolean(value)?,
-            "prefixItems" => rule.prefix_items = Some(self.list(value, location)?).filter(|first| !first.is_empty()),
+            "prefixItems" => {
+                rule.prefix_items =
+                    Some(self.children(value, location)?).filter(|prefix_items| !prefix_items.is_empty())
+            }
             "contains" => {
                 rule.contains = Some(self.child(value, location)?);
                 let limit = |keyword| self.get(keyword).filter(|value| matches!(value, Value::Number(_)));
@@ -281,7 +290,7 @@ impl<'a> KeywordParser<'a, '_> {
                     return Err(location.error("since draft 2020-12, tuple item schemas belong in prefixItems"));
                 }
                 (Value::Bool(allows), _) => rule.allows_additional = *allows,
-                (_, Some(Value::Array(first))) if !first.is_empty() => {
+                (_, Some(Value::Array(prefix_items))) if !prefix_items.is_empty() => {
                     rule.additional = Some(self.child(value, location)?)
                 }
                 _ => rule.items = Some(self.child(value, location)?),
@@ -301,7 +310,7 @@ impl<'a> KeywordParser<'a, '_> {
             "maxProperties" => rule.max_properties = Some(location.narrowed_integer(value)?),
             "required" => rule.required = location.required(value)?,
             "propertyNames" => rule.property_names = Some(self.child(value, location)?),
-            "dependentSchemas" => rule.schema_dependencies = NameMap::from_iter(self.named(value, location)?),
+            "dependentSchemas" => rule.schema_dependencies = NameMap::from_iter(self.named_children(value, location)?),
             "dependentRequired" => {
                 let needed = location.object(value)?.iter();
                 let needed = needed.map(|(name, value)| Ok((name.clone(), location.child(name).texts(value)?)));
@@ -318,7 +327,7 @@ impl<'a> KeywordParser<'a, '_> {
 
     fn properties(&mut self) -> Result<Option<Node>, SchemaError> {
         let Some(value) = self.get("properties") else { return Ok(None) };
-        let properties = self.named(value, &self.location.child("properties"))?;
+        let properties = self.named_children(value, &self.location.child("properties"))?;
         let rule = ObjectRule { properties: properties.into_iter().collect(), ..ObjectRule::default() };
         Ok((!rule.properties.is_empty()).then(|| Rule::Object(Box::new(rule)).into()))
     }
@@ -327,7 +336,7 @@ impl<'a> KeywordParser<'a, '_> {
         let Some(value) = self.get("patternProperties") else { return Ok(None) };
         let location = self.location.child("patternProperties");
         let mut rule = ObjectRule::default();
-        for (pattern, schema) in self.named(value, &location)? {
+        for (pattern, schema) in self.named_children(value, &location)? {
             rule.patterns
                 .push((Pattern::parse(&pattern).map_err(|reason| location.child(&pattern).error(reason))?, schema));
         }

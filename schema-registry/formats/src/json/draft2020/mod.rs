@@ -44,7 +44,7 @@ struct UnresolvedRef {
 }
 
 struct Parser<'a> {
-    targets: RefResolver<'a>,
+    resolver: RefResolver<'a>,
     nodes: ModelBuilder,
     /// The reference targets parsed so far, by URI.
     parsed: HashMap<Rc<str>, Node>,
@@ -53,7 +53,7 @@ struct Parser<'a> {
     unresolved: VecDeque<UnresolvedRef>,
     /// Maps the placeholder of each reference to its target, which is created later.
     resolved_targets: HashMap<NodeId, NodeId>,
-    /// The latest copy of each schema in `read`.
+    /// The latest copy of each schema in `parsed`.
     copies: HashMap<Rc<str>, NodeId>,
     resolve_depth: usize,
     /// The current nesting depth of the parser.
@@ -71,9 +71,9 @@ struct ResolveFrame {
 
 /// Builds the model of the root document.
 pub(super) fn read(documents: &Documents, nodes: ModelBuilder) -> Result<Model, SchemaError> {
-    let (targets, scope) = RefResolver::new(documents)?;
+    let (resolver, scope) = RefResolver::new(documents)?;
     let mut parser = Parser {
-        targets,
+        resolver,
         nodes,
         parsed: HashMap::new(),
         started: HashSet::new(),
@@ -85,13 +85,13 @@ pub(super) fn read(documents: &Documents, nodes: ModelBuilder) -> Result<Model, 
     };
     let location = Location::root("#");
     let uri =
-        parser.targets.resolve("#", &parser.targets.enter_scope(&documents.root, &scope, &location)?, &location)?;
+        parser.resolver.resolve("#", &parser.resolver.enter_scope(&documents.root, &scope, &location)?, &location)?;
     let node = parser.schema(&documents.root, &scope, &location, Some(&uri))?;
     parser.resolve_references()?;
     // Confluent's library parses all of a referenced document, so errors in its unreferenced parts are reported too.
-    while let Some(uri) = parser.targets.referenced_documents.pop() {
+    while let Some(uri) = parser.resolver.referenced_documents.pop() {
         if !parser.parsed.contains_key(&uri)
-            && let Target::Schema(value, scope) = parser.targets.find(&uri)?
+            && let Target::Schema(value, scope) = parser.resolver.find(&uri)?
         {
             parser.schema(value, &scope, &Location::root(&uri), Some(&uri))?;
             parser.resolve_references()?;
@@ -121,7 +121,7 @@ impl<'a> Parser<'a> {
             Value::Bool(true) => Rule::True.into(),
             Value::Bool(false) => Rule::False.into(),
             Value::Object(members) => {
-                let scope = self.targets.enter_scope(value, enclosing, location)?;
+                let scope = self.resolver.enter_scope(value, enclosing, location)?;
                 keywords::read(self, members, &scope, location, uri)?
             }
             other => return Err(location.not_a_schema(other)),
@@ -136,8 +136,8 @@ impl<'a> Parser<'a> {
 
     /// Inlines the target of a `$dynamicRef`, as Confluent's library does. A recursive one, on which the library
     /// fails, stays a reference.
-    fn inlined(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
-        let uri = self.targets.resolve(text, scope, location)?;
+    fn inline_dynamic_ref(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
+        let uri = self.resolver.resolve(text, scope, location)?;
         if let Some(node) = self.parsed.get(&uri) {
             self.nodes.charge_copy(node).ok_or_else(|| location.error(TOO_LARGE_MESSAGE))?;
             return Ok(node.clone());
@@ -145,9 +145,9 @@ impl<'a> Parser<'a> {
         if self.started.contains(&uri) || self.depth > INLINED_DEPTH_MAX {
             return self.reference(text, scope, location);
         }
-        match self.targets.find(&uri)? {
+        match self.resolver.find(&uri)? {
             Target::Schema(value, scope) => {
-                self.targets.documents.charge_copy(value)?;
+                self.resolver.documents.charge_copy(value)?;
                 self.schema(value, &scope, &Location::root(&uri), Some(&uri))
             }
             Target::MetaSchema(draft) => Ok(Rule::MetaSchema(draft.into()).into()),
@@ -155,14 +155,14 @@ impl<'a> Parser<'a> {
     }
 
     fn reference(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
-        let uri = self.targets.resolve(text, scope, location)?;
+        let uri = self.resolver.resolve(text, scope, location)?;
         let target = self.add(Rule::Empty.into(), location)?;
         let text = uri.strip_prefix(resolver::NO_BASE).unwrap_or(&uri).to_owned();
         self.unresolved.push_back(UnresolvedRef { reference: target, uri });
         Ok(Rule::Reference(Box::new(Reference { text, target })).into())
     }
 
-    /// Resolves the open references, parsing their targets if necessary.
+    /// Resolves the pending references, parsing their targets if necessary.
     fn resolve_references(&mut self) -> Result<(), SchemaError> {
         // The target of a reference is read on top of the current stack, so deep definitions leave it to an outer call.
         if self.resolve_depth == RESOLVE_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {
@@ -194,7 +194,7 @@ impl<'a> Parser<'a> {
             } else if self.started.contains(&unresolved.uri) {
                 deferred.push_back(unresolved);
             } else {
-                let node = match self.targets.find(&unresolved.uri)? {
+                let node = match self.resolver.find(&unresolved.uri)? {
                     Target::Schema(value, scope) => self.schema(value, &scope, &location, Some(&unresolved.uri))?,
                     Target::MetaSchema(draft) => Rule::MetaSchema(draft.into()).into(),
                 };

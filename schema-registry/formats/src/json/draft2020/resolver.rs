@@ -23,7 +23,7 @@ pub(super) enum Target<'a> {
 
 pub(super) struct RefResolver<'a> {
     pub(super) documents: &'a Documents,
-    names: HashMap<String, usize>,
+    document_numbers: HashMap<String, usize>,
     /// The schemas that have a URI, with their inner scope.
     schemas: HashMap<Rc<str>, (&'a Value, Scope)>,
     /// The imported documents that have been referenced.
@@ -33,15 +33,16 @@ pub(super) struct RefResolver<'a> {
 impl<'a> RefResolver<'a> {
     /// Also returns the scope that encloses the root document.
     pub(super) fn new(documents: &'a Documents) -> Result<(RefResolver<'a>, Scope), SchemaError> {
-        let mut names = HashMap::new();
+        let mut document_numbers = HashMap::new();
         for ((name, _), number) in documents.imports.iter().zip(1..) {
-            names.insert(uri::resolve("mem://input", name), number);
-            names.insert(format!("./{name}"), number);
+            document_numbers.insert(uri::resolve("mem://input", name), number);
+            document_numbers.insert(format!("./{name}"), number);
         }
-        names.extend(documents.imports.iter().zip(1..).map(|((name, _), number)| (name.clone(), number)));
-        let mut resolver = RefResolver { documents, names, schemas: HashMap::new(), referenced_documents: Vec::new() };
+        document_numbers.extend(documents.imports.iter().zip(1..).map(|((name, _), number)| (name.clone(), number)));
+        let mut resolver =
+            RefResolver { documents, document_numbers, schemas: HashMap::new(), referenced_documents: Vec::new() };
         let scope = Scope { document: 0, base: NO_BASE.into() };
-        resolver.collect(&documents.root, &scope, &Location::root("#"), MemberKind::Keyword)?;
+        resolver.index_uris(&documents.root, &scope, &Location::root("#"), MemberKind::Keyword)?;
         let inner_scope = resolver.enter_scope(&documents.root, &scope, &Location::root("#"))?;
         resolver.schemas.entry(Rc::clone(&inner_scope.base)).or_insert((&documents.root, inner_scope));
         Ok((resolver, scope))
@@ -71,7 +72,8 @@ impl<'a> RefResolver<'a> {
         location: &Location<'_>,
     ) -> Result<Rc<str>, SchemaError> {
         let (document, _) = uri::split_fragment(reference);
-        let is_absolute = uri::is_valid(reference) && (uri::has_scheme(reference) || self.names.contains_key(document));
+        let is_absolute =
+            uri::is_valid(reference) && (uri::has_scheme(reference) || self.document_numbers.contains_key(document));
         let resolved = if is_absolute { reference.to_owned() } else { resolve(&scope.base, reference, location)? };
         self.documents.charge_uri(&resolved)?;
         Ok(without_empty_fragment(&resolved).into())
@@ -84,7 +86,7 @@ impl<'a> RefResolver<'a> {
         let error = |reason: &str| SchemaError(format!("$ref {}: {reason}", uri.strip_prefix(NO_BASE).unwrap_or(uri)));
         let (document_uri, fragment) = uri::split_fragment(uri);
         if !self.schemas.contains_key(document_uri) {
-            let Some(number) = self.names.get(document_uri).copied() else {
+            let Some(number) = self.document_numbers.get(document_uri).copied() else {
                 return match draft_of(document_uri) {
                     Some("4") => Err(error("a schema of a later draft cannot reference the draft 4 meta-schema")),
                     Some(draft) if fragment.is_none() => Ok(Target::MetaSchema(draft)),
@@ -101,7 +103,7 @@ impl<'a> RefResolver<'a> {
             let document = documents.get(number);
             let scope = Scope { document: number, base: document_uri.into() };
             let location = Location::root(document_uri);
-            self.collect(document, &scope, &location, MemberKind::Keyword)?;
+            self.index_uris(document, &scope, &location, MemberKind::Keyword)?;
             let inner_scope = self.enter_scope(document, &scope, &location)?;
             self.schemas.insert(document_uri.into(), (document, inner_scope));
             self.referenced_documents.push(document_uri.into());
@@ -128,7 +130,7 @@ impl<'a> RefResolver<'a> {
     }
 
     /// Indexes all schemas under `value` that have their own URI.
-    fn collect(
+    fn index_uris(
         &mut self,
         value: &'a Value,
         enclosing: &Scope,
@@ -153,13 +155,13 @@ impl<'a> RefResolver<'a> {
                     // Confluent's library skips unknown keywords only in imported documents.
                     let next = if scope.document == 0 { MemberKind::Keyword } else { member_kind.child(name) };
                     if next != MemberKind::Unknown {
-                        self.collect(value, &scope, &location.child(name), next)?;
+                        self.index_uris(value, &scope, &location.child(name), next)?;
                     }
                 }
             }
             Value::Array(items) if member_kind != MemberKind::Keyword || enclosing.document == 0 => {
                 for (at, value) in items.iter().enumerate() {
-                    self.collect(value, enclosing, &location.child(&at.to_string()), MemberKind::Keyword)?;
+                    self.index_uris(value, enclosing, &location.child(&at.to_string()), MemberKind::Keyword)?;
                 }
             }
             _ => {}

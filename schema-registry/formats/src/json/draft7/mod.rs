@@ -164,8 +164,9 @@ impl<'a> Parser<'a> {
         }
         let meta_schema = draft_of(&resolved).filter(|draft| matches!(*draft, "4" | "6" | "7"));
         let placeholder = meta_schema.map_or(Rule::Empty, |draft| Rule::MetaSchema(draft.into()));
-        let is_known = matches!(placeholder, Rule::MetaSchema(_)) && !self.imports.contains_key(&resolved);
-        let found = if is_known { None } else { Some(self.find(text, &resolved, scope, location)?) };
+        let is_builtin_meta_schema =
+            matches!(placeholder, Rule::MetaSchema(_)) && !self.imports.contains_key(&resolved);
+        let found = if is_builtin_meta_schema { None } else { Some(self.find(text, &resolved, scope, location)?) };
         let target = self.add(placeholder.into(), location)?;
         self.targets.insert(resolved.clone(), target);
         if let Some((value, scope)) = found {

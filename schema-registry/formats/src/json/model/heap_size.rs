@@ -24,7 +24,7 @@ fn texts_bytes(texts: &Vec<String>) -> usize {
     vec_bytes(texts) + texts.iter().map(|text| text_bytes(text)).sum::<usize>()
 }
 
-fn named_bytes<T>(named: &NameMap<T>) -> usize {
+fn name_map_bytes<T>(named: &NameMap<T>) -> usize {
     let entries = allocation_bytes(named.len() * size_of::<(String, u32, T)>());
     entries + named.iter().map(|(name, _)| text_bytes(name)).sum::<usize>()
 }
@@ -55,8 +55,9 @@ pub(super) fn rule_bytes(rule: &Rule) -> usize {
 fn object_bytes(rule: &ObjectRule) -> usize {
     let patterns: usize = rule.patterns.iter().map(|(pattern, _)| text_bytes(&pattern.text)).sum();
     let needed: usize = rule.dependencies.iter().map(|(_, needed)| texts_bytes(needed)).sum();
-    let named =
-        named_bytes(&rule.properties) + named_bytes(&rule.dependencies) + named_bytes(&rule.schema_dependencies);
+    let named = name_map_bytes(&rule.properties)
+        + name_map_bytes(&rule.dependencies)
+        + name_map_bytes(&rule.schema_dependencies);
     boxed_bytes(rule) + named + needed + texts_bytes(&rule.required) + vec_bytes(&rule.patterns) + patterns
 }
 

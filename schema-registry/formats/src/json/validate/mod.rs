@@ -97,8 +97,8 @@ impl Validator<'_> {
             Rule::Enum(values) => {
                 let list = || shortened(values.iter().take(40).map(shortened).collect::<Vec<_>>().join(", "));
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
-                let is_one = values.iter().any(|other| is_equal(other, value));
-                ensure(is_one, location, || format!("expected one of {}", list()), value)
+                let is_listed = values.iter().any(|other| is_equal(other, value));
+                ensure(is_listed, location, || format!("expected one of {}", list()), value)
             }
             Rule::Const(constant) => {
                 self.steps += model.rule_bytes(schema) / BYTES_PER_STEP;
@@ -197,8 +197,8 @@ impl Validator<'_> {
         for (at, item) in items.iter().enumerate() {
             let name = at.to_string();
             let location = location.child(&name);
-            let own = rule.prefix_items.as_ref().and_then(|first| first.get(at)).copied();
-            match own.or(rule.items).or(rule.additional) {
+            let prefix_schema = rule.prefix_items.as_ref().and_then(|prefix_items| prefix_items.get(at)).copied();
+            match prefix_schema.or(rule.items).or(rule.additional) {
                 Some(schema) => self.check(schema, item, &location)?,
                 None => {
                     ensure(rule.allows_additional, &location, || "additional items are not allowed".to_owned(), item)?
@@ -263,9 +263,9 @@ impl Validator<'_> {
         if let Some(schema) = rule.property_names {
             self.check(schema, &Value::String(name.to_owned()), &location)?;
         }
-        let own = rule.properties.get(name);
-        let mut is_covered = own.is_some();
-        if let Some(schema) = own {
+        let property_schema = rule.properties.get(name);
+        let mut is_covered = property_schema.is_some();
+        if let Some(schema) = property_schema {
             self.check(*schema, value, &location)?;
         }
         for (pattern, schema) in &rule.patterns {

@@ -53,28 +53,28 @@ impl Validator<'_> {
     }
 
     /// Whether a schema that the value satisfies evaluates the given part of it.
-    fn evaluates(&mut self, schema: NodeId, value: &Value, part: Member<'_>, location: &Location<'_>) -> bool {
+    fn evaluates(&mut self, schema: NodeId, value: &Value, member: Member<'_>, location: &Location<'_>) -> bool {
         if !self.enter() {
             return false;
         }
-        let evaluates = self.rule_evaluates(schema, value, part, location);
+        let evaluates = self.rule_evaluates(schema, value, member, location);
         self.depth -= 1;
         evaluates
     }
 
-    fn rule_evaluates(&mut self, schema: NodeId, value: &Value, part: Member<'_>, location: &Location<'_>) -> bool {
+    fn rule_evaluates(&mut self, schema: NodeId, value: &Value, member: Member<'_>, location: &Location<'_>) -> bool {
         let model = self.model;
         let mut branch =
-            |schema: NodeId| self.is_valid(schema, value, location) && self.evaluates(schema, value, part, location);
-        match (&model.node(schema).rule, part) {
+            |schema: NodeId| self.is_valid(schema, value, location) && self.evaluates(schema, value, member, location);
+        match (&model.node(schema).rule, member) {
             (Rule::Reference(reference), _) => branch(reference.target),
             (Rule::Combined(combined), _) => combined.schemas.iter().any(|schema| branch(*schema)),
             (Rule::If(rule), _) => match rule.condition {
                 Some(condition) if self.is_valid(condition, value, location) => {
-                    self.evaluates(condition, value, part, location)
-                        || rule.then.is_some_and(|then| self.evaluates(then, value, part, location))
+                    self.evaluates(condition, value, member, location)
+                        || rule.then.is_some_and(|then| self.evaluates(then, value, member, location))
                 }
-                _ => rule.otherwise.is_some_and(|otherwise| self.evaluates(otherwise, value, part, location)),
+                _ => rule.otherwise.is_some_and(|otherwise| self.evaluates(otherwise, value, member, location)),
             },
             (Rule::Object(rule), Member::Property(name)) => {
                 rule.properties.get(name).is_some()
@@ -85,13 +85,13 @@ impl Validator<'_> {
                         self.steps <= super::STEPS_MAX
                             && value.get(name).is_some()
                             && self.is_valid(*schema, value, location)
-                            && self.evaluates(*schema, value, part, location)
+                            && self.evaluates(*schema, value, member, location)
                     })
             }
             (Rule::Array(rule), Member::Item(at, item)) => {
                 rule.items.is_some()
                     || rule.additional.is_some()
-                    || rule.prefix_items.as_ref().is_some_and(|first| at < first.len())
+                    || rule.prefix_items.as_ref().is_some_and(|prefix_items| at < prefix_items.len())
                     || rule.contains.is_some_and(|schema| self.is_valid(schema, item, location))
             }
             _ => false,

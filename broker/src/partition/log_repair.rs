@@ -1,8 +1,8 @@
 //! Replicas whose logs are damaged, and the local steps of their repair. `replication/repair.rs` decides when each step is
 //! safe.
 //!
-//! A damaged log is offline and untouched until the controller knows of the loss. It is then reopened if it has only lost its
-//! end. Otherwise it is set aside and fetched again, as soon as another replica leads the partition.
+//! A damaged log is offline and untouched until the controller knows of the loss. It is then reopened if only its
+//! tail was lost. Otherwise it is set aside and fetched again, as soon as another replica leads the partition.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -68,7 +68,7 @@ impl Partitions {
                 error!(%partition, reason, "replica is corrupt and has no peer to repair it from; restore the file from a backup")
             }
         }
-        self.replicas().request_repair();
+        self.replication_queues().request_repair();
     }
 
     /// The open replicas that were reported as corrupt.
@@ -83,15 +83,15 @@ impl Partitions {
 
     /// Closes a damaged log, so that it neither serves nor fetches. Blocks on the disk.
     pub(crate) fn take_offline(&self, key: PartitionKey) {
-        let _changing = lock(&self.last_applied);
+        let _image_lock = lock(&self.last_applied);
         let Some(partition) = self.get_open(key.0, key.1) else { return };
         self.offline.insert(key, RepairStage::Unreported);
         self.open.remove(&key);
         partition.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         partition.on_removed();
         self.log_dir().release_log(&partition.log);
-        self.replicas().notify_leaders_changed();
-        self.replicas().request_repair();
+        self.replication_queues().notify_leaders_changed();
+        self.replication_queues().request_repair();
     }
 
     /// Logs why a log cannot be opened, and marks it offline.
@@ -112,7 +112,7 @@ impl Partitions {
             );
         }
         self.offline.insert((topic.id, index), RepairStage::Unreported);
-        self.replicas().request_repair();
+        self.replication_queues().request_repair();
     }
 
     /// Determines how much an offline replica has lost. Blocks on the disk.
@@ -132,7 +132,7 @@ impl Partitions {
         match self.reopen(key, stage) {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
-                self.replicas().notify_leaders_changed();
+                self.replication_queues().notify_leaders_changed();
             }
             Ok(false) => {}
             Err(error) => {
@@ -152,7 +152,7 @@ impl Partitions {
 
     /// Opens an offline log again, or an empty one in its place. Returns false if it has to wait for a leader.
     fn reopen(&self, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
-        let _changing = lock(&self.last_applied);
+        let _image_lock = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
             return Ok(false);

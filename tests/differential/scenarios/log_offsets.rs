@@ -14,12 +14,12 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     for _ in 0..3 {
         pair.compare_latest("records to find", |side| produce_to(side, "at", 0, &batch::plain(4)));
     }
-    list(pair);
+    list_offsets(pair);
     without_timestamps(pair);
-    epochs(pair);
-    delete(pair);
+    leader_epoch_offsets(pair);
+    delete_records(pair);
     pair.scenario("offsets after deletion");
-    list(pair);
+    list_offsets(pair);
 }
 
 fn list_offsets_topic(name: &str, partition_index: i32, epoch: i32, timestamp: i64) -> ListOffsetsTopic {
@@ -42,7 +42,7 @@ fn without_timestamps(pair: &mut BrokerPair) {
     }
 }
 
-fn list(pair: &mut BrokerPair) {
+fn list_offsets(pair: &mut BrokerPair) {
     let start = *batch::START_MS;
     let timestamps =
         [0, start - 1, start, start + 1, start + 3, start + 4, i64::MAX, -1, -2, -3, -4, -5, -6, -7, i64::MIN];
@@ -107,7 +107,7 @@ fn list(pair: &mut BrokerPair) {
     }
 }
 
-fn epochs(pair: &mut BrokerPair) {
+fn leader_epoch_offsets(pair: &mut BrokerPair) {
     for (topic, partition) in [("at", 0), ("at", 1), ("at", 5), ("at", -1), ("missing", 0), ("", 0)] {
         for (current_leader_epoch, leader_epoch) in [(-1, 0), (0, 0), (-1, 1), (1, 0), (-1, -1), (-2, 5), (0, i32::MAX)]
         {
@@ -124,7 +124,7 @@ fn epochs(pair: &mut BrokerPair) {
     pair.compare_all_versions("epochs of nothing", |_| OffsetForLeaderEpochRequest::default());
 }
 
-fn delete(pair: &mut BrokerPair) {
+fn delete_records(pair: &mut BrokerPair) {
     create_topic(pair, "at.compacted", 1, &[("cleanup.policy", "compact")]);
     create_topic(pair, "at.kept", 1, &[("cleanup.policy", "")]);
     pair.compare_latest("a record without a policy", |side| produce_to(side, "at.kept", 0, &batch::plain(3)));

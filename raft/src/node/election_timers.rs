@@ -1,4 +1,4 @@
-//! The election timers: when this node may next campaign, and when it refuses to vote. `consensus/election.rs` runs the
+//! The election timers: when this node may next campaign, and when it rejects votes. `consensus/election.rs` runs the
 //! campaigns.
 
 use std::sync::Mutex;
@@ -13,9 +13,9 @@ use crate::handles::RaftHandles;
 use crate::mutex::lock;
 use crate::types::{LogId, RaftId};
 
-pub(crate) struct Elections {
-    /// A follower refuses to vote for this long after a message from its leader.
-    lease: Duration,
+pub(crate) struct ElectionTimers {
+    /// A follower rejects vote requests for this long after a message from its leader.
+    lease_duration: Duration,
     /// A follower campaigns after this long without a message from its leader.
     fetch_timeout: Duration,
     /// A candidate waits this long for votes.
@@ -33,35 +33,30 @@ struct ElectionState {
     candidacy: Option<VoteRequest<RaftId>>,
     /// No node with a shorter log may be elected. It comes from the peers' reports at startup, because this node's own log may
     /// be stale.
-    required_log: Option<LogId>,
+    min_log_id: Option<LogId>,
 }
 
-impl Elections {
-    pub(super) fn new(config: &QuorumConfig) -> Elections {
+impl ElectionTimers {
+    pub(super) fn new(config: &QuorumConfig) -> ElectionTimers {
         let now = Instant::now();
-        Elections {
-            lease: Duration::from_millis(config.election_timeout_max_ms),
+        ElectionTimers {
+            lease_duration: Duration::from_millis(config.election_timeout_max_ms),
             fetch_timeout: Duration::from_millis(config.election_timeout_max_ms + config.election_timeout_min_ms),
             election_timeout: Duration::from_millis(config.vote_timeout_ms),
             backoff_max: Duration::from_millis(config.election_backoff_max_ms),
-            state: Mutex::new(ElectionState {
-                campaign_at: now,
-                lease_until: now,
-                candidacy: None,
-                required_log: None,
-            }),
+            state: Mutex::new(ElectionState { campaign_at: now, lease_until: now, candidacy: None, min_log_id: None }),
             rescheduled: Notify::new(),
         }
     }
 
-    pub(crate) fn require_log(&self, log_id: Option<LogId>) {
-        lock(&self.state).required_log = log_id;
+    pub(crate) fn set_min_log_id(&self, log_id: Option<LogId>) {
+        lock(&self.state).min_log_id = log_id;
     }
 
     /// Renews the leader's lease after accepting one of its messages.
     pub(crate) fn renew_leader_lease(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
-        (state.lease_until, state.campaign_at) = (now + self.lease, now + self.fetch_timeout);
+        (state.lease_until, state.campaign_at) = (now + self.lease_duration, now + self.fetch_timeout);
     }
 
     /// Postpones this node's campaign after granting a vote, to give that candidate time to win.
@@ -77,15 +72,15 @@ impl Elections {
             |own: &VoteRequest<RaftId>| own.vote > request.vote && own.last_log_id >= request.last_log_id;
         if Instant::now() < state.lease_until {
             Some("the voter has a leader")
-        } else if request.last_log_id < state.required_log {
+        } else if request.last_log_id < state.min_log_id {
             Some("another voter has a longer log")
         } else {
             state.candidacy.as_ref().is_some_and(is_outranked).then_some("the voter is a candidate")
         }
     }
 
-    pub(crate) fn may_lead(&self, core: &RaftHandles) -> bool {
-        core.wal.last_log_id() >= lock(&self.state).required_log
+    pub(crate) fn may_lead(&self, handles: &RaftHandles) -> bool {
+        handles.wal.last_log_id() >= lock(&self.state).min_log_id
     }
 
     pub(crate) fn campaign_at(&self) -> Instant {

@@ -10,7 +10,7 @@ use crate::arguments;
 use crate::kafka_tools::{Arity, Flag, KAFKA_TOOLS, KafkaTool, Runner};
 
 /// Returns the listing for the native subcommands and the Kafka-compatible tools.
-pub fn command_lines() -> Vec<String> {
+pub fn interface_lines() -> Vec<String> {
     let mut declaration = arguments::command_definition();
     declaration.build();
     let mut lines = Vec::new();
@@ -22,11 +22,11 @@ pub fn command_lines() -> Vec<String> {
 fn describe_command(path: &str, command: &Command, lines: &mut Vec<String>) {
     let is_top = !path.contains(' ');
     // Global options are listed only once, at the top level.
-    let own = |argument: &&Arg| argument.get_id() != "help" && (is_top || !argument.is_global_set());
-    let arguments: Vec<&Arg> = command.get_arguments().filter(own).collect();
-    let needs: Vec<String> =
+    let is_listed = |argument: &&Arg| argument.get_id() != "help" && (is_top || !argument.is_global_set());
+    let arguments: Vec<&Arg> = command.get_arguments().filter(is_listed).collect();
+    let required: Vec<String> =
         arguments.iter().filter(|argument| argument.is_required_set()).map(|a| format!("needs={}", name(a))).collect();
-    lines.push(line(&format!("verb {path}"), needs));
+    lines.push(line(&format!("verb {path}"), required));
     for argument in arguments {
         lines.push(line(&format!("verb {path} {}", name(argument)), argument_attributes(argument)));
     }
@@ -64,15 +64,15 @@ fn argument_attributes(argument: &Arg) -> Vec<String> {
 }
 
 fn describe_kafka_tool(tool: &KafkaTool, lines: &mut Vec<String>) {
-    let works = !matches!(tool.runner, Runner::Unimplemented(_));
-    lines.push(line(&format!("tool {}", tool.name), works.then(|| "works".to_owned())));
+    let is_implemented = !matches!(tool.runner, Runner::Unimplemented(_));
+    lines.push(line(&format!("tool {}", tool.name), is_implemented.then(|| "works".to_owned())));
     for flag in tool.flags {
         lines.push(line(&format!("tool {} --{}", tool.name, flag.name), flag_attributes(flag)));
     }
 }
 
 fn flag_attributes(flag: &Flag) -> Vec<String> {
-    let takes = match flag.arity {
+    let arity = match flag.arity {
         Arity::NoValue => "switch",
         Arity::Value(_) | Arity::Number(_) => "value",
         Arity::Optional(_) => "optional-value",
@@ -80,7 +80,7 @@ fn flag_attributes(flag: &Flag) -> Vec<String> {
     };
     let hyphens = |name: &str| if name.len() == 1 { "-" } else { "--" };
     let aliases = flag.aliases.iter().map(|aliases| format!("{}{aliases}", hyphens(aliases)));
-    std::iter::once(takes.to_owned()).chain(aliases).collect()
+    std::iter::once(arity.to_owned()).chain(aliases).collect()
 }
 
 fn line(name: &str, attributes: impl IntoIterator<Item = String>) -> String {

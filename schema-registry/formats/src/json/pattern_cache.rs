@@ -9,7 +9,7 @@ const SIZE_LIMITS: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10
 /// Matching one input byte takes at most 1 µs per this many bytes of compiled pattern.
 const BYTES_PER_MICROSECOND: usize = 16 << 10;
 /// Compiling takes about as long as matching this many bytes.
-const COMPILE_AS_BYTES: usize = 16;
+const COMPILE_COST_TEXT_BYTES: usize = 16;
 const CACHE_MAX_BYTES: usize = 4 << 20;
 
 struct CompiledPattern {
@@ -86,7 +86,7 @@ pub(super) fn search<'a>(pattern: &str, text: &'a str) -> Search<'a> {
     let mut cost_us = 1;
     let compiled = cached.unwrap_or_else(|| {
         let compiled = Arc::new(CompiledPattern::new(pattern));
-        cost_us += compiled.cost_us(COMPILE_AS_BYTES) + pattern.len() / 8;
+        cost_us += compiled.cost_us(COMPILE_COST_TEXT_BYTES) + pattern.len() / 8;
         cache().insert(pattern, &compiled);
         compiled
     });

@@ -8,7 +8,7 @@ use protocol::messages::{
 };
 use test_support::supervisor::{Supervisor, request};
 
-use super::changes::{Fact, Ledger, SETTING, TOPIC_RESOURCE};
+use super::metadata_changes::{Ledger, MetadataItem, SETTING, TOPIC_RESOURCE};
 
 const ANY: i8 = 1;
 /// The source of a setting that was set on the topic.
@@ -16,7 +16,7 @@ const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 
 #[derive(Default)]
 struct Image {
-    facts: BTreeSet<Fact>,
+    items: BTreeSet<MetadataItem>,
     /// One line for each broker, partition, setting and ACL.
     lines: BTreeSet<String>,
 }
@@ -28,11 +28,11 @@ pub(crate) async fn metadata(address: &str) -> Result<MetadataResponse, String> 
 /// Checks that all nodes have the same image, and that it holds the effect of every acknowledged change.
 pub(super) async fn check(nodes: &Supervisor, ledger: &Ledger) -> Result<(), String> {
     let mut images = Vec::new();
-    let mut facts = BTreeSet::new();
+    let mut items = BTreeSet::new();
     for address in nodes.client_addresses() {
         images.push(read(&address).await?);
         let groups = request(&address, &ListGroupsRequest::default()).await?.groups;
-        facts.extend(groups.into_iter().map(|group| Fact::Group(group.group_id)));
+        items.extend(groups.into_iter().map(|group| MetadataItem::Group(group.group_id)));
     }
     for (id, image) in (1..).zip(&images) {
         let differences: Vec<_> = image.lines.symmetric_difference(&images[0].lines).collect();
@@ -40,9 +40,9 @@ pub(super) async fn check(nodes: &Supervisor, ledger: &Ledger) -> Result<(), Str
             return Err(format!("the images of nodes 1 and {id} differ in {differences:#?}"));
         }
     }
-    facts.append(&mut images[0].facts);
-    let lost: Vec<_> = ledger.present.difference(&facts).collect();
-    let resurrected: Vec<_> = ledger.absent.intersection(&facts).collect();
+    items.append(&mut images[0].items);
+    let lost: Vec<_> = ledger.present.difference(&items).collect();
+    let resurrected: Vec<_> = ledger.absent.intersection(&items).collect();
     match lost.is_empty() && resurrected.is_empty() {
         true => Ok(()),
         false => Err(format!("acknowledged changes are lost: missing {lost:?}, deleted but present {resurrected:?}")),
@@ -58,7 +58,7 @@ async fn read(address: &str) -> Result<Image, String> {
     for topic in metadata.topics {
         let name = topic.name.unwrap_or_default();
         image.lines.extend(topic.partitions.iter().map(|partition| format!("{name} {} {partition:?}", topic.topic_id)));
-        image.facts.insert(Fact::Topic(name.clone()));
+        image.items.insert(MetadataItem::Topic(name.clone()));
         let configuration_keys = Some(vec![SETTING.into()]);
         resources.push(DescribeConfigsResource {
             resource_type: TOPIC_RESOURCE,
@@ -69,7 +69,7 @@ async fn read(address: &str) -> Result<Image, String> {
     for topic in request(address, &DescribeConfigsRequest { resources, ..Default::default() }).await?.results {
         for config in topic.configs.iter().filter(|config| config.config_source == DYNAMIC_TOPIC_CONFIG) {
             image.lines.insert(format!("{} {}={:?}", topic.resource_name, config.name, config.value));
-            image.facts.insert(Fact::Setting(topic.resource_name.clone()));
+            image.items.insert(MetadataItem::Setting(topic.resource_name.clone()));
         }
     }
     let all = DescribeAclsRequest {
@@ -81,7 +81,7 @@ async fn read(address: &str) -> Result<Image, String> {
     };
     for acl in request(address, &all).await?.resources.into_iter().flat_map(|resource| resource.acls) {
         image.lines.insert(format!("{acl:?}"));
-        image.facts.insert(Fact::Acl(acl.principal));
+        image.items.insert(MetadataItem::Acl(acl.principal));
     }
     Ok(image)
 }

@@ -66,7 +66,7 @@ impl GroupProgress {
 }
 
 /// Behaves like a real client: heartbeats at the given interval, and immediately after revoking partitions.
-async fn consume(address: String, member: usize, progress: Arc<GroupProgress>) {
+async fn run_member(address: String, member: usize, progress: Arc<GroupProgress>) {
     let connection = Connection::connect(&address, "test").await.unwrap();
     let (mut epoch, mut assigned, mut reports_owned) = (0, BTreeMap::<Uuid, Vec<i32>>::new(), true);
     while !progress.stop.load(Ordering::Relaxed) {
@@ -88,11 +88,13 @@ async fn consume(address: String, member: usize, progress: Arc<GroupProgress>) {
         epoch = response.member_epoch;
         reports_owned = false;
         if let Some(assignment) = response.assignment {
-            let now: BTreeMap<Uuid, Vec<i32>> =
+            let new_assignment: BTreeMap<Uuid, Vec<i32>> =
                 assignment.topic_partitions.into_iter().map(|topic| (topic.topic_id, topic.partitions)).collect();
-            let keeps = |topic: &Uuid, partition: &i32| now.get(topic).is_some_and(|now| now.contains(partition));
-            reports_owned = assigned.iter().any(|(topic, before)| before.iter().any(|p| !keeps(topic, p)));
-            assigned = now;
+            let is_retained = |topic: &Uuid, partition: &i32| {
+                new_assignment.get(topic).is_some_and(|new_assignment| new_assignment.contains(partition))
+            };
+            reports_owned = assigned.iter().any(|(topic, before)| before.iter().any(|p| !is_retained(topic, p)));
+            assigned = new_assignment;
         }
         progress.report(member, epoch, assigned.values().map(Vec::len).sum());
         if !reports_owned {
@@ -111,16 +113,16 @@ async fn group_of_fifty_stabilizes_within_one_heartbeat_interval() {
     create_topic(&cluster, "work", PARTITIONS, &[]).await;
     cluster.coordinator("many").await.unwrap();
     let progress = Arc::new(GroupProgress::default());
-    let start = |member| tokio::spawn(consume(broker.address.clone(), member, Arc::clone(&progress)));
+    let start = |member| tokio::spawn(run_member(broker.address.clone(), member, Arc::clone(&progress)));
     let mut members: Vec<_> = (0..MEMBERS - 1).map(start).collect();
     progress.await_settled(MEMBERS - 1).await;
 
     let started = Instant::now();
     members.push(start(MEMBERS - 1));
     progress.await_settled(MEMBERS).await;
-    let took = started.elapsed();
-    println!("{MEMBERS} members and {PARTITIONS} partitions settle {} ms after the last came", took.as_millis());
-    assert!(took < HEARTBEAT_INTERVAL + SLACK, "{took:?}");
+    let elapsed = started.elapsed();
+    println!("{MEMBERS} members and {PARTITIONS} partitions settle {} ms after the last came", elapsed.as_millis());
+    assert!(elapsed < HEARTBEAT_INTERVAL + SLACK, "{elapsed:?}");
     progress.stop.store(true, Ordering::Relaxed);
     for member in members {
         member.await.unwrap();

@@ -3,7 +3,7 @@
 use crate::instruments::Counter;
 
 /// Counts incoming connections by outcome.
-pub(crate) struct ConnectionTraffic {
+pub(crate) struct ConnectionStats {
     pub(crate) accepted: Counter,
     pub(crate) rejected: Counter,
     /// Connections that exceeded their IP address's creation rate quota.
@@ -16,7 +16,7 @@ pub(crate) struct ConnectionTraffic {
     pub(crate) plaintext: Counter,
 }
 
-pub(crate) static TRAFFIC: ConnectionTraffic = ConnectionTraffic {
+pub(crate) static CONNECTION_STATS: ConnectionStats = ConnectionStats {
     accepted: Counter::new(),
     rejected: Counter::new(),
     throttled: Counter::new(),

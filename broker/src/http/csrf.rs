@@ -16,7 +16,7 @@ const fn forbidden(reason: &'static str) -> HttpRejection {
     HttpRejection { status: 403, reason }
 }
 
-/// What the listener knows about a request beyond its head.
+/// The inputs to the checks, other than the request head.
 #[derive(Clone, Copy)]
 pub(super) struct GuardContext<'a> {
     /// Whether a name is configured as one of the broker's.

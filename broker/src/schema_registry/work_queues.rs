@@ -42,7 +42,7 @@ impl WorkQueues {
             || lock(&self.large_response_paths).contains(&crc32c::crc32c(path.as_bytes()))
     }
 
-    /// Runs `work`, which answers `request` from `loaded`. A panic in it becomes a 500 response.
+    /// Runs `work`, which handles `request` using `loaded`. A panic in it becomes a 500 response.
     pub(super) async fn run(
         &self,
         loaded: &LoadedState,
@@ -71,7 +71,7 @@ impl WorkQueues {
             }
             paths.insert(crc32c::crc32c(request.path.as_bytes()));
         }
-        // A broken state may have produced a wrong answer, such as an id that is already taken.
+        // A broken state may have produced a wrong response, such as an id that is already taken.
         outcome.ok().filter(|_| !loaded.is_poisoned()).unwrap_or_else(|| Outcome::Respond(internal_error()))
     }
 }

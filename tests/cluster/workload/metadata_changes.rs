@@ -1,4 +1,4 @@
-//! A stream of metadata changes and offset commits, and the ledger of what they must have left behind.
+//! A stream of metadata changes and offset commits, and a ledger of their expected effects.
 //!
 //! A request that fails may still be applied later. Therefore every topic, ACL, setting and group has a name of its own and
 //! is created once and deleted at most once, and a name whose request failed is not checked.
@@ -38,7 +38,7 @@ const ANY: i8 = 1;
 
 /// A piece of cluster state that is either present or absent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fact {
+pub(super) enum MetadataItem {
     Topic(String),
     /// This topic has a value for [`SETTING`].
     Setting(String),
@@ -51,13 +51,13 @@ pub(super) enum Fact {
 /// The effects of the acknowledged changes.
 #[derive(Default)]
 pub(super) struct Ledger {
-    pub(super) present: BTreeSet<Fact>,
-    pub(super) absent: BTreeSet<Fact>,
+    pub(super) present: BTreeSet<MetadataItem>,
+    pub(super) absent: BTreeSet<MetadataItem>,
     /// Acknowledged changes of the metadata log.
     pub(super) acknowledged: u64,
     pub(super) is_paused: bool,
     /// Topics and ACLs that exist, oldest first.
-    deletable: VecDeque<Fact>,
+    deletable: VecDeque<MetadataItem>,
 }
 
 /// Sends changes to random nodes until the task is aborted. Holds the lock during each change.
@@ -67,49 +67,49 @@ pub(super) async fn run(addresses: Vec<String>, ledger: Arc<Mutex<Ledger>>, mut 
         let mut ledger = ledger.lock().await;
         if !ledger.is_paused {
             let address = &addresses[rng.usize(..addresses.len())];
-            ledger.change(address, number, &mut rng).await;
+            ledger.apply_random_change(address, number, &mut rng).await;
         }
     }
 }
 
 impl Ledger {
-    async fn change(&mut self, address: &str, number: u64, rng: &mut Rng) {
+    async fn apply_random_change(&mut self, address: &str, number: u64, rng: &mut Rng) {
         if self.deletable.len() > DELETABLE_MAX
-            && let Some(fact) = self.deletable.pop_front()
+            && let Some(item) = self.deletable.pop_front()
         {
-            self.present.remove(&fact);
-            if let Fact::Topic(name) = &fact {
-                self.present.remove(&Fact::Setting(name.clone()));
+            self.present.remove(&item);
+            if let MetadataItem::Topic(name) = &item {
+                self.present.remove(&MetadataItem::Setting(name.clone()));
             }
-            if delete(address, &fact).await == Ok(ErrorCode::NONE) {
-                self.absent.insert(fact);
+            if delete(address, &item).await == Ok(ErrorCode::NONE) {
+                self.absent.insert(item);
                 self.acknowledged += 1;
             }
             return;
         }
-        let fact = match (rng.u8(0..5), self.deletable.back()) {
-            (0..4, Some(Fact::Topic(name))) if !self.present.contains(&Fact::Setting(name.clone())) => {
-                Fact::Setting(name.clone())
+        let item = match (rng.u8(0..5), self.deletable.back()) {
+            (0..4, Some(MetadataItem::Topic(name))) if !self.present.contains(&MetadataItem::Setting(name.clone())) => {
+                MetadataItem::Setting(name.clone())
             }
-            (0..2, _) => Fact::Topic(format!("topic-{number}")),
-            (2..4, _) => Fact::Acl(format!("User:user-{number}")),
-            _ => Fact::Group(format!("group-{number}")),
+            (0..2, _) => MetadataItem::Topic(format!("topic-{number}")),
+            (2..4, _) => MetadataItem::Acl(format!("User:user-{number}")),
+            _ => MetadataItem::Group(format!("group-{number}")),
         };
-        if create(address, &fact).await == Ok(ErrorCode::NONE) {
-            self.acknowledged += u64::from(!matches!(fact, Fact::Group(_)));
-            if matches!(fact, Fact::Topic(_) | Fact::Acl(_)) {
-                self.deletable.push_back(fact.clone());
+        if create(address, &item).await == Ok(ErrorCode::NONE) {
+            self.acknowledged += u64::from(!matches!(item, MetadataItem::Group(_)));
+            if matches!(item, MetadataItem::Topic(_) | MetadataItem::Acl(_)) {
+                self.deletable.push_back(item.clone());
             }
-            self.present.insert(fact);
+            self.present.insert(item);
         }
     }
 }
 
-async fn create(address: &str, fact: &Fact) -> Result<ErrorCode, String> {
-    match fact {
-        Fact::Topic(name) => create_topic(address, name).await,
-        Fact::Setting(topic) => set_retention_bytes(address, topic, 1 << 30).await,
-        Fact::Acl(principal) => {
+async fn create(address: &str, item: &MetadataItem) -> Result<ErrorCode, String> {
+    match item {
+        MetadataItem::Topic(name) => create_topic(address, name).await,
+        MetadataItem::Setting(topic) => set_retention_bytes(address, topic, 1 << 30).await,
+        MetadataItem::Acl(principal) => {
             let creation = AclCreation {
                 resource_type: TOPIC_RESOURCE,
                 resource_name: BUSY_TOPIC.into(),
@@ -121,14 +121,14 @@ async fn create(address: &str, fact: &Fact) -> Result<ErrorCode, String> {
             };
             Ok(request(address, &CreateAclsRequest { creations: vec![creation] }).await?.results[0].error_code)
         }
-        Fact::Group(group) => commit_offset(address, group).await,
+        MetadataItem::Group(group) => commit_offset(address, group).await,
     }
 }
 
-async fn delete(address: &str, fact: &Fact) -> Result<ErrorCode, String> {
-    match fact {
-        Fact::Topic(name) => delete_topic(address, name).await,
-        Fact::Acl(principal) => {
+async fn delete(address: &str, item: &MetadataItem) -> Result<ErrorCode, String> {
+    match item {
+        MetadataItem::Topic(name) => delete_topic(address, name).await,
+        MetadataItem::Acl(principal) => {
             let filter = DeleteAclsFilter {
                 resource_type_filter: ANY,
                 pattern_type_filter: ANY,
@@ -142,7 +142,7 @@ async fn delete(address: &str, fact: &Fact) -> Result<ErrorCode, String> {
             let error = result.matching_acls.first().ok_or("no ACL matched")?.error_code;
             Ok(if result.error_code.is_error() { result.error_code } else { error })
         }
-        Fact::Setting(_) | Fact::Group(_) => unreachable!("only topics and ACLs are deleted"),
+        MetadataItem::Setting(_) | MetadataItem::Group(_) => unreachable!("only topics and ACLs are deleted"),
     }
 }
 
@@ -172,7 +172,7 @@ pub(super) async fn commit_offset(address: &str, group: &str) -> Result<ErrorCod
     if coordinator.error_code.is_error() {
         return Ok(coordinator.error_code);
     }
-    let metadata = super::image::metadata(address).await?;
+    let metadata = super::metadata_image::metadata(address).await?;
     let busy = metadata.topics.iter().find(|topic| topic.name.as_deref() == Some(BUSY_TOPIC));
     let topic = OffsetCommitRequestTopic {
         name: BUSY_TOPIC.into(),

@@ -90,9 +90,9 @@ impl<'a> Exposition<'a> {
     /// count are totals since startup.
     pub(super) fn summary_ms(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         let recent = histogram.recent();
-        for (text, share) in QUANTILES {
+        for (text, fraction) in QUANTILES {
             let quantile = ("quantile", Label::Text(text));
-            self.line(name, "", labels, Some(quantile), recent.quantile(share) / 1e3);
+            self.line(name, "", labels, Some(quantile), recent.quantile(fraction) / 1e3);
         }
         let counts = histogram.snapshot();
         self.line(name, "_sum", labels, None, counts.sum as f64 / 1e3);
@@ -137,7 +137,7 @@ impl<'a> Exposition<'a> {
         name: &str,
         suffix: &str,
         labels: Labels<'_>,
-        last: Option<(&'static str, Label<'_>)>,
+        extra_label: Option<(&'static str, Label<'_>)>,
         value: impl Display,
     ) {
         if !self.is_connected {
@@ -145,10 +145,10 @@ impl<'a> Exposition<'a> {
         }
         self.text.push_str(name);
         self.text.push_str(suffix);
-        let mut opening = '{';
-        for (name, label) in labels.iter().copied().chain(last) {
-            self.text.push(opening);
-            opening = ',';
+        let mut separator = '{';
+        for (name, label) in labels.iter().copied().chain(extra_label) {
+            self.text.push(separator);
+            separator = ',';
             self.text.push_str(name);
             self.text.push_str("=\"");
             match label {
@@ -159,7 +159,7 @@ impl<'a> Exposition<'a> {
             }
             self.text.push('"');
         }
-        if opening == ',' {
+        if separator == ',' {
             self.text.push('}');
         }
         let _ = writeln!(self.text, " {value}");

@@ -5,10 +5,10 @@ use std::process::Command;
 
 use tempfile::TempDir;
 use test_support::command::{ottla, run_to_completion};
-use test_support::tool_broker::Broker;
+use test_support::tool_broker::ToolBroker;
 
 struct Fixture {
-    broker: Broker,
+    broker: ToolBroker,
     directory: TempDir,
 }
 
@@ -21,7 +21,7 @@ struct CommandOutput {
 impl Fixture {
     /// A broker whose topic `orders` has two partitions with five records each.
     fn start() -> Fixture {
-        let fixture = Fixture { broker: Broker::start(&[]), directory: tempfile::tempdir().unwrap() };
+        let fixture = Fixture { broker: ToolBroker::start(&[]), directory: tempfile::tempdir().unwrap() };
         fixture.run_ok(&["topic", "create", "orders", "--partitions", "2", "--config", "retention.ms=-1"], b"");
         for partition in ["0", "1"] {
             fixture.run_ok(&["produce", "orders", "-p", partition], b"1\n2\n3\n4\n5\n");
@@ -139,14 +139,14 @@ fn hostile_group_names_are_escaped_for_shell_and_terminal() {
 }
 
 #[test]
-fn a_name_cannot_forge_a_log_line() {
+fn setting_name_cannot_forge_a_log_line() {
     let set = ["--set", "ottla.x\u{1b}[2J\u{9b}\nforged=1"];
     let log = String::from_utf8(ottla().args(set).output().unwrap().stderr).unwrap();
     assert!(log.contains("forged") && !log.trim_end().contains(char::is_control), "{log:?}");
 }
 
 #[test]
-fn providers_resolve_local_settings_and_never_those_from_the_network() {
+fn config_providers_resolve_only_local_settings() {
     let directory = tempfile::tempdir().unwrap();
     let secrets = directory.path().join("secrets");
     fs::write(&secrets, "partitions=3\nclass=hunter2\n").unwrap();
@@ -154,7 +154,7 @@ fn providers_resolve_local_settings_and_never_those_from_the_network() {
     let class = "config.providers.file.class=org.apache.kafka.common.config.provider.FileConfigProvider";
     let rack = format!("broker.rack={}", reference("partitions"));
     let fixture = Fixture {
-        broker: Broker::start(&["--set", "config.providers=file", "--set", class, "--set", &rack]),
+        broker: ToolBroker::start(&["--set", "config.providers=file", "--set", class, "--set", &rack]),
         directory,
     };
     let configs = ["kafka-configs", "--entity-type", "brokers", "--entity-name", "1"];

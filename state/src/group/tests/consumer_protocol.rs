@@ -82,9 +82,9 @@ pub(super) fn heartbeat_owning(
 }
 
 impl Fixture {
-    pub(super) fn with_patterns() -> Fixture {
+    pub(super) fn with_pattern_compiler() -> Fixture {
         let mut fixture = Fixture::new();
-        fixture.machine = GroupCoordinator::new(fixture.config.clone()).with_patterns(compile_prefix);
+        fixture.machine = GroupCoordinator::new(fixture.config.clone()).with_pattern_compiler(compile_prefix);
         fixture
     }
 
@@ -119,7 +119,7 @@ pub(super) fn assigned(response: &ConsumerHeartbeatResponse) -> Vec<(u8, Vec<i32
 
 #[test]
 fn group_overrides_session_timeout_and_heartbeat_interval() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[1]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[1]));
     let with_overrides = |request| ConsumerHeartbeatRequest {
         session_timeout_ms: Some(2 * SESSION_MS as i32),
         heartbeat_interval_ms: Some(7_000),
@@ -137,7 +137,7 @@ fn group_overrides_session_timeout_and_heartbeat_interval() {
 
 #[test]
 fn first_member_is_assigned_all_partitions_immediately() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2, 1]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2, 1]));
     let joined = fixture.consumer_heartbeat(join_request("m1", &["a", "b", "missing"], &topics));
     assert_eq!((joined.member_epoch, joined.heartbeat_interval_ms), (2, 5_000));
     assert_eq!(joined.member_id.as_deref(), Some("m1"));
@@ -152,7 +152,7 @@ fn first_member_is_assigned_all_partitions_immediately() {
 
 #[test]
 fn partition_is_reassigned_only_after_revocation() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     let second = fixture.consumer_heartbeat(join_request("m2", &["a"], &topics));
     assert_eq!((second.member_epoch, assigned(&second)), (3, vec![]));
@@ -176,8 +176,12 @@ fn partition_is_reassigned_only_after_revocation() {
         "m1 still owns the partition"
     );
     let group = fixture.consumer_group().unwrap();
-    let read = |member: usize| group.members[member].assignment.get(&id(1)).cloned().unwrap_or_default();
-    assert_eq!((read(0), read(1)), (vec![0, 1], vec![]), "partitions pending revocation are included");
+    let assigned_partitions = |member: usize| group.members[member].assignment.get(&id(1)).cloned().unwrap_or_default();
+    assert_eq!(
+        (assigned_partitions(0), assigned_partitions(1)),
+        (vec![0, 1], vec![]),
+        "partitions pending revocation are included"
+    );
 
     let first = fixture.consumer_heartbeat(heartbeat_owning("m1", 2, &[(1, &[0])], &topics));
     assert_eq!((first.member_epoch, first.heartbeat_interval_ms), (3, 5_000));
@@ -185,13 +189,13 @@ fn partition_is_reassigned_only_after_revocation() {
     assert_eq!((assigned(&second), second.heartbeat_interval_ms), (vec![(1, vec![1])], 5_000));
     assert_eq!(fixture.consumer_state(), ConsumerGroupState::Stable);
     let group = fixture.consumer_group().unwrap();
-    let read: Vec<_> = group.members.iter().map(|member| member.assignment[&id(1)].clone()).collect();
-    assert_eq!(read, [[0], [1]]);
+    let assigned_partitions: Vec<_> = group.members.iter().map(|member| member.assignment[&id(1)].clone()).collect();
+    assert_eq!(assigned_partitions, [[0], [1]]);
 }
 
 #[test]
 fn wrong_member_epoch_is_fenced() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     assert_eq!(fixture.heartbeat_error(heartbeat_request("m1", 2, &topics)), ErrorCode::GROUP_ID_NOT_FOUND);
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     assert_eq!(fixture.heartbeat_error(heartbeat_request("m2", 2, &topics)), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -217,13 +221,13 @@ fn wrong_member_epoch_is_fenced() {
         fixture.heartbeat_error(heartbeat_owning("m1", 2, &[(1, &[0])], &topics)),
         ErrorCode::FENCED_MEMBER_EPOCH
     );
-    let back = fixture.consumer_heartbeat(join_request("m1", &["b"], &topics));
-    assert_eq!((back.error, back.member_epoch), (ErrorCode::NONE, 3), "a rejoining member owns no partitions");
+    let rejoined = fixture.consumer_heartbeat(join_request("m1", &["b"], &topics));
+    assert_eq!((rejoined.error, rejoined.member_epoch), (ErrorCode::NONE, 3), "a rejoining member owns no partitions");
 }
 
 #[test]
 fn session_and_rebalance_timeouts_remove_members() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     fixture.consumer_heartbeat(ConsumerHeartbeatRequest {
         rebalance_timeout_ms: Some(1_000),
@@ -252,7 +256,7 @@ fn session_and_rebalance_timeouts_remove_members() {
 
 #[test]
 fn leaving_releases_partitions_and_last_leave_empties_the_group() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     fixture.consumer_heartbeat(join_request("m2", &["a"], &topics));
     let left = fixture.consumer_heartbeat(heartbeat_request("m1", -1, &topics));
@@ -270,7 +274,7 @@ fn leaving_releases_partitions_and_last_leave_empties_the_group() {
 
 #[test]
 fn static_member_keeps_its_partitions_after_a_temporary_leave() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     let as_static = |request| ConsumerHeartbeatRequest { instance_id: Some("i".into()), ..request };
     let joined = fixture.consumer_heartbeat(as_static(join_request("m1", &["a"], &topics)));
     assert_eq!(joined.member_epoch, 2);
@@ -281,8 +285,8 @@ fn static_member_keeps_its_partitions_after_a_temporary_leave() {
     assert_eq!(fixture.heartbeat_error(as_static(heartbeat_request("m2", 2, &topics))), ErrorCode::FENCED_INSTANCE_ID);
     let left = fixture.consumer_heartbeat(as_static(heartbeat_request("m1", -2, &topics)));
     assert_eq!((left.error, left.member_epoch), (ErrorCode::NONE, -2));
-    let back = fixture.consumer_heartbeat(as_static(join_request("m2", &["a"], &topics)));
-    assert_eq!((back.member_epoch, assigned(&back)), (2, vec![(1, vec![0, 1])]), "no rebalance");
+    let rejoined = fixture.consumer_heartbeat(as_static(join_request("m2", &["a"], &topics)));
+    assert_eq!((rejoined.member_epoch, assigned(&rejoined)), (2, vec![(1, vec![0, 1])]), "no rebalance");
     let group = fixture.consumer_group().unwrap();
     assert_eq!((group.members.len(), group.members[0].member_id.as_str()), (1, "m2"));
     assert_eq!(fixture.heartbeat_error(as_static(heartbeat_request("m1", 2, &topics))), ErrorCode::FENCED_INSTANCE_ID);
@@ -293,7 +297,7 @@ fn static_member_keeps_its_partitions_after_a_temporary_leave() {
 
 #[test]
 fn topic_changes_are_picked_up_by_the_next_heartbeat() {
-    let mut fixture = Fixture::with_patterns();
+    let mut fixture = Fixture::with_pattern_compiler();
     let request = ConsumerHeartbeatRequest {
         subscribed_topic_regex: Some("b".into()),
         ..join_request("m1", &["a"], &topics(&[1]))
@@ -320,7 +324,7 @@ fn topic_changes_are_picked_up_by_the_next_heartbeat() {
 
 #[test]
 fn regex_subscription_matches_only_authorized_topics() {
-    let (mut fixture, all) = (Fixture::with_patterns(), topics(&[1, 1]));
+    let (mut fixture, all) = (Fixture::with_pattern_compiler(), topics(&[1, 1]));
     let without_b = all.with_visibility(Arc::new(|name: &str| name != "b"));
     let request =
         ConsumerHeartbeatRequest { subscribed_topic_regex: Some("b".into()), ..join_request("m1", &["a"], &without_b) };
@@ -348,15 +352,15 @@ fn heartbeat_needing_an_oversized_record_is_rejected() {
 }
 
 #[test]
-fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+fn commit_epoch_must_not_precede_the_partition_assignment_epoch() {
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
-    let commit_at = |fixture: &mut Fixture, member_id: &str, epoch, partition, knows_stale_member_epoch| {
+    let commit_at = |fixture: &mut Fixture, member_id: &str, epoch, partition, supports_stale_member_epoch| {
         let mut request = commit("g", "a", partition, 7);
         request.topics[0].topic_id = id(1);
         request.committer.member_id = member_id.into();
         request.committer.generation_id = epoch;
-        request.supports_group_id_not_found = knows_stale_member_epoch;
+        request.supports_group_id_not_found = supports_stale_member_epoch;
         fixture.commit(request)
     };
     assert_eq!(commit_at(&mut fixture, "m1", 2, 0, true), ErrorCode::NONE);
@@ -405,7 +409,7 @@ fn commits_need_the_epoch_at_which_a_partition_was_assigned_or_a_later_one() {
 /// A stale epoch error for one partition applies to the whole commit.
 #[test]
 fn stale_epoch_on_one_partition_fails_the_whole_commit() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[2]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     fixture.consumer_heartbeat(join_request("m2", &["a"], &topics));
     fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics));
@@ -443,7 +447,7 @@ fn stale_epoch_on_one_partition_fails_the_whole_commit() {
 
 #[test]
 fn group_that_cannot_migrate_changes_protocol_only_when_empty() {
-    let (mut fixture, topics) = (Fixture::with_patterns(), topics(&[1]));
+    let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[1]));
     fixture.consumer_heartbeat(join_request("m1", &["a"], &topics));
     let request_id = fixture.join(legacy_join("member-1"));
     assert_eq!(fixture.join_response(request_id).error, ErrorCode::INCONSISTENT_GROUP_PROTOCOL);

@@ -18,7 +18,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 const RECORDS_PER_UPDATE: usize = 512;
 
 /// A group member that has not started yet.
-pub(crate) struct Member {
+pub(crate) struct GroupMember {
     pub(crate) consumer: GroupConsumer,
     /// Publishes the number of assigned partitions once their start offsets are known.
     pub(crate) assigned: watch::Sender<usize>,
@@ -27,7 +27,7 @@ pub(crate) struct Member {
     pub(crate) meter: Meter,
 }
 
-impl Member {
+impl GroupMember {
     /// Consumes until `stop` is set, then leaves the group.
     ///
     /// # Errors
@@ -44,26 +44,26 @@ impl Member {
             records.extend(record);
             if records.len() == RECORDS_PER_UPDATE || (!records.is_empty() && (is_idle || self.consumer.is_caught_up()))
             {
-                self.count(&mut records);
+                self.flush_stats(&mut records);
             }
             if self.consumer.generation_id() >= 0 {
-                let count = self.consumer.assignment().count();
-                self.assigned.send_if_modified(|known| std::mem::replace(known, count) != count);
+                let flush_stats = self.consumer.assignment().count();
+                self.assigned.send_if_modified(|known| std::mem::replace(known, flush_stats) != flush_stats);
             }
         }
-        self.count(&mut records);
+        self.flush_stats(&mut records);
         self.consumer.leave().await?;
         Ok(())
     }
 
-    fn count(&self, records: &mut Vec<FetchedRecord>) {
+    fn flush_stats(&self, records: &mut Vec<FetchedRecord>) {
         let now = self.clock.now();
         let size = |bytes: &Option<bytes::Bytes>| bytes.as_ref().map_or(0, |bytes| bytes.len() as u64);
         let bytes = records.iter().map(|record| size(&record.key) + size(&record.value)).sum();
         let due = |record: &FetchedRecord| parse_due_time(record.value.as_deref()?, self.run_marker?);
         let times: Vec<u64> = records.iter().filter_map(due).collect();
         self.meter
-            .record_fetch(&FetchSample { sent: None, records: records.len() as u64, bytes, due_times: &times }, now);
+            .record_fetch(&FetchSample { sent_at: None, records: records.len() as u64, bytes, due_times: &times }, now);
         records.clear();
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 
 /// Extensions of library artifacts in `deps`. Executables are not copied.
-const LIBRARIES: [&str; 4] = ["rlib", "rmeta", "so", "d"];
+const LIBRARY_EXTENSIONS: [&str; 4] = ["rlib", "rmeta", "so", "d"];
 
 /// Copies compiled libraries from one target directory to another. This is only an optimization: Cargo rebuilds
 /// missing or stale artifacts.
@@ -17,26 +17,28 @@ pub(super) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     if !from.is_dir() || to.exists() {
         return Ok(());
     }
-    let is_library = |file: &Path| file.extension().is_some_and(|end| LIBRARIES.iter().any(|known| end == *known));
-    for (name, wanted) in
+    let is_library = |file: &Path| {
+        file.extension().is_some_and(|extension| LIBRARY_EXTENSIONS.iter().any(|known| extension == *known))
+    };
+    for (name, should_copy) in
         [("deps", &is_library as &dyn Fn(&Path) -> bool), ("build", &|_| true), (".fingerprint", &|_| true)]
     {
         let (from, to) = (from.join(name), to.join(name));
-        copy_dir(&from, &to, wanted).map_err(|e| format!("{} to {}: {e}", from.display(), to.display()))?;
+        copy_dir(&from, &to, should_copy).map_err(|e| format!("{} to {}: {e}", from.display(), to.display()))?;
     }
     Ok(())
 }
 
 /// Preserves modification times, which Cargo uses to detect stale artifacts.
-fn copy_dir(from: &Path, to: &Path, wanted: &dyn Fn(&Path) -> bool) -> io::Result<()> {
+fn copy_dir(from: &Path, to: &Path, should_copy: &dyn Fn(&Path) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let source = entry?.path();
         let Some(name) = source.file_name() else { continue };
         let copy = to.join(name);
         if source.is_dir() {
-            copy_dir(&source, &copy, wanted)?;
-        } else if wanted(&source) {
+            copy_dir(&source, &copy, should_copy)?;
+        } else if should_copy(&source) {
             fs::copy(&source, &copy)?;
             File::options().append(true).open(&copy)?.set_modified(fs::metadata(&source)?.modified()?)?;
         }

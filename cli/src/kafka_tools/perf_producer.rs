@@ -11,17 +11,17 @@ use crate::clock::now_ms;
 use crate::failure::Failure;
 use crate::properties::Properties;
 
-const DEFAULT_DURATION_MS: u64 = 3000;
-const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+const DEFAULT_TRANSACTION_DURATION_MS: u64 = 3000;
+const DEFAULT_TRANSACTION_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A plain or transactional producer.
-pub(super) enum Writer {
+pub(super) enum PerfProducer {
     Plain(Producer),
-    Transactional(Box<Transactions>),
+    Transactional(Box<TimedTransactions>),
 }
 
 /// A transactional producer that commits each transaction after `duration`.
-pub(super) struct Transactions {
+pub(super) struct TimedTransactions {
     producer: TransactionalProducer,
     duration: Duration,
     /// The start time of the open transaction.
@@ -35,13 +35,13 @@ struct TransactionSettings {
     duration: Duration,
 }
 
-impl Writer {
+impl PerfProducer {
     /// Creates the producer from the options and the producer properties.
     pub(super) async fn new(
         cluster: &Cluster,
         parsed: &ParsedArgs,
         settings: &mut Properties,
-    ) -> Result<Writer, Failure> {
+    ) -> Result<PerfProducer, Failure> {
         let codec = codec(settings)?;
         let acks = acks(settings)?;
         if let Some(TransactionSettings { id, duration }) = transaction_settings(parsed, settings)? {
@@ -50,9 +50,9 @@ impl Writer {
             }
             let timeout = timeout(settings)?;
             let producer = TransactionalProducer::new(cluster, codec, &id, timeout).await?;
-            return Ok(Writer::Transactional(Box::new(Transactions { producer, duration, started: None })));
+            return Ok(PerfProducer::Transactional(Box::new(TimedTransactions { producer, duration, started: None })));
         }
-        Ok(Writer::Plain(match acks {
+        Ok(PerfProducer::Plain(match acks {
             Acks::All => Producer::idempotent(cluster, codec).await?,
             acks => Producer::new(cluster, acks, codec),
         }))
@@ -65,8 +65,8 @@ impl Writer {
         records: &[OutgoingRecord],
     ) -> Result<(), ClientError> {
         match self {
-            Writer::Plain(producer) => producer.send(topic, partition, records).await.map(drop),
-            Writer::Transactional(transactions) => {
+            PerfProducer::Plain(producer) => producer.send(topic, partition, records).await.map(drop),
+            PerfProducer::Transactional(transactions) => {
                 let started = *transactions.started.get_or_insert_with(Instant::now);
                 let sent_at = Instant::now();
                 transactions.producer.send(topic, partition, records).await?;
@@ -78,8 +78,8 @@ impl Writer {
     /// Commits the open transaction, if any.
     pub(super) async fn finish(&mut self) -> Result<(), ClientError> {
         match self {
-            Writer::Plain(_) => Ok(()),
-            Writer::Transactional(transactions) => {
+            PerfProducer::Plain(_) => Ok(()),
+            PerfProducer::Transactional(transactions) => {
                 transactions.started = None;
                 transactions.producer.end(true).await
             }
@@ -102,7 +102,7 @@ fn transaction_settings(
         return Ok(None);
     }
     let generated_id = || format!("performance-producer-{}-{}", std::process::id(), now_ms());
-    let duration = Duration::from_millis(duration_ms.unwrap_or(DEFAULT_DURATION_MS));
+    let duration = Duration::from_millis(duration_ms.unwrap_or(DEFAULT_TRANSACTION_DURATION_MS));
     Ok(Some(TransactionSettings { id: id.unwrap_or_else(generated_id), duration }))
 }
 
@@ -116,7 +116,7 @@ fn acks(settings: &mut Properties) -> Result<Acks, Failure> {
 }
 
 fn timeout(settings: &mut Properties) -> Result<Duration, Failure> {
-    let Some(given) = settings.take("transaction.timeout.ms") else { return Ok(DEFAULT_TIMEOUT) };
+    let Some(given) = settings.take("transaction.timeout.ms") else { return Ok(DEFAULT_TRANSACTION_TIMEOUT) };
     let invalid =
         |_| Failure::Usage(format!("invalid transaction.timeout.ms={given}: expected a number of milliseconds"));
     given.trim().parse().map(Duration::from_millis).map_err(invalid)

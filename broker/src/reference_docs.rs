@@ -23,7 +23,7 @@ pub fn configuration() -> String {
 
 /// Names that are accepted although they are not settings; `*` matches any suffix. Some accept only the listed values.
 pub fn ignored_names() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
-    config::harmless_key_names().chain(config::FIRST_TOPICS_KEYS.map(|name| (name, &[][..])))
+    config::harmless_key_names().chain(config::INITIAL_TOPICS_KEYS.map(|name| (name, &[][..])))
 }
 
 /// Environment variables whose names do not map directly to a setting.

@@ -4,7 +4,7 @@ use super::compression::Stream;
 use super::{BatchError, CodecError};
 
 /// Bytes that are read once, in order.
-pub(super) trait Source {
+pub(super) trait RecordSource {
     /// Returns the buffered, unread bytes.
     fn rest(&self) -> &[u8];
 
@@ -38,7 +38,7 @@ impl<'a> Uncompressed<'a> {
     }
 }
 
-impl Source for Uncompressed<'_> {
+impl RecordSource for Uncompressed<'_> {
     fn rest(&self) -> &[u8] {
         &self.bytes[self.at..]
     }
@@ -60,7 +60,7 @@ impl Source for Uncompressed<'_> {
     }
 }
 
-impl Source for Stream<'_> {
+impl RecordSource for Stream<'_> {
     fn rest(&self) -> &[u8] {
         self.rest()
     }
@@ -90,7 +90,7 @@ pub(super) enum ReadError {
 }
 
 impl ReadError {
-    /// Converts the fault into an error for the record at `index`.
+    /// Converts this to a `BatchError` for the record at `index`.
     pub(super) fn into_batch_error(self, index: u32) -> BatchError {
         match self {
             ReadError::Malformed(reason) => BatchError::InvalidRecord { index, reason },
@@ -108,7 +108,7 @@ impl From<CodecError> for ReadError {
 const INVALID_VARINT: ReadError = ReadError::Malformed("a varint is truncated or too long");
 pub(super) const TRUNCATED: ReadError = ReadError::Malformed("it is longer than the batch");
 
-pub(super) fn byte(source: &mut impl Source) -> Result<u8, ReadError> {
+pub(super) fn byte(source: &mut impl RecordSource) -> Result<u8, ReadError> {
     loop {
         if let [byte, ..] = *source.rest() {
             source.advance(1);
@@ -121,18 +121,18 @@ pub(super) fn byte(source: &mut impl Source) -> Result<u8, ReadError> {
 }
 
 /// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
-pub(super) fn varint(source: &mut impl Source) -> Result<i32, ReadError> {
+pub(super) fn varint(source: &mut impl RecordSource) -> Result<i32, ReadError> {
     let raw = unsigned(source, 5)? as u32;
     Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
 }
 
 /// A 64-bit number of at most 10 bytes.
-pub(super) fn varlong(source: &mut impl Source) -> Result<i64, ReadError> {
+pub(super) fn varlong(source: &mut impl RecordSource) -> Result<i64, ReadError> {
     let raw = unsigned(source, 10)?;
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))
 }
 
-fn unsigned(source: &mut impl Source, max_bytes: u32) -> Result<u64, ReadError> {
+fn unsigned(source: &mut impl RecordSource, max_bytes: u32) -> Result<u64, ReadError> {
     let mut value = 0;
     for index in 0..max_bytes {
         let byte = byte(source)?;
@@ -145,7 +145,7 @@ fn unsigned(source: &mut impl Source, max_bytes: u32) -> Result<u64, ReadError> 
 }
 
 /// Skips `length` bytes.
-pub(super) fn skip(source: &mut impl Source, mut length: usize) -> Result<(), ReadError> {
+pub(super) fn skip(source: &mut impl RecordSource, mut length: usize) -> Result<(), ReadError> {
     loop {
         let available = length.min(source.rest().len());
         source.advance(available);

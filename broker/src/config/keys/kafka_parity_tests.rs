@@ -74,52 +74,52 @@ fn spec_of(key: &ConfigKey) -> (String, &'static str, String) {
 
 /// Reports a key that differs from Kafka without being in `INTENDED_DIFFERENCES`, or the reverse.
 fn compare(key: &ConfigKey, kafka: Spec<'_>) -> Option<String> {
-    let ours = spec_of(key);
-    let is_same = (&*ours.0, ours.1, &*ours.2) == kafka;
+    let ottla_spec = spec_of(key);
+    let is_same = (&*ottla_spec.0, ottla_spec.1, &*ottla_spec.2) == kafka;
     let is_intended = INTENDED_DIFFERENCES.iter().any(|(name, _)| *name == key.name);
-    (is_same == is_intended).then(|| format!("{}: {ours:?} here, {kafka:?} in Kafka", key.name))
+    (is_same == is_intended).then(|| format!("{}: {ottla_spec:?} here, {kafka:?} in Kafka", key.name))
 }
 
 #[test]
 fn every_kafka_broker_key_is_enforced_ignored_or_rejected() {
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for KafkaKey { name, spec } in kafka_keys("[broker]") {
         let is_dynamic = spec.is_some_and(|(_, update_mode, _)| update_mode != "start");
         if let Some(key) = key_table::broker_key(name) {
-            wrong.extend(spec.and_then(|spec| compare(key, spec)));
+            mismatches.extend(spec.and_then(|spec| compare(key, spec)));
             continue;
         }
         match unsupported::handling(name, "x") {
             Some(Handling::NoEffect(_)) if spec.is_none() != unsupported::is_removed_from_kafka(name) => {
-                wrong.push(format!("{name} is marked as removed in only one of the two key lists"));
+                mismatches.push(format!("{name} is marked as removed in only one of the two key lists"));
             }
             Some(Handling::NoEffect(_)) if is_dynamic && !name.starts_with("ssl.") => {
-                wrong.push(format!("{name} is dynamic in Kafka but not in Ottla"));
+                mismatches.push(format!("{name} is dynamic in Kafka but not in Ottla"));
             }
             Some(_) => {}
-            None => wrong.push(format!("{name} is not known")),
+            None => mismatches.push(format!("{name} is not known")),
         }
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 #[test]
 fn every_kafka_topic_key_is_accepted_or_rejected_with_a_remedy() {
     let keys = kafka_keys("[topic]");
-    let mut wrong = Vec::new();
+    let mut mismatches = Vec::new();
     for KafkaKey { name, spec } in &keys {
-        match (key_table::topic_key(name), unsupported::unsupported_topic_key(name)) {
-            (Some(key), None) => wrong.extend(spec.and_then(|spec| compare(key, spec))),
+        match (key_table::topic_key(name), unsupported::unsupported_topic_key_remedy(name)) {
+            (Some(key), None) => mismatches.extend(spec.and_then(|spec| compare(key, spec))),
             (None, Some(_)) => {}
-            _ => wrong.push(format!("{name} is unknown, or both supported and unsupported")),
+            _ => mismatches.push(format!("{name} is unknown, or both supported and unsupported")),
         }
     }
     let names: BTreeSet<_> = keys.iter().map(|key| key.name).collect();
     let ours = key_table::topic_keys()
         .map(|key| key.name)
         .filter(|name| !["ottla.", "confluent."].iter().any(|ours| name.starts_with(ours)));
-    wrong.extend(ours.filter(|name| !names.contains(name)).map(|name| format!("{name} is not a Kafka key")));
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    mismatches.extend(ours.filter(|name| !names.contains(name)).map(|name| format!("{name} is not a Kafka key")));
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
 /// The broker returns values in normalized form, which must compare equal to the declared value.

@@ -41,19 +41,19 @@ pub struct MemberDescription {
 }
 
 impl QuorumDescription {
-    /// Describes the quorum that `core` leads.
-    pub(crate) fn from_leader(core: &RaftHandles, idle_times: &BTreeMap<i32, Duration>) -> QuorumDescription {
-        let metrics = core.raft.metrics().borrow().clone();
+    /// Describes the quorum that `handles` leads.
+    pub(crate) fn from_leader(handles: &RaftHandles, idle_times: &BTreeMap<i32, Duration>) -> QuorumDescription {
+        let metrics = handles.raft.metrics().borrow().clone();
         let status = QuorumStatus::from_metrics(&metrics);
         let describe = |member: &QuorumMember| {
             let mut stored = metrics.membership_config.nodes().filter(|(_, stored)| stored.node_id == member.node_id);
             let address = stored.find_map(|(_, stored)| stored.address.clone());
-            let own = (member.node_id == status.node_id).then_some(Duration::ZERO);
+            let own_idle_time = (member.node_id == status.node_id).then_some(Duration::ZERO);
             MemberDescription {
                 node_id: member.node_id,
                 directory_id: member.directory_id.0,
                 last_log_index: member.last_log_index,
-                idle_time: own.or_else(|| idle_times.get(&member.node_id).copied()),
+                idle_time: own_idle_time.or_else(|| idle_times.get(&member.node_id).copied()),
                 address: address.map(|address| (address.host, address.port)),
             }
         };

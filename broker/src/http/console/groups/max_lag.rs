@@ -11,7 +11,7 @@ use super::super::session::ConsoleSession;
 use super::lag::Lag;
 use super::overview::{GroupEntry, scan};
 
-pub(in super::super) async fn slowest(session: &ConsoleSession) -> Result<Value, ApiError> {
+pub(in super::super) async fn max_lag_by_topic(session: &ConsoleSession) -> Result<Value, ApiError> {
     let mut max_lags = BTreeMap::<Uuid, (Lag, String)>::new();
     let compare = |entry: GroupEntry| {
         for (topic, lag) in entry.lags.into_iter().flatten() {
