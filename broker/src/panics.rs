@@ -79,7 +79,7 @@ pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     })
 }
 
-/// Runs each poll of `work` as a contained section.
+/// Runs `work`, and returns `Panicked` instead of aborting the process if it panics.
 pub(crate) async fn contained<F: Future>(work: F) -> Result<F::Output, Panicked> {
     let mut work = pin!(work);
     poll_fn(|context| match contain(|| work.as_mut().poll(context)) {

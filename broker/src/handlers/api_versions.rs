@@ -47,7 +47,7 @@ pub(crate) async fn handle(
     if !context.client_id.starts_with(PEER_CLIENT_ID_PREFIX) {
         api_keys.retain(|api| !INTER_BROKER_API_KEYS.contains(&api.api_key));
     }
-    // Clients trust the features with the highest epoch, and a restarted broker may run a newer release.
+    // Use the broker epoch, which grows on every restart, so that clients prefer an upgraded broker's features.
     let epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
     ApiVersionsResponse {
         api_keys,

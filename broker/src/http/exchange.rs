@@ -128,7 +128,7 @@ impl Exchange {
         Ok(permit.attach_to(body.into()))
     }
 
-    /// Takes one permit of `pool`. Streams can last for hours, so they are rejected rather than queued.
+    /// Waits for a permit of `pool`. Tails and searches can hold one for hours, so they fail at once if none is free.
     pub(super) async fn acquire(&self, pool: Pool) -> Result<OwnedSemaphorePermit, HttpResponse> {
         let semaphore = Arc::clone(self.shared.permits.semaphore(pool));
         if matches!(pool, Pool::Tails | Pool::Searches) {

@@ -105,7 +105,7 @@ impl Sessions {
     /// Updates the sessions from the image as of log entry `index`.
     pub fn on_image(&mut self, now_ms: u64, index: u64, image: &Image) {
         let running_ms = self.advance_clock(now_ms);
-        // An unregistered broker gets an error on its next heartbeat.
+        // Drop the sessions of unregistered brokers; their next heartbeat fails.
         self.sessions.retain(|id, _| image.broker(*id).is_some());
         for broker in image.brokers() {
             let is_known = self.sessions.get(&broker.broker_id).is_some_and(|old| old.broker_epoch == broker.epoch);

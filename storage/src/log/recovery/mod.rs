@@ -100,21 +100,12 @@ pub(crate) fn open(
     };
     let (epochs_known, mut epochs) = (known_epochs.is_some(), known_epochs.unwrap_or_default());
     let recovery_point = checkpointed.recovery_point;
-    let loader = SegmentLoader {
-        disk,
-        dir,
-        config,
-        limits,
-        manifest,
-        now_ms,
-        next_base_offset: None,
-        recovery_point,
-        epochs_known,
-    };
+    let loader =
+        SegmentLoader { disk, dir, config, limits, manifest, now_ms, next_base: None, recovery_point, epochs_known };
     let mut segments = Vec::with_capacity(bases.len());
     for (base, next) in older.iter().zip(&bases[1..]) {
         let trusted = epochs_known && (checkpointed.clean || *next <= checkpointed.recovery_point);
-        let loader = SegmentLoader { next_base_offset: Some(*next), ..loader };
+        let loader = SegmentLoader { next_base: Some(*next), ..loader };
         segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
     let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };

@@ -26,7 +26,7 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) manifest: &'a Manifest,
     pub(crate) now_ms: i64,
     /// The base offset of the next segment; `None` for the active segment.
-    pub(crate) next_base_offset: Option<i64>,
+    pub(crate) next_base: Option<i64>,
     pub(crate) recovery_point: i64,
     /// Whether the leader epochs come from an intact file. Otherwise they are rebuilt from all segments.
     pub(crate) epochs_known: bool,
@@ -91,10 +91,8 @@ impl SegmentLoader<'_> {
         let (length, modified_ms) = self.stat(base)?;
         let segment = Segment::new(self.dir, base, length, self.now_ms);
         segment.touch(modified_ms);
-        if segment.load_indexes(self.disk, self.next_base_offset)?
-            && self.manifest.matches_indexes(self.disk, &segment)?
-        {
-            if self.next_base_offset.is_some() {
+        if segment.load_indexes(self.disk, self.next_base)? && self.manifest.matches_indexes(self.disk, &segment)? {
+            if self.next_base.is_some() {
                 return Ok(Some((Arc::new(segment), base)));
             }
             if let Some(end) = self.check_tail(&segment, length)? {
@@ -148,8 +146,8 @@ impl SegmentLoader<'_> {
         if let Some(reason) = &scan_end.invalid {
             return Err(corrupt(reason.clone()));
         }
-        if let Some(next_base_offset) = self.next_base_offset.filter(|next_base_offset| *next_base_offset < end) {
-            return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next_base_offset}")));
+        if let Some(next_base) = self.next_base.filter(|next_base| *next_base < end) {
+            return Err(corrupt(format!("it ends at offset {end}, but the next segment starts at {next_base}")));
         }
         if scanned.has_aborts {
             self.rebuild_txn_index(&segment, older)?;
@@ -260,10 +258,10 @@ impl SegmentLoader<'_> {
             }
             end = batch.next_offset();
             // A closed segment was flushed successfully before the next one was created.
-            if self.next_base_offset.is_none() && end > self.recovery_point {
+            if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
-            match self.next_base_offset {
+            match self.next_base {
                 Some(_) => epochs.assign_if_newer(batch.partition_leader_epoch(), batch.base_offset()),
                 None => epochs.assign(batch.partition_leader_epoch(), batch.base_offset()),
             };
