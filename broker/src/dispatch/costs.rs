@@ -52,6 +52,7 @@ const FILTER_COPIES: usize = 16;
 impl MemoryProfile {
     pub(super) fn for_api(key: i16) -> MemoryProfile {
         const TOPICS: &[&str] = &["topics", "partitions"];
+        const RESPONSES: &[&str] = &["responses", "partitions"];
         const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
         let unpaged = |state_usage| MemoryProfile {
             request_lists: &[],
@@ -95,9 +96,7 @@ impl MemoryProfile {
             ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
             OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
             OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
-            AlterPartitionReassignmentsRequest::KEY => {
-                paged(TOPICS, &["responses", "partitions"], StateUsage::Negligible)
-            }
+            AlterPartitionReassignmentsRequest::KEY => paged(TOPICS, RESPONSES, StateUsage::Negligible),
             FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], StateUsage::Negligible),
             DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], StateUsage::Negligible),
             CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], StateUsage::Negligible),

@@ -168,7 +168,7 @@ impl Replicator {
 
     fn timeout_error(&self, timeout: Duration) -> PeerError<RaftError<RaftId>> {
         let id = self.link.target;
-        RPCError::Timeout(Timeout { action: RPCTypes::AppendEntries, id, target: id, timeout: timeout })
+        RPCError::Timeout(Timeout { action: RPCTypes::AppendEntries, id, target: id, timeout })
     }
 }
 

@@ -168,9 +168,8 @@ fn single_member_lifecycle(pair: &mut BrokerPair, version: i16) {
     pair.compare("alone: sync of the new generation", sync_version, |side| {
         sync(side, &group, 2, &member_alias, &[&member_alias])
     });
-    pair.compare("alone: delete while in use", version.min(2), |_| DeleteGroupsRequest {
-        groups_names: vec![group.clone()],
-    });
+    let delete = DeleteGroupsRequest { groups_names: vec![group.clone()] };
+    pair.compare("alone: delete while in use", version.min(2), |_| delete.clone());
     pair.compare("alone: a stranger leaves", leave_version, |side| leave(side, &group, "stranger"));
     pair.compare("alone: leave", leave_version, |side| leave(side, &group, &member_alias));
     describe(pair, "empty");

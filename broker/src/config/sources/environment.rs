@@ -112,7 +112,7 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
     for (variable, value) in &variables {
         registry::read(variable, value, &mut environment);
     }
-    let EnvSettings { settings: mut settings, mut warnings, mut problems } = environment;
+    let EnvSettings { mut settings, mut warnings, mut problems } = environment;
     for (variable, value) in &variables {
         if let Some((_, replacement)) = COMMAND_VARIABLES.iter().find(|(command, _)| command == variable) {
             problems.push(format!(
