@@ -30,7 +30,7 @@ const LAYERS: &[&[&str]] = &[
     &["context", "health"],
     &["handlers"],
     &["dispatch"],
-    &["reference", "server"],
+    &["reference_docs", "server"],
     &["metrics"],
     &["http"],
     &["start"],
