@@ -4,9 +4,7 @@
 use super::layer::{GID, UID};
 use super::sha256;
 use super::tar::{Access, EntryKind, TarWriter};
-use flate2::Compression;
-use flate2::write::GzEncoder;
-use std::io::Write;
+use libdeflater::{CompressionLvl, Compressor};
 
 const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
@@ -67,9 +65,11 @@ pub(crate) fn build(layer: &[u8], metadata: &ImageMetadata) -> Result<Vec<u8>, S
 
 /// Every engine loads gzip; zstd needs Docker 23. The header has no name and no time, so the bytes are reproducible.
 fn gzip(layer: &[u8]) -> std::io::Result<Vec<u8>> {
-    let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
-    encoder.write_all(layer)?;
-    encoder.finish()
+    let mut compressor = Compressor::new(CompressionLvl::best());
+    let mut compressed = vec![0; compressor.gzip_compress_bound(layer.len())];
+    let length = compressor.gzip_compress(layer, &mut compressed).map_err(std::io::Error::other)?;
+    compressed.truncate(length);
+    Ok(compressed)
 }
 
 /// The image configuration, in the format shared by Docker and OCI.
