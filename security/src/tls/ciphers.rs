@@ -1,8 +1,10 @@
 //! Cipher suite and protocol selection, by Java, OpenSSL and standard names.
 
+use std::sync::Arc;
+
 use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 use rustls::crypto::{CryptoProvider, SupportedKxGroup, ring};
-use rustls::{CipherSuite, SupportedProtocolVersion};
+use rustls::{CipherSuite, ConfigBuilder, ConfigSide, SupportedProtocolVersion, WantsVerifier, WantsVersions};
 
 /// All supported key exchange groups, cheapest first.
 pub(super) const GROUPS: [&dyn SupportedKxGroup; 3] = [X25519, SECP256R1, SECP384R1];
@@ -96,8 +98,19 @@ impl Ciphers {
         Ok(ciphers)
     }
 
+    /// Starts a client or server configuration with the selected suites and protocol versions.
+    pub(super) fn config_builder<Side: ConfigSide>(
+        &self,
+        new_builder: fn(Arc<CryptoProvider>) -> ConfigBuilder<Side, WantsVersions>,
+        groups: &[&'static dyn SupportedKxGroup],
+    ) -> Result<ConfigBuilder<Side, WantsVerifier>, String> {
+        new_builder(Arc::new(self.provider(groups)))
+            .with_protocol_versions(&self.versions())
+            .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))
+    }
+
     /// Returns a provider with these key exchange groups. A client tries the first group initially.
-    pub(super) fn provider(&self, groups: &[&'static dyn SupportedKxGroup]) -> CryptoProvider {
+    fn provider(&self, groups: &[&'static dyn SupportedKxGroup]) -> CryptoProvider {
         let mut provider = CryptoProvider { kx_groups: groups.to_vec(), ..ring_provider() };
         if !self.suites.is_empty() {
             provider.cipher_suites.retain(|suite| self.suites.contains(&suite.suite()));
@@ -105,17 +118,14 @@ impl Ciphers {
         provider
     }
 
-    pub(super) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
+    fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
         let tls13 = self.has_tls13.then_some(&rustls::version::TLS13);
         tls13.into_iter().chain(self.has_tls12.then_some(&rustls::version::TLS12)).collect()
     }
 }
 
 /// The crypto provider used throughout this crate.
-#[allow(
-    deprecated,
-    reason = "it lacks post-quantum key exchange, without which TLS is agreed on where one side has none"
-)]
+#[allow(deprecated, reason = "ring lacks post-quantum key exchange, so peers negotiate a classical group instead")]
 pub(super) fn ring_provider() -> CryptoProvider {
     ring::default_provider()
 }

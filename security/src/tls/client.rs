@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use http_client::HttpTls;
 use rustls::client::ResolvesClientCert;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
+use rustls::{ClientConfig, Error, SignatureScheme};
 
 use super::ciphers::GROUPS;
 use super::explain::explain_https;
 use super::identity::TlsIdentity;
 use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::settings::TlsSettings;
-use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
+use super::signatures::handshake_signature_methods;
 use super::source::KeystoreSource;
 use super::system_roots;
 use super::trust::TrustStore;
@@ -44,9 +44,9 @@ impl ClientTls {
         let contents = settings.key_sources.iter().map(KeystoreSource::read).collect::<Result<Vec<_>, _>>()?;
         let identity =
             (!contents.is_empty()).then(|| TlsIdentity::read(settings, &contents, &mut warnings)).transpose()?;
-        let builder = ClientConfig::builder_with_provider(settings.ciphers.provider(&GROUPS).into())
-            .with_protocol_versions(&settings.ciphers.versions())
-            .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?
+        let builder = settings
+            .ciphers
+            .config_builder(ClientConfig::builder_with_provider, &GROUPS)?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(BrokerCertVerifier {
                 trust,
@@ -126,25 +126,5 @@ impl ServerCertVerifier for BrokerCertVerifier {
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_handshake(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_handshake(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        schemes()
-    }
+    handshake_signature_methods!();
 }

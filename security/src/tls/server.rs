@@ -2,18 +2,17 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::HandshakeSignatureValid;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, NamedGroup, ServerConfig, SignatureScheme};
+use rustls::{DistinguishedName, Error, NamedGroup, ServerConfig};
 
 use super::ciphers::{CHEAP_GROUPS, GROUPS};
 use super::identity::TlsIdentity;
 use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::settings::{ClientAuth, TlsSettings, content_digest};
-use super::signatures::{schemes, verify_tls12_handshake, verify_tls13_handshake};
+use super::signatures::handshake_signature_methods;
 use super::source::KeystoreSource;
 use super::trust::TrustStore;
 use crate::certificate::{Certificate, CertificateInfo};
@@ -73,9 +72,7 @@ impl ServerTls {
         });
         let keys = Arc::new(SniResolver(identity.keys.into_iter().zip(identity.leaves.clone()).collect()));
         let config = |groups| {
-            let builder = ServerConfig::builder_with_provider(settings.ciphers.provider(groups).into())
-                .with_protocol_versions(&settings.ciphers.versions())
-                .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))?;
+            let builder = settings.ciphers.config_builder(ServerConfig::builder_with_provider, groups)?;
             let builder = match &client_verifier {
                 Some(client_verifier) => builder.with_client_cert_verifier(client_verifier.clone()),
                 None => builder.with_no_client_auth(),
@@ -265,25 +262,5 @@ impl ClientCertVerifier for ClientVerifier {
         self.check_host(end_entity).map(|()| ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_handshake(message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_handshake(message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        schemes()
-    }
+    handshake_signature_methods!();
 }

@@ -10,6 +10,34 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 use super::ciphers::ring_provider;
 use crate::certificate::{Certificate, PublicKey};
 
+/// Implements the methods that rustls's `ServerCertVerifier` and `ClientCertVerifier` have in common.
+macro_rules! handshake_signature_methods {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &rustls::pki_types::CertificateDer<'_>,
+            signed: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+            $crate::tls::signatures::verify_tls12_handshake(message, certificate, signed)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &rustls::pki_types::CertificateDer<'_>,
+            signed: &rustls::DigitallySignedStruct,
+        ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
+            $crate::tls::signatures::verify_tls13_handshake(message, certificate, signed)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
+            $crate::tls::signatures::schemes()
+        }
+    };
+}
+pub(super) use handshake_signature_methods;
+
 fn algorithms() -> WebPkiSupportedAlgorithms {
     ring_provider().signature_verification_algorithms
 }
