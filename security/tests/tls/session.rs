@@ -34,19 +34,22 @@ struct ConnectionPair {
     received: Vec<u8>,
 }
 
-fn connect(suite: &str, fragment: Option<usize>) -> ConnectionPair {
-    let ca = CertificateAuthority::create("town", 3).unwrap();
+/// Returns a server with the `extra` settings and a certificate from `ca`, and a client that trusts `ca`.
+fn endpoints(ca: &CertificateAuthority, extra: Settings<'_>, fragment: Option<usize>) -> (ServerTls, ClientConnection) {
     let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
-    let settings: Settings<'_> = &[
-        ("ssl.keystore.certificate.chain", &issued.certificate_pem),
-        ("ssl.keystore.key", issued.key_pem.reveal()),
-        ("ssl.cipher.suites", suite),
-    ];
-    let tls = server(settings).unwrap();
+    let mut settings: Vec<(&str, &str)> = extra.to_vec();
+    settings.push(("ssl.keystore.certificate.chain", &issued.certificate_pem));
+    settings.push(("ssl.keystore.key", issued.key_pem.reveal()));
+    let tls = server(&settings).unwrap();
     let mut config = (*client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap().config()).clone();
     config.enable_secret_extraction = true;
     config.max_fragment_size = fragment;
-    let client = ClientConnection::new(Arc::new(config), ServerName::try_from("kafka").unwrap()).unwrap();
+    (tls, ClientConnection::new(Arc::new(config), ServerName::try_from("kafka").unwrap()).unwrap())
+}
+
+fn connect(suite: &str, fragment: Option<usize>) -> ConnectionPair {
+    let ca = CertificateAuthority::create("town", 3).unwrap();
+    let (tls, client) = endpoints(&ca, &[("ssl.cipher.suites", suite)], fragment);
     complete_handshake(&tls, client)
 }
 
@@ -196,9 +199,12 @@ fn data_round_trips_at_every_size() {
 
 #[test]
 fn data_sent_with_final_handshake_flight_is_received() {
-    let mut pair = connect(TLS13, None);
-    pair.client_write(b"soon");
-    // Any leftover handshake bytes would precede this data.
+    let ca = CertificateAuthority::create("town", 3).unwrap();
+    let (tls, mut client) = endpoints(&ca, &[("ssl.cipher.suites", TLS13)], None);
+    // rustls buffers data that is written during the handshake, and sends it directly after its Finished message.
+    client.writer().write_all(b"soon").unwrap();
+    let mut pair = complete_handshake(&tls, client);
+    assert!(!pair.wire.is_empty(), "the handshake leaves the data record for the session");
     pair.server_read().unwrap();
     assert_eq!(pair.received, b"soon");
 }
@@ -323,20 +329,13 @@ fn invalid_record_header_is_rejected() {
     pair.session.decrypt_record(&mut [20, 3, 3, 0, 1, 1]).unwrap_err();
 }
 
-/// Release builds abort on panic, so no input from an unauthenticated peer may cause one.
+/// A panic in the TLS code aborts the broker, so no input from an unauthenticated peer may cause one.
 #[test]
 fn missing_client_certificate_gets_an_alert() {
     let ca = CertificateAuthority::create("town", 3).unwrap();
-    let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
-    let settings: Settings<'_> = &[
-        ("ssl.keystore.certificate.chain", &issued.certificate_pem),
-        ("ssl.keystore.key", issued.key_pem.reveal()),
-        ("ssl.truststore.certificates", ca.certificate_pem()),
-        ("ssl.client.auth", "required"),
-    ];
-    let tls = server(settings).unwrap();
-    let config = client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap();
-    let mut client = ClientConnection::new(config.config(), ServerName::try_from("kafka").unwrap()).unwrap();
+    let settings: Settings<'_> =
+        &[("ssl.truststore.certificates", ca.certificate_pem()), ("ssl.client.auth", "required")];
+    let (tls, mut client) = endpoints(&ca, settings, None);
     let mut hello = ClientHelloReader::default();
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
@@ -354,15 +353,7 @@ fn missing_client_certificate_gets_an_alert() {
 #[test]
 fn truncated_handshake_message_is_rejected() {
     let ca = CertificateAuthority::create("town", 3).unwrap();
-    let issued = ca.issue("kafka", &["kafka".to_owned()], 2).unwrap();
-    let settings: Settings<'_> = &[
-        ("ssl.keystore.certificate.chain", &issued.certificate_pem),
-        ("ssl.keystore.key", issued.key_pem.reveal()),
-        ("ssl.cipher.suites", TLS12),
-    ];
-    let tls = server(settings).unwrap();
-    let config = client(&[("ssl.ca.pem", ca.certificate_pem())]).unwrap();
-    let mut client = ClientConnection::new(config.config(), ServerName::try_from("kafka").unwrap()).unwrap();
+    let (tls, mut client) = endpoints(&ca, &[("ssl.cipher.suites", TLS12)], None);
     let mut hello = ClientHelloReader::default();
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
