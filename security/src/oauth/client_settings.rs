@@ -1,7 +1,7 @@
 //! OAUTHBEARER client settings, in both Java's form (partly JAAS options) and librdkafka's.
 
-use super::client::BearerCredentials;
 use super::location::ResourceLocation;
+use super::sasl_client::BearerCredentials;
 use super::token_source::{Endpoint, TokenSource};
 use crate::{JaasModule, SettingLookup, TlsSettings};
 use http_client::{Authorization, basic_authorization};

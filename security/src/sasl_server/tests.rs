@@ -50,7 +50,7 @@ impl CredentialStore for TestCredentials {
     }
 
     fn bearer(&self, token: &str) -> Result<BearerIdentity, String> {
-        let user = token.strip_prefix("token.of.").ok_or("it is signed by nobody")?;
+        let user = token.strip_prefix("token.of.").ok_or("it has no valid signature")?;
         Ok(BearerIdentity { user: user.into(), expires_unix_ms: 77 })
     }
 
@@ -108,7 +108,7 @@ fn invalid_bearer_token_fails_in_two_steps_and_valid_one_has_expiry() {
         SaslStep::Failed { client_message: client_error, reason } => {
             assert_eq!(
                 (client_error.as_str(), reason.as_str()),
-                (r#"{"status":"invalid_token"}"#, "it is signed by nobody")
+                (r#"{"status":"invalid_token"}"#, "it has no valid signature")
             );
         }
         other => panic!("{other:?}"),

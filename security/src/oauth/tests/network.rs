@@ -144,7 +144,7 @@ fn jwks_over_https_requires_ca_in_jaas_truststore() {
     let keys = ok(&json!({"keys": [Signer::rsa().public_jwk("r")]}).to_string());
     let (address, _requests) = start_issuer(vec![keys.clone(), keys], Some(ServerTls::load(&tls.unwrap()).unwrap()));
     let url = format!("https://{address}/");
-    let other_ca = CertificateAuthority::create("strangers", 1).unwrap();
+    let other_ca = CertificateAuthority::create("other CA", 1).unwrap();
     for (trusted, is_trusted) in [(&other_ca, false), (&ca, true)] {
         let jaas = format!(
             "{} required ssl.truststore.type=PEM ssl.truststore.certificates=\"{}\";",
