@@ -10,6 +10,8 @@ use protocol::records::{
     patch, walk_records,
 };
 
+use super::from_hex;
+
 const GOLDEN: &str = include_str!("golden_batches/batches.txt");
 const MAX_BYTES: usize = 1 << 20;
 
@@ -75,10 +77,6 @@ impl<'t> Golden<'t> {
         }
         builder
     }
-}
-
-fn from_hex(text: &str) -> Vec<u8> {
-    (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
 }
 
 /// Formats a record as in the golden file.

@@ -7,6 +7,8 @@ use protocol::records::legacy::{
 };
 use protocol::records::{Batch, BatchBuilder, Codec, EndTxnMarker, MarkerPosition, control_batch, decompress};
 
+use super::from_hex;
+
 const GOLDEN: &str = include_str!("golden_messages/messages.txt");
 const MAX_BYTES: usize = 1 << 20;
 const LARGE_LIMITS: UpLimits = UpLimits { max_message_bytes: MAX_BYTES, max_uncompressed_bytes: MAX_BYTES };
@@ -38,10 +40,6 @@ fn all() -> Vec<Golden<'static>> {
         }
     }
     all
-}
-
-fn from_hex(hex: &str) -> Vec<u8> {
-    hex.as_bytes().chunks(2).map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap()).collect()
 }
 
 fn text(bytes: Option<&[u8]>) -> String {

@@ -11,3 +11,7 @@ mod golden_messages;
 mod roundtrip;
 mod schema;
 mod schema_oracle;
+
+fn from_hex(text: &str) -> Vec<u8> {
+    (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
+}
