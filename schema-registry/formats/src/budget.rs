@@ -67,6 +67,11 @@ pub fn allocation_bytes(bytes: usize) -> usize {
     }
 }
 
+/// The size of a vector's buffer, excluding heap memory owned by its items.
+pub(crate) fn vec_bytes<T>(items: &Vec<T>) -> usize {
+    allocation_bytes(items.capacity() * size_of::<T>())
+}
+
 /// The first `max_bytes` of a formatted value, with an ellipsis if there is more. The rest is never formatted.
 pub(crate) fn truncate_display(value: impl fmt::Display, max_bytes: usize) -> String {
     struct TruncatingWriter {

@@ -1,6 +1,7 @@
 //! Confluent's wire format, which identifies a record's schema in a payload prefix or in a header.
 
 pub use crate::schema_id::SchemaId;
+use crate::varint::{put_varint, unzigzag};
 use crate::{Budget, LogicalScope, Schema, SchemaError, SchemaKind};
 
 /// The magic byte that precedes a 4-byte schema ID and the payload.
@@ -117,12 +118,7 @@ pub fn encode_message(
     if schema.kind() == SchemaKind::Protobuf {
         for number in std::iter::once(&indexes.len()).chain(indexes) {
             // A zigzag varint.
-            let mut bits = number << 1;
-            while bits >= 0x80 {
-                bytes.push(bits as u8 | 0x80);
-                bits >>= 7;
-            }
-            bytes.push(bits as u8);
+            put_varint(&mut bytes, (*number as u64) << 1);
         }
     }
     bytes.extend(schema.encode_with_budget(indexes, json, budget)?);
@@ -147,7 +143,7 @@ fn zigzag(bytes: &mut &[u8]) -> Option<i64> {
         *bytes = rest;
         number |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return Some((number >> 1).cast_signed() ^ -(number & 1).cast_signed());
+            return Some(unzigzag(number));
         }
     }
     None

@@ -12,6 +12,7 @@ pub mod json;
 pub mod protobuf;
 mod schema_id;
 mod tags;
+mod varint;
 
 use std::fmt;
 

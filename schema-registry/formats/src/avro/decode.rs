@@ -6,6 +6,7 @@ use super::numbers;
 use super::types::{Primitive, Record, TypeId, TypeKind, Types};
 use crate::SchemaError;
 use crate::document::Quoted;
+use crate::varint::unzigzag;
 use std::fmt::{self, Write as _};
 
 /// The same depth limit as Java's JSON writer.
@@ -156,7 +157,7 @@ impl<'a> Decoder<'a> {
             let byte = self.array::<1>()?[0];
             bits |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
-                return Ok((bits >> 1).cast_signed() ^ -(bits & 1).cast_signed());
+                return Ok(unzigzag(bits));
             }
         }
         Err(self.error("a varint is longer than 10 bytes"))

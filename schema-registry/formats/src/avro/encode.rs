@@ -4,6 +4,7 @@ use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
 use super::types::{Field, Primitive, Record, TypeId, TypeKind, Types};
 use crate::document::{Quoted, Value};
+use crate::varint::{put_varint, zigzag};
 use crate::{Budget, SchemaError};
 use std::collections::HashMap;
 use std::fmt;
@@ -171,12 +172,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn long(&mut self, value: i64) {
-        let mut bits = (value << 1 ^ value >> 63).cast_unsigned();
-        while bits >= 0x80 {
-            self.out.push(bits as u8 | 0x80);
-            bits >>= 7;
-        }
-        self.out.push(bits as u8);
+        put_varint(&mut self.out, zigzag(value));
     }
 
     fn count(&mut self, count: usize) {

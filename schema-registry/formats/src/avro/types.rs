@@ -1,7 +1,7 @@
 //! The type graph of a schema. Types refer to each other by index, so cycles are possible.
 
 use super::names::Name;
-use crate::allocation_bytes;
+use crate::budget::{allocation_bytes, vec_bytes};
 use crate::document::{Value, members_heap_bytes};
 use std::ops::{Index, IndexMut};
 
@@ -121,16 +121,12 @@ impl Types {
     }
 
     pub(super) fn heap_bytes(&self) -> usize {
-        allocation_bytes(self.0.capacity() * size_of::<Type>()) + self.0.iter().map(Type::heap_bytes).sum::<usize>()
+        vec_bytes(&self.0) + self.0.iter().map(Type::heap_bytes).sum::<usize>()
     }
 }
 
 fn texts_bytes<'a>(texts: impl IntoIterator<Item = &'a String>) -> usize {
     texts.into_iter().map(|text| allocation_bytes(text.capacity())).sum()
-}
-
-fn vec_bytes<T>(items: &Vec<T>) -> usize {
-    allocation_bytes(items.capacity() * size_of::<T>())
 }
 
 impl NamedAttributes {

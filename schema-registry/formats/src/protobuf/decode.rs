@@ -6,6 +6,7 @@ use super::well_known_json;
 use super::wire::{self, RawValue};
 use crate::SchemaError;
 use crate::document::Quoted;
+use crate::varint::unzigzag;
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
@@ -273,9 +274,9 @@ impl<'a> Decoder<'a> {
             (Scalar::Int32, RawValue::Varint(value)) => self.integer(i128::from(value as i32), is_64_bit),
             (Scalar::Uint32, RawValue::Varint(value)) => self.integer(i128::from(value as u32), is_64_bit),
             (Scalar::Sint32, RawValue::Varint(value)) => {
-                self.integer(i128::from(wire::unzigzag(u64::from(value as u32))), is_64_bit);
+                self.integer(i128::from(unzigzag(u64::from(value as u32))), is_64_bit);
             }
-            (Scalar::Sint64, RawValue::Varint(value)) => self.integer(i128::from(wire::unzigzag(value)), is_64_bit),
+            (Scalar::Sint64, RawValue::Varint(value)) => self.integer(i128::from(unzigzag(value)), is_64_bit),
             (Scalar::Int64, RawValue::Varint(value)) => self.integer(i128::from(value as i64), is_64_bit),
             (_, RawValue::Varint(value)) => self.integer(i128::from(value), is_64_bit),
             (Scalar::Float, RawValue::Fixed32(bits)) => self.float(f32::from_bits(bits)),

@@ -4,10 +4,11 @@ use super::base64;
 use super::decode::DEPTH_MAX;
 use super::layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
 use super::well_known_json;
-use super::wire::{put_bytes, put_tag, put_varint, zigzag};
+use super::wire::{put_bytes, put_tag};
 use crate::SchemaError;
 use crate::budget::truncate_display;
 use crate::document::Value;
+use crate::varint::{put_varint, zigzag};
 use std::cell::Cell;
 
 type WriteResult = Result<(), SchemaError>;

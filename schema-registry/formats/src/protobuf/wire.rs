@@ -1,6 +1,7 @@
 //! The Protobuf wire format: varints and tagged fields.
 
 use crate::SchemaError;
+use crate::varint::put_varint;
 
 /// The maximum nesting depth of skipped groups.
 const GROUP_DEPTH_MAX: usize = 100;
@@ -92,14 +93,6 @@ fn skip_group(payload: &mut &[u8], number: u32) -> Result<(), SchemaError> {
     Ok(())
 }
 
-pub(super) fn put_varint(payload: &mut Vec<u8>, mut value: u64) {
-    while value >= 128 {
-        payload.push(value as u8 | 128);
-        value >>= 7;
-    }
-    payload.push(value as u8);
-}
-
 pub(super) fn put_tag(payload: &mut Vec<u8>, number: u32, wire_type: u8) {
     put_varint(payload, u64::from(number) << 3 | u64::from(wire_type));
 }
@@ -108,13 +101,4 @@ pub(super) fn put_bytes(payload: &mut Vec<u8>, number: u32, bytes: &[u8]) {
     put_tag(payload, number, 2);
     put_varint(payload, bytes.len() as u64);
     payload.extend_from_slice(bytes);
-}
-
-/// Zigzag encoding, which keeps small negative numbers short.
-pub(super) fn zigzag(value: i64) -> u64 {
-    (value << 1 ^ value >> 63) as u64
-}
-
-pub(super) fn unzigzag(value: u64) -> i64 {
-    (value >> 1) as i64 ^ -((value & 1) as i64)
 }

@@ -1,7 +1,7 @@
 //! Computes the memory use and the children of model nodes.
 
 use super::{Annotations, NameMap, Node, NodeId, ObjectRule, Rule, UnprocessedKeyword};
-use crate::allocation_bytes;
+use crate::budget::{allocation_bytes, vec_bytes};
 use crate::document::{Value, items_heap_bytes};
 
 fn text_bytes(text: &str) -> usize {
@@ -14,10 +14,6 @@ fn optional_bytes<const N: usize>(texts: [&Option<String>; N]) -> usize {
 
 fn boxed_bytes<T>(value: &T) -> usize {
     allocation_bytes(size_of_val(value))
-}
-
-fn vec_bytes<T>(items: &Vec<T>) -> usize {
-    allocation_bytes(items.capacity() * size_of::<T>())
 }
 
 fn texts_bytes(texts: &Vec<String>) -> usize {
