@@ -45,7 +45,7 @@ fn responses_and_records_match_confluent() {
             None => is_same(confluent, &ottla),
         };
         if !is_expected {
-            differences.push(format!("line {}: {line}\n  theirs {confluent}\n  ours   {ottla}", number + 1));
+            differences.push(format!("line {}: {line}\n  Confluent {confluent}\n  Ottla     {ottla}", number + 1));
         }
     }
     assert!(differences.is_empty(), "{} differences\n{}", differences.len(), differences.join("\n"));

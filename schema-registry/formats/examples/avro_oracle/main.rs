@@ -65,7 +65,7 @@ impl ComparisonStats {
         self.mismatches += 1;
         if self.mismatches <= PRINTED_MISMATCHES_MAX {
             println!(
-                "{kind}, seed {seed}\n  asked: {}\n  Java:  {java}\n  ours:  {ottla}",
+                "{kind}, seed {seed}\n  query: {}\n  Java:  {java}\n  Ottla: {ottla}",
                 request.join("\n         ")
             );
         }
