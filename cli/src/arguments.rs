@@ -112,6 +112,12 @@ pub fn parse() -> Invocation {
     }
 }
 
+/// Returns whether a native command line, including the program name, starts a broker.
+pub(crate) fn starts_broker(args: &[String]) -> bool {
+    let invocation = CommandLine::try_parse_from(args).and_then(|line| line.into_invocation(&|_| None));
+    matches!(invocation, Ok(Invocation::Broker { .. }))
+}
+
 /// A Kafka-compatible broker and its command-line tools. With no command, ottla starts a broker.
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version)]

@@ -8,6 +8,7 @@ use std::process::{Command, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::flags::{Flag, ParsedArgs, switch, value};
+use crate::arguments::starts_broker;
 use crate::failure::{Failure, Outcome};
 use crate::output::print_text;
 
@@ -94,18 +95,18 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     }
 }
 
-/// Returns whether a NUL-separated command line belongs to a broker.
+/// Returns whether a NUL-separated command line belongs to a broker. Options may precede a subcommand, so only the
+/// argument parser can distinguish a broker from a client tool.
 fn is_broker(cmdline: &[u8]) -> bool {
-    let args: Vec<String> =
-        cmdline.split(|byte| *byte == 0).map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
+    let args: Vec<String> = String::from_utf8_lossy(cmdline).split_terminator('\0').map(str::to_owned).collect();
     let name = |arg: &String| {
         let name = arg.rsplit('/').next().unwrap_or_default();
         name.strip_suffix(".sh").unwrap_or(name).to_string()
     };
     let first = args.first().map(name).unwrap_or_default();
     let second = args.get(1).map(String::as_str).unwrap_or_default();
-    let runs_broker = matches!(second, "" | "broker" | "kafka-server-start" | "kafka-server-start.sh");
-    first == "kafka-server-start" || (first == "ottla" && (runs_broker || second.starts_with("--")))
+    let is_server_start = matches!(second, "kafka-server-start" | "kafka-server-start.sh");
+    first == "kafka-server-start" || (first == "ottla" && (is_server_start || starts_broker(&args)))
 }
 
 #[cfg(test)]
@@ -137,6 +138,24 @@ mod tests {
         for cmdline in ["ottla\0topic\0list\0", "kafka-topics\0--list\0", "/bin/sh\0", "ottla\0kafka-server-stop\0", ""]
         {
             assert!(!is_broker(cmdline.as_bytes()), "{cmdline:?}");
+        }
+    }
+
+    #[test]
+    fn leading_options_do_not_make_a_tool_a_broker() {
+        let cmdline = |args: &str| format!("ottla {args} ").replace(' ', "\0").into_bytes();
+        for args in [
+            "--bootstrap-server x consume t",
+            "--bootstrap-server=x consume broker",
+            "--command-config f produce t",
+            "--config f healthcheck",
+            "--list-kafka-tools",
+            "--help",
+        ] {
+            assert!(!is_broker(&cmdline(args)), "{args}");
+        }
+        for args in ["--config consume", "--set a=1 broker --config f", "--cluster=a,b", "kafka-server-start -- f"] {
+            assert!(is_broker(&cmdline(args)), "{args}");
         }
     }
 }
