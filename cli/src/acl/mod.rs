@@ -12,6 +12,7 @@ use security::escape::{self, ShellOperand, ShellOption, ShellWord};
 use serde::Serialize;
 
 use self::evaluate::{AccessRequest, Decision, evaluate};
+pub(crate) use self::syntax::short_principal;
 use self::syntax::{
     OperationList, OperationOrRole, format_operation, format_principal, format_resource_pattern, parse_operation_list,
     parse_operation_or_role, parse_resource_pattern, principal,
@@ -154,7 +155,7 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     print_as(args.output, &rows, |rows| {
         let mut table = Table::new(&["PERMISSION", "USER", "OPERATION", "RESOURCE", "HOST"]);
         for acl in rows {
-            let user = acl.principal.strip_prefix("User:").unwrap_or(&acl.principal).to_string();
+            let user = short_principal(&acl.principal).to_string();
             table.row([acl.permission.clone(), user, acl.operation.clone(), acl.resource.clone(), acl.host.clone()]);
         }
         table.to_string()

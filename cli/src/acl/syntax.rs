@@ -14,6 +14,7 @@ const RESOURCE_TYPES: [(&str, Resource); 5] = [
 ];
 
 const USER_PREFIX: &str = "User:";
+const GROUP_PREFIX: &str = "Group:";
 
 /// A single operation, or a role that covers all the operations of a producer or a consumer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,7 +96,8 @@ pub(crate) fn parse_resource_pattern(text: &str) -> Result<ResourcePattern, Stri
         let known = RESOURCE_TYPES.map(|(known, _)| known).join(", ");
         format!("unknown resource type {kind}; valid types are cluster, {known}")
     })?;
-    let name = if resource == Resource::USER { principal(name) } else { name.into() };
+    let needs_prefix = resource == Resource::USER && !name.starts_with(USER_PREFIX);
+    let name = if needs_prefix { format!("{USER_PREFIX}{name}") } else { name.into() };
     Ok(match name.strip_suffix(WILDCARD) {
         Some(prefix) if !prefix.is_empty() && prefix != USER_PREFIX => {
             ResourcePattern { resource_type: resource, name: prefix.into(), pattern_type: Pattern::PREFIXED }
@@ -104,16 +106,26 @@ pub(crate) fn parse_resource_pattern(text: &str) -> Result<ResourcePattern, Stri
     })
 }
 
-/// Adds the `User:` prefix unless it is already present.
+/// Whether `text` starts with a principal type. A colon alone is not enough, because user names such as ARNs and
+/// SPIFFE IDs contain colons.
+fn has_principal_type(text: &str) -> bool {
+    text.starts_with(USER_PREFIX) || text.starts_with(GROUP_PREFIX)
+}
+
+/// Adds the `User:` prefix unless `text` already starts with `User:` or `Group:`.
 pub(crate) fn principal(text: &str) -> String {
-    if text.starts_with(USER_PREFIX) { text.into() } else { format!("{USER_PREFIX}{text}") }
+    if has_principal_type(text) { text.into() } else { format!("{USER_PREFIX}{text}") }
+}
+
+/// Removes the `User:` prefix, unless the rest would be parsed as a different principal.
+pub(crate) fn short_principal(principal: &str) -> &str {
+    principal.strip_prefix(USER_PREFIX).filter(|name| !has_principal_type(name)).unwrap_or(principal)
 }
 
 pub(super) fn format_principal(principal: &str) -> &str {
     match principal.strip_prefix(USER_PREFIX) {
         Some(WILDCARD) => "all users",
-        Some(name) => name,
-        None => principal,
+        _ => short_principal(principal),
     }
 }
 
@@ -150,6 +162,20 @@ mod tests {
         for wrong in ["orders", "topic:", "topics:a", "cluster:a"] {
             assert!(parse_resource_pattern(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn only_principals_without_a_type_get_the_user_prefix() {
+        for (text, expected) in [
+            ("alice", "User:alice"),
+            ("Group:x", "Group:x"),
+            ("User:Group:x", "User:Group:x"),
+            ("spiffe://example/app", "User:spiffe://example/app"),
+        ] {
+            assert_eq!(principal(text), expected);
+            assert_eq!(format_principal(expected), text);
+        }
+        assert_eq!(principal("User:alice"), "User:alice");
     }
 
     #[test]

@@ -215,9 +215,10 @@ async fn delete(cluster: &Cluster, names: &[String]) -> Outcome {
         for (mechanism, _) in credentials {
             scram::alter(&connection, name, &[], &[mechanism]).await?;
         }
+        let principal = format!("User:{name}");
         print_text(&format!(
             "deleted user {name}; to remove the user's ACLs too, run `ottla acl remove {}`\n",
-            ShellOperand(name)
+            ShellOperand(crate::acl::short_principal(&principal))
         ))?;
     }
     outcome
