@@ -1,15 +1,9 @@
 //! Wall-clock time and ISO 8601 timestamp parsing.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use chrono::{NaiveDate, NaiveTime};
+pub(crate) use client::now_ms;
 
 pub(crate) const DAY_MS: i64 = 86_400_000;
-
-/// Milliseconds since 1970-01-01 UTC.
-pub(crate) fn now_ms() -> i64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as i64)
-}
 
 /// Parses `YYYY-MM-DDThh:mm:ss.sss`, optionally followed by `Z` or `+hh:mm`, into epoch milliseconds. Accepts the
 /// years 1 to 9999.

@@ -1,7 +1,6 @@
 //! Reads small user-written files, such as settings, partition lists and workloads.
 
 use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use crate::failure::Failure;
@@ -13,11 +12,9 @@ const BYTES_MAX: u64 = 1 << 20;
 pub(crate) fn read(path: impl AsRef<Path>) -> Result<Vec<u8>, Failure> {
     let path = path.as_ref();
     let to_failure = |cause: &dyn std::fmt::Display| Failure::Input(format!("{}: {cause}", path.display()));
-    let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
-    match read {
-        Ok(_) if bytes.len() as u64 > BYTES_MAX => Err(to_failure(&format_args!("larger than {BYTES_MAX} bytes"))),
-        Ok(_) => Ok(bytes),
+    match File::open(path).and_then(|file| declared::read_limited(file, BYTES_MAX)) {
+        Ok(None) => Err(to_failure(&format_args!("larger than {BYTES_MAX} bytes"))),
+        Ok(Some(bytes)) => Ok(bytes),
         Err(error) => Err(to_failure(&error)),
     }
 }

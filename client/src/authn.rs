@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
@@ -14,6 +14,7 @@ use security::ClientSecurity;
 use tokio::time::timeout;
 
 use crate::ClientError;
+use crate::clock::now_ms;
 use crate::error::CONNECTION_CLOSED;
 use crate::socket::{RESPONSE_TIMEOUT, Socket, socket_error};
 use crate::versions::Versions;
@@ -67,7 +68,7 @@ pub(crate) async fn authenticate(
         code => return Err(authentication_error(transport, code.default_message().into())),
     }
     let task_security = Arc::clone(security);
-    let start = move || task_security.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_unix_ms());
+    let start = move || task_security.sasl.as_ref().ok_or("no SASL credentials are configured")?.start(now_ms());
     let (mut exchange, mut message) =
         run_blocking(start).await.map_err(|reason| authentication_error(transport, reason))?;
     for _ in 0..SASL_STEPS_MAX {
@@ -94,11 +95,6 @@ async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, String> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|_| Err("authentication was cancelled".into()))
-}
-
-fn now_unix_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 fn authentication_error(transport: &impl RoundTrip, reason: String) -> ClientError {

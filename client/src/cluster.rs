@@ -347,6 +347,8 @@ impl Cluster {
     }
 }
 
-fn join_address(host: &str, port: i32) -> String {
+/// Formats `host:port`, with brackets around an IPv6 address.
+#[must_use]
+pub fn join_address(host: &str, port: i32) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }

@@ -11,6 +11,7 @@
 mod assignor;
 mod authn;
 mod certificate_probe;
+mod clock;
 mod cluster;
 mod commit_history;
 mod committed;
@@ -38,7 +39,8 @@ mod versions;
 
 pub use assignor::Assignor;
 pub use certificate_probe::fetch_server_certificates;
-pub use cluster::Cluster;
+pub use clock::now_ms;
+pub use cluster::{Cluster, join_address};
 pub use commit_history::CommitHistory;
 pub use committed::{CommittedOffset, fetch_committed};
 pub use connection::Connection;

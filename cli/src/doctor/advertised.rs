@@ -143,10 +143,7 @@ enum BrokerError {
 }
 
 fn advertised_address(broker: &MetadataResponseBroker) -> String {
-    match broker.host.contains(':') {
-        true => format!("[{}]:{}", broker.host, broker.port),
-        false => format!("{}:{}", broker.host, broker.port),
-    }
+    client::join_address(&broker.host, broker.port)
 }
 
 fn describe_advertised(broker: &MetadataResponseBroker) -> String {

@@ -121,8 +121,8 @@ fn parse_address(address: &str) -> Result<(String, u16), ConnectivityError> {
     };
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let Some(port) = port else {
-        let bracketed = if host.contains(':') { format!("[{host}]") } else { host.to_string() };
-        return error(format!("{address} has no port"), format!("add the port, for example {bracketed}:9092"));
+        let example = client::join_address(host, 9092);
+        return error(format!("{address} has no port"), format!("add the port, for example {example}"));
     };
     match port.parse::<u16>() {
         Ok(number) if number > 0 && !host.is_empty() => Ok((host.into(), number)),

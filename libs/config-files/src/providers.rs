@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use regex_lite::Regex;
 
+use crate::values::list_items;
 use crate::{properties, read_file, text};
 
 /// The setting that lists the providers' names.
@@ -56,7 +57,7 @@ impl<'a> Providers<'a> {
     /// A provider without a class or with one that is not built in, and unknown or invalid parameters.
     pub fn new(settings: &BTreeMap<&str, &str>, environment: &'a [(String, String)]) -> Result<Providers<'a>, String> {
         let mut providers = Providers { by_name: BTreeMap::new(), environment, keys: [PROVIDERS.to_owned()].into() };
-        for name in split_list(settings.get(PROVIDERS).unwrap_or(&"")) {
+        for name in list_items(settings.get(PROVIDERS).unwrap_or(&"")) {
             let prefix = format!("{PROVIDERS}.{name}.");
             let provider_settings: BTreeMap<&str, &str> =
                 settings.iter().filter_map(|(key, value)| Some((key.strip_prefix(&prefix)?, value.trim()))).collect();
@@ -119,10 +120,6 @@ fn next_braces(text: &str) -> Option<(&str, &str, &str)> {
     let (before, rest) = text.split_once("${")?;
     let (inside, after) = rest.split_once('}')?;
     Some((before, inside, after))
-}
-
-fn split_list(text: &str) -> impl Iterator<Item = &str> {
-    text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 
 impl Provider {
@@ -194,11 +191,11 @@ impl Provider {
 
 impl AllowedPaths {
     fn new(text: &str) -> Result<AllowedPaths, String> {
-        if let Some(relative) = split_list(text).find(|path| !Path::new(path).is_absolute()) {
+        if let Some(relative) = list_items(text).find(|path| !Path::new(path).is_absolute()) {
             return Err(format!("{relative} is not an absolute path"));
         }
         // A path that does not exist allows nothing.
-        let existing = split_list(text).filter_map(|path| fs::canonicalize(path).ok());
+        let existing = list_items(text).filter_map(|path| fs::canonicalize(path).ok());
         Ok(AllowedPaths((!text.is_empty()).then(|| existing.collect())))
     }
 

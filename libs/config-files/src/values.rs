@@ -73,7 +73,7 @@ pub(crate) fn are_equivalent(name: &str, one: &str, other: &str) -> bool {
     one == other || canonical(name, one).is_ok_and(|one| canonical(name, other) == Ok(one))
 }
 
-fn list_items(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn list_items(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }
 

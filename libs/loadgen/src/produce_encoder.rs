@@ -1,7 +1,6 @@
 //! Encodes Produce requests, either from scratch or by patching a pre-encoded frame.
 
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use client::TopicMetadata;
@@ -125,8 +124,7 @@ impl ProduceEncoder {
         if let Some(producer) = self.producer {
             builder = builder.producer(producer.producer_id, producer.epoch, sequence);
         }
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let timestamp_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
+        let timestamp_ms = client::now_ms();
         for time in due.times() {
             let key = self.keys.as_mut().and_then(|keys| keys.next(partition_index));
             builder.append(timestamp_ms, key, Some(self.value_pool.next(time)), &[]);

@@ -428,7 +428,7 @@ impl TransactionWorker {
     }
 
     async fn send(&mut self, records: usize) -> Result<(), LoadError> {
-        let timestamp_ms = now_unix_ms();
+        let timestamp_ms = client::now_ms();
         let mut next = || OutgoingRecord {
             value: Some(Bytes::copy_from_slice(self.value_pool.next(0))),
             timestamp_ms,
@@ -439,11 +439,6 @@ impl TransactionWorker {
         self.partition = (self.partition + 1) % self.destination.partitions.max(1);
         Ok(())
     }
-}
-
-fn now_unix_ms() -> i64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]

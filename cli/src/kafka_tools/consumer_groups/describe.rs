@@ -252,8 +252,7 @@ fn format_members(group: &Group, verbose: bool) -> String {
 async fn format_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
     let brokers = nodes::describe(cluster).await?.brokers;
     let is_coordinator = |broker: &protocol::messages::describe_cluster::DescribeClusterBroker| {
-        let host = if broker.host.contains(':') { format!("[{}]", broker.host) } else { broker.host.clone() };
-        format!("{host}:{}", broker.port) == group.coordinator
+        client::join_address(&broker.host, broker.port) == group.coordinator
     };
     let id = brokers.iter().find(|broker| is_coordinator(broker)).map_or(-1, |broker| broker.broker_id);
     let coordinator = format!("{}  ({id})", group.coordinator);
