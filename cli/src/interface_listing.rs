@@ -79,7 +79,7 @@ fn flag_attributes(flag: &Flag) -> Vec<String> {
         Arity::Several(_) => "values",
     };
     let hyphens = |name: &str| if name.len() == 1 { "-" } else { "--" };
-    let aliases = flag.aliases.iter().map(|aliases| format!("{}{aliases}", hyphens(aliases)));
+    let aliases = flag.aliases.iter().map(|alias| format!("{}{alias}", hyphens(alias)));
     std::iter::once(arity.to_owned()).chain(aliases).collect()
 }
 

@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn only_subscribers_are_assigned_a_topic() {
         let members = vec![member("a", None, &["t"]), member("b", None, &["u"]), member("c", None, &["gone"])];
-        let found = assigned(members, &[("t", 1), ("u", 2), ("nobody", 1)]);
+        let found = assigned(members, &[("t", 1), ("u", 2), ("unsubscribed", 1)]);
         assert_eq!(found, expect(&[("a", "t-0"), ("b", "u-0 u-1"), ("c", "")]));
     }
 
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     fn round_robin_continues_across_topics() {
         let members = vec![member("b", None, &["t", "u"]), member("a", None, &["t", "u"]), member("c", None, &["u"])];
-        let topics = [("t", 3), ("u", 3), ("nobody", 1)].map(|(topic, count)| (topic.to_string(), count)).into();
+        let topics = [("t", 3), ("u", 3), ("unsubscribed", 1)].map(|(topic, count)| (topic.to_string(), count)).into();
         let text =
             |partitions: &Vec<TopicPartition>| partitions.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
         let found = Assignor::RoundRobin.assign(members, &topics);

@@ -158,8 +158,8 @@ impl Consumer {
         for (topic_partition, position) in &self.positions {
             let topic = self.cluster.cached_topic(&topic_partition.topic).await?;
             let leader = topic.leader(topic_partition.partition)?;
-            let targets = FetchTarget { topic, partition: topic_partition.partition, offset: position.fetch_offset };
-            by_leader.entry(leader).or_default().push(targets);
+            let target = FetchTarget { topic, partition: topic_partition.partition, offset: position.fetch_offset };
+            by_leader.entry(leader).or_default().push(target);
         }
         for (leader, targets) in by_leader {
             if self.in_flight.insert(leader) {
@@ -184,8 +184,8 @@ impl Consumer {
             let requested_offset = outcome
                 .targets
                 .iter()
-                .find(|targets| targets.topic_partition() == topic_partition)
-                .map(|targets| targets.offset);
+                .find(|target| target.topic_partition() == topic_partition)
+                .map(|target| target.offset);
             match (self.positions.get_mut(&topic_partition), result) {
                 (Some(position), Ok(fetched)) if Some(position.fetch_offset) == requested_offset => {
                     position.fetch_offset = fetched.next_offset;

@@ -92,7 +92,7 @@ pub(crate) async fn fetch(
     wait: Duration,
 ) -> Result<Vec<PartitionFetchResult>, ClientError> {
     let connection = cluster.broker_connection(leader, ConnectionKind::Fetch).await?;
-    let has_ids = targets.iter().all(|targets| !targets.topic.id.is_zero());
+    let has_ids = targets.iter().all(|target| !target.topic.id.is_zero());
     let version = connection.version_up_to::<FetchRequest>(if has_ids { i16::MAX } else { LAST_NAME_VERSION })?;
     if isolation == Isolation::ReadCommitted && version < FIRST_ISOLATION_VERSION {
         return Err(ClientError::Unsupported { address: connection.address().into(), api: "Fetch v4" });
@@ -102,16 +102,16 @@ pub(crate) async fn fetch(
     let mut found = Vec::with_capacity(targets.len());
     for topic in response.responses {
         for data in topic.partitions {
-            let is_requested = |targets: &&FetchTarget| {
+            let is_requested = |target: &&FetchTarget| {
                 let name_or_id = if version > LAST_NAME_VERSION {
-                    targets.topic.id == topic.topic_id
+                    target.topic.id == topic.topic_id
                 } else {
-                    *targets.topic.name == *topic.topic
+                    *target.topic.name == *topic.topic
                 };
-                name_or_id && targets.partition == data.partition_index
+                name_or_id && target.partition == data.partition_index
             };
-            if let Some(targets) = targets.iter().find(is_requested) {
-                found.push((targets.topic_partition(), decode_partition(targets, isolation, data)));
+            if let Some(target) = targets.iter().find(is_requested) {
+                found.push((target.topic_partition(), decode_partition(target, isolation, data)));
             }
         }
     }

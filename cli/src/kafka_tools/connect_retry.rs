@@ -78,7 +78,7 @@ mod tests {
                 if attempts.get() >= wanted {
                     Ok(())
                 } else {
-                    Err(ClientError::NoBroker { reason: "nobody".to_owned() })
+                    Err(ClientError::NoBroker { reason: "connection refused".to_owned() })
                 }
             }
         };

@@ -52,13 +52,13 @@ impl Finding {
 
     /// A problem that does not affect clients yet.
     #[must_use]
-    pub fn warn(check: &'static str, what: impl Into<String>, cure: impl Into<String>) -> Finding {
-        Finding { check, level: Level::Warn, what: what.into(), cure: Some(cure.into()) }
+    pub fn warn(check: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Finding {
+        Finding { check, level: Level::Warn, what: what.into(), cure: Some(remedy.into()) }
     }
 
     /// A problem that affects clients.
     #[must_use]
-    pub fn fail(check: &'static str, what: impl Into<String>, cure: impl Into<String>) -> Finding {
-        Finding { check, level: Level::Fail, what: what.into(), cure: Some(cure.into()) }
+    pub fn fail(check: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Finding {
+        Finding { check, level: Level::Fail, what: what.into(), cure: Some(remedy.into()) }
     }
 }

@@ -197,7 +197,7 @@ async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32
 async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssignment]) -> Outcome {
     let mut brokers: BTreeSet<i32> =
         nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
-    brokers.extend(assignments.iter().flat_map(|assignments| &assignments.replicas));
+    brokers.extend(assignments.iter().flat_map(|assignment| &assignment.replicas));
     let plural = |count: usize| if count == 1 { "" } else { "s" };
     let broker_list = joined(brokers.iter(), ",");
     print_text(&format!("Clearing broker-level throttles on broker{} {broker_list}\n", plural(brokers.len())))?;
@@ -209,9 +209,9 @@ async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssign
             .map_err(to_java_failure)?;
     }
     let mut topics: Vec<&str> = Vec::new();
-    for assignments in assignments {
-        if !topics.contains(&&*assignments.topic_partition.topic) {
-            topics.push(&assignments.topic_partition.topic);
+    for assignment in assignments {
+        if !topics.contains(&&*assignment.topic_partition.topic) {
+            topics.push(&assignment.topic_partition.topic);
         }
     }
     print_text(&format!("Clearing topic-level throttles on topic{} {}\n", plural(topics.len()), topics.join(",")))?;
