@@ -155,14 +155,6 @@ fn inherited(key: &'static Key, broker: &BrokerConfig) -> Vec<ConfigSynonym> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::sources::layers::Layers;
-    use crate::config::{ConfigInput, ConfigSource};
-
-    fn broker(set: &[&str]) -> BrokerConfig {
-        let set = set.iter().map(|text| text.to_string()).collect();
-        let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        BrokerConfig::build(Layers::static_config(&source)).unwrap()
-    }
 
     fn configs(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
@@ -174,13 +166,13 @@ mod tests {
             assert!(key.default.is_some_and(|text| key.parse(text).is_ok()), "{}", key.name);
         }
         assert!(KEYS.is_sorted_by_key(|key| key.name));
-        assert_eq!(validate_group_configs(&broker(&[]), &configs(&[])), Ok(()));
+        assert_eq!(validate_group_configs(&BrokerConfig::for_tests(&[]), &configs(&[])), Ok(()));
     }
 
     /// The expected messages are Apache Kafka's.
     #[test]
     fn invalid_group_configs_are_rejected() {
-        let broker = broker(&[]);
+        let broker = BrokerConfig::for_tests(&[]);
         for (name, value, expected) in [
             ("nope", "1", "Unknown group config name: nope"),
             ("consumer.session.timeout.ms", "abc", "Not a number of type INT"),
@@ -201,7 +193,7 @@ mod tests {
     #[test]
     fn group_description_includes_broker_defaults() {
         let set = configs(&[("consumer.session.timeout.ms", "50000")]);
-        let rows = describe_group(&broker(&["group.consumer.heartbeat.interval.ms=4000"]), &set);
+        let rows = describe_group(&BrokerConfig::for_tests(&["group.consumer.heartbeat.interval.ms=4000"]), &set);
         let shown = |name: &str| {
             let row = rows.iter().find(|row| row.name == name).unwrap();
             let synonyms: Vec<_> =

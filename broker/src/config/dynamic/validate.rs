@@ -261,7 +261,7 @@ fn unknown_key(kind: &str, name: &str, keys: &mut dyn Iterator<Item = &'static C
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{ConfigInput, ConfigSource};
+    use crate::config::ConfigSource;
 
     fn overrides(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
         pairs.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
@@ -280,12 +280,6 @@ mod tests {
         assert_eq!(lags.unwrap_err().error, ErrorCode::INVALID_CONFIG);
     }
 
-    fn broker(set: &[&str]) -> BrokerConfig {
-        let set = set.iter().map(|text| text.to_string()).collect();
-        let (source, _) = ConfigSource::load(&ConfigInput { set, ..Default::default() }).unwrap();
-        BrokerConfig::build(Layers::static_config(&source)).unwrap()
-    }
-
     fn change(config: &BrokerConfig, resource: &ConfigResource, pairs: &[(&str, &str)]) -> Result<(), ApiError> {
         let (image, configs) = (Image::default(), overrides(pairs));
         BrokerConfigChange { config, image: &image, resource, configs: &configs }.validate()
@@ -293,7 +287,7 @@ mod tests {
 
     #[test]
     fn only_dynamic_broker_keys_can_be_altered() {
-        let broker = broker(&[]);
+        let broker = BrokerConfig::for_tests(&[]);
         let check = |pairs: &[(&str, &str)]| change(&broker, &ConfigResource::Broker(1), pairs);
         assert_eq!(check(&[("log.retention.ms", "5")]), Ok(()));
         assert_eq!(check(&[("advertised.listeners", "PLAINTEXT://kafka:32768")]), Ok(()));
@@ -317,7 +311,7 @@ mod tests {
 
     #[test]
     fn secrets_cannot_be_altered_under_any_prefix() {
-        let broker = broker(&[]);
+        let broker = BrokerConfig::for_tests(&[]);
         let secrets = key_table::broker_keys().filter(|key| key.kind == ConfigType::Password && !key.is_dynamic());
         let names: Vec<&str> = secrets.map(|key| key.name).collect();
         assert!(names.contains(&"ottla.users") && names.contains(&"ssl.key.password"), "{names:?}");
@@ -338,7 +332,7 @@ mod tests {
 
     #[test]
     fn unchanged_passwords_are_removed_from_an_alteration() {
-        let broker = broker(&["ssl.keystore.password=a", "listener.name.x.ssl.truststore.password=b"]);
+        let broker = BrokerConfig::for_tests(&["ssl.keystore.password=a", "listener.name.x.ssl.truststore.password=b"]);
         let remaining = |pairs: &[(&str, &str)]| {
             let operations =
                 pairs.iter().map(|(name, text)| (name.to_string(), ConfigOperation::Set(text.to_string())));
@@ -374,7 +368,7 @@ mod tests {
             path.display().to_string()
         };
         let old = store("old", &["localhost", "kafka"]);
-        let broker = broker(&["listeners=SSL://:9093", &format!("ssl.keystore.location={old}")]);
+        let broker = BrokerConfig::for_tests(&["listeners=SSL://:9093", &format!("ssl.keystore.location={old}")]);
         let check = |path: &str| {
             let name = "listener.name.ssl.ssl.keystore.location";
             change(&broker, &ConfigResource::Broker(1), &[(name, path)]).map_err(|rejection| rejection.message)
@@ -387,7 +381,7 @@ mod tests {
     /// Apache Kafka stores unknown keys too, because plug-ins may read them.
     #[test]
     fn unknown_keys_are_accepted_and_reported_as_having_no_effect() {
-        let broker = broker(&[]);
+        let broker = BrokerConfig::for_tests(&[]);
         let names = ["my.key", "log.retention.mss", "listener.name.internal.my.key"];
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
             for name in names {
@@ -407,7 +401,7 @@ mod tests {
 
     #[test]
     fn no_effect_keys_are_validated_against_kafka_ranges() {
-        let broker = broker(&[]);
+        let broker = BrokerConfig::for_tests(&[]);
         for resource in [ConfigResource::Broker(1), ConfigResource::DefaultBroker] {
             for (name, good, bad) in [
                 ("num.io.threads", "16", "0"),
@@ -431,7 +425,7 @@ mod tests {
 
     #[test]
     fn alteration_is_validated_against_the_effective_config() {
-        let broker = broker(&["log.cleaner.max.compaction.lag.ms=100"]);
+        let broker = BrokerConfig::for_tests(&["log.cleaner.max.compaction.lag.ms=100"]);
         let check = |pairs: &[(&str, &str)]| change(&broker, &ConfigResource::Broker(1), pairs);
         assert_eq!(check(&[("log.cleaner.min.compaction.lag.ms", "100")]), Ok(()));
         for (name, value) in

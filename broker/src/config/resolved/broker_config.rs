@@ -347,6 +347,16 @@ impl ConfigSource {
 }
 
 #[cfg(test)]
+impl BrokerConfig {
+    /// Builds the static configuration from valid `key=value` assignments.
+    pub(crate) fn for_tests(set: &[&str]) -> BrokerConfig {
+        let set = set.iter().map(|text| text.to_string()).collect();
+        let (source, _) = ConfigSource::load(&crate::config::ConfigInput { set, ..Default::default() }).unwrap();
+        BrokerConfig::build(Layers::static_config(&source)).unwrap()
+    }
+}
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::config::ConfigInput;

@@ -55,16 +55,10 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use crate::config::resolved::broker_config::BrokerConfig;
-    use crate::config::sources::layers::Layers;
-    use crate::config::{ConfigInput, ConfigSource};
 
     #[test]
     fn sample_settings_contain_everything_but_the_password() {
-        let sample_for = |set: &[&str]| {
-            let set = set.iter().map(|text| text.to_string()).collect();
-            let (source, _) = ConfigSource::load(&ConfigInput { set, ..ConfigInput::default() }).unwrap();
-            BrokerConfig::build(Layers::static_config(&source)).unwrap().sample_client_settings(7)
-        };
+        let sample_for = |set: &[&str]| BrokerConfig::for_tests(set).sample_client_settings(7);
         let sample = sample_for(&["ottla.users=ann:hunter2", "sasl.enabled.mechanisms=PLAIN"]).unwrap();
         for line in [
             "  bootstrap.servers=localhost:7\n",

@@ -53,16 +53,12 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::sources::layers::Layers;
     use crate::config::values::connect::{check_credentials, check_urls};
-    use crate::config::{ConfigInput, ConfigSource};
 
     #[test]
     fn connect_urls_and_credentials_are_parsed() {
         let set = ["ottla.connect.urls=http://one:8083, https://proxy/two", "ottla.connect.login=me:pw"];
-        let set = set.iter().map(|text| (*text).to_owned()).collect();
-        let (source, _) = ConfigSource::load(&ConfigInput { set, ..ConfigInput::default() }).unwrap();
-        let clusters = BrokerConfig::build(Layers::static_config(&source)).unwrap().connect_clusters();
+        let clusters = BrokerConfig::for_tests(&set).connect_clusters();
         let urls: Vec<&str> = clusters.urls.iter().map(|url| url.text.as_str()).collect();
         assert_eq!(urls, ["http://one:8083", "https://proxy/two"]);
         assert_eq!(clusters.authorization.as_ref().unwrap().reveal(), "Basic bWU6cHc=");
