@@ -9,7 +9,7 @@ use protocol::ErrorCode;
 use protocol::messages::AddPartitionsToTxnRequest;
 use protocol::messages::add_partitions_to_txn::*;
 use state::acl::{Operation, Resource};
-use state::cluster::{Image, is_internal};
+use state::cluster::is_internal;
 use state::transaction::{AddPartitionsRequest, Partitions, TransactionVersion};
 
 use crate::context::{Context, HandlerOutcome};
@@ -88,18 +88,15 @@ fn validate_partitions(context: &Context, transactional_id: &str, partitions: &P
     };
     let code = |topic: &str, index: i32| match () {
         () if forbidden.contains(topic) => ErrorCode::TOPIC_AUTHORIZATION_FAILED,
-        () if !exists(&image, topic, index) => ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+        () if image.topic(topic).and_then(|topic| topic.partition(index)).is_none() => {
+            ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
+        }
         () => ErrorCode::OPERATION_NOT_ATTEMPTED,
     };
     let codes: PartitionCodes =
         each_partition(partitions).map(|(topic, index)| ((topic.to_owned(), index), code(topic, index))).collect();
     let is_rejection = |code: &ErrorCode| *code != ErrorCode::OPERATION_NOT_ATTEMPTED;
     codes.values().any(is_rejection).then_some(codes)
-}
-
-fn exists(image: &Image, topic: &str, index: i32) -> bool {
-    let found = image.topic(topic);
-    found.is_some_and(|topic| usize::try_from(index).is_ok_and(|index| index < topic.partitions.len()))
 }
 
 async fn send_to_coordinator(

@@ -32,7 +32,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
                 None => continue,
             },
         };
-        let partitions: Vec<_> = (0..topic.partitions.len() as i32)
+        let partitions: Vec<_> = (0..topic.partition_count())
             .filter(|index| selected.is_none_or(|selected| selected.contains(index)))
             .filter(|index| topic.partitions[*index as usize].replicas.contains(&node_id))
             .map(|partition_index| DescribeLogDirsPartition {

@@ -74,7 +74,7 @@ fn resolve(context: &Context, topics: Vec<OffsetCommitRequestTopic>) -> (Vec<Com
                 continue;
             }
         };
-        let count = found.partitions.len() as i32;
+        let count = found.partition_count();
         let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.into_iter().partition(|partition| (0..count).contains(&partition.partition_index));
         let name = found.name.to_string();

@@ -127,7 +127,7 @@ fn resolve(context: &Context, topics: &[TxnOffsetCommitRequestTopic]) -> (Vec<Co
             continue;
         }
         let found = image.topic(&topic.name);
-        let (id, count) = found.map_or((Uuid::ZERO, 0), |found| (found.id, found.partitions.len() as i32));
+        let (id, count) = found.map_or((Uuid::ZERO, 0), |found| (found.id, found.partition_count()));
         let (existing, missing): (Vec<_>, Vec<_>) =
             topic.partitions.iter().partition(|partition| (0..count).contains(&partition.partition_index));
         if !missing.is_empty() {

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use dashmap::DashMap;
 
+use super::load;
+
 /// Maximum number of distinct client IDs; the rest are counted as [`OTHERS`].
 const CLIENTS_MAX: usize = 256;
 /// Longer client IDs are truncated to keep labels short.
@@ -59,10 +61,6 @@ impl ClientLatency {
     fn is_idle(&self) -> bool {
         load(&self.count) == load(&self.count_before[0])
     }
-}
-
-fn load(atomic: &AtomicU64) -> u64 {
-    atomic.load(Ordering::Relaxed)
 }
 
 /// Rotates every client's window and removes idle clients that have no connection.

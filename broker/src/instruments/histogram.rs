@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::load;
+
 /// Two buckets per power of two, up to 2^28 (4.5 minutes in microseconds).
 const BUCKETS: usize = 56;
 
@@ -50,10 +52,6 @@ impl Histogram {
             self.before[1][i].store(load(bucket), Ordering::Relaxed);
         }
     }
-}
-
-fn load(atomic: &AtomicU64) -> u64 {
-    atomic.load(Ordering::Relaxed)
 }
 
 fn bucket_index(value: u64) -> usize {

@@ -18,6 +18,10 @@ pub(crate) use listeners::{AuthnCounts, ListenerTraffic, OpenConnectionGuard};
 pub(crate) use rate_window::{CounterDeltas, RateWindow};
 pub(crate) use replication::{FAILED_ISR_UPDATES, FetcherTraffic, REPAIRED_REPLICAS, REPLICATED_OUT_BYTES};
 
+fn load(atomic: &AtomicU64) -> u64 {
+    atomic.load(Ordering::Relaxed)
+}
+
 /// A monotonically increasing counter.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
