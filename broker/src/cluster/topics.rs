@@ -205,7 +205,7 @@ impl Cluster {
             no_effect_changes(&alteration).into_iter().map(|(key, reason)| (key.to_owned(), reason)).collect();
         self.propose_single(Command::AlterConfigs(vec![alteration])).await?;
         for (key, reason) in ineffective {
-            warn!(resource = resource.to_string(), key, why = reason, "setting is stored but has no effect");
+            warn!(resource = resource.to_string(), key, reason, "setting is stored but has no effect");
         }
         Ok(())
     }

@@ -204,7 +204,7 @@ fn report_mismatch(broker: &Broker, info: &ConnectionInfo, mismatch: ProtocolMis
     if let Some(suppressed) = info.authenticator.record_protocol_mismatch(info.peer) {
         let (remedy, suppressed) =
             (mismatch.remedy(&info.listener, &broker.config()), (suppressed > 0).then_some(suppressed));
-        warn!(client = %info.peer, listener = %info.listener.name, untold = suppressed, "connection closed: {remedy}");
+        warn!(client = %info.peer, listener = %info.listener.name, suppressed, "connection closed: {remedy}");
     }
     mismatch.reply()
 }

@@ -83,7 +83,6 @@ impl ProtocolMismatch {
     }
 }
 
-/// The listener's `security.protocol` value.
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -127,7 +127,7 @@ impl Telemetry {
             Ok(parsed) => Some(parsed),
             Err(rejection) => {
                 self.invalid_subscriptions.add(1);
-                warn!(name, refusal = %rejection, "ignoring an invalid client metrics subscription; alter or delete it");
+                warn!(name, reason = %rejection, "ignoring an invalid client metrics subscription; alter or delete it");
                 None
             }
         };
