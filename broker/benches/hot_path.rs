@@ -1,7 +1,7 @@
 //! Benchmarks of complete requests, sent one at a time over loopback to an in-process broker: `cargo bench -p broker`.
 //! ApiVersions measures the fixed cost of any request.
 
-#![allow(clippy::unwrap_used, reason = "whatever fails here has nothing to measure")]
+#![allow(clippy::unwrap_used, reason = "a measurement fails by panicking")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -63,7 +63,7 @@ struct FetchSession {
 }
 
 impl FetchSession {
-    fn new(uses_topic_ids: bool, wanted: &[FetchTarget], permit: BytePermit) -> FetchSession {
+    fn new(uses_topic_ids: bool, targets: &[FetchTarget], permit: BytePermit) -> FetchSession {
         let mut session = FetchSession {
             next_epoch: 1,
             uses_topic_ids,
@@ -74,7 +74,7 @@ impl FetchSession {
             bytes: 0,
             permit,
         };
-        wanted.iter().for_each(|wanted| session.upsert(wanted.clone()));
+        targets.iter().for_each(|target| session.upsert(target.clone()));
         session
     }
 
@@ -263,8 +263,8 @@ impl SessionCache {
         }
         locked.next_epoch = if locked.next_epoch == i32::MAX { 1 } else { locked.next_epoch + 1 };
         locked.last_used = Instant::now();
-        let mut wanted = request.targets;
-        wanted.drain(..).for_each(|wanted| locked.upsert(wanted));
+        let mut targets = request.targets;
+        targets.drain(..).for_each(|target| locked.upsert(target));
         request.forgotten.iter().for_each(|(topic, partition)| locked.forget(topic, *partition));
         let bytes = locked.bytes;
         locked.permit.shrink_to(bytes);
@@ -274,14 +274,14 @@ impl SessionCache {
             self.evictions.add(1);
             return Err(ErrorCode::FETCH_SESSION_ID_NOT_FOUND);
         }
-        wanted.extend(locked.ordered.values().map(|cached| cached.target.clone()));
+        targets.extend(locked.ordered.values().map(|cached| cached.target.clone()));
         drop(locked);
         let mut session_id = request.session_id;
-        if wanted.is_empty() {
+        if targets.is_empty() {
             self.sessions.remove(&session_id);
             session_id = NO_SESSION;
         }
-        Ok(FetchPlan { session_id, targets: wanted, session: Some(session), incremental: true })
+        Ok(FetchPlan { session_id, targets, session: Some(session), incremental: true })
     }
 }
 
@@ -321,7 +321,7 @@ mod tests {
 
         let next = cache.plan(request(full.session_id, 1, vec![fetch_target(0, 5)])).unwrap();
         // Partition 0 returned data before, so it comes last now.
-        let order: Vec<_> = next.targets.iter().map(|w| (w.partition, w.fetch_offset)).collect();
+        let order: Vec<_> = next.targets.iter().map(|target| (target.partition, target.fetch_offset)).collect();
         assert_eq!(order, [(1, 0), (0, 5)]);
         assert!(!next.record_result(&topic, 0, summary(5, false)));
         assert!(next.record_result(&topic, 1, summary(8, false)));

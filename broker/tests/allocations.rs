@@ -2,7 +2,7 @@
 //! the clients do not allocate while measuring. Every allocation in the process is counted, so background work can
 //! only inflate the result.
 
-#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};

@@ -5,7 +5,7 @@
 //! Each seed simulates one partition through several failures. `OTTLA_SEED=<seed>` runs a single seed and
 //! `OTTLA_SEEDS=<count>` runs more seeds.
 
-#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeMap;
 use std::path::Path;

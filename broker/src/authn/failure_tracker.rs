@@ -163,7 +163,7 @@ mod tests {
         assert_eq!(outcomes[0], FailureOutcome { delay: DELAY, suppressed_lines: Some(0) });
         assert_eq!(outcomes[9].delay, 10 * DELAY);
         assert_eq!(outcomes[99].delay, Duration::from_millis(MAX_DELAY_MS));
-        assert_eq!(outcomes.iter().filter(|outcomes| outcomes.suppressed_lines.is_some()).count() as u64, LOG_BURST);
+        assert_eq!(outcomes.iter().filter(|outcome| outcome.suppressed_lines.is_some()).count() as u64, LOG_BURST);
         assert_eq!(
             tracker.record(IpAddr::from([127, 0, 0, 2]), 0, DELAY, 1_000).delay,
             DELAY,

@@ -44,7 +44,7 @@ fn load(file: &str, environment: &[(&str, &str)]) -> LoadOutcome {
     let (source, warnings) = ConfigSource::load(&input).unwrap_or_else(|error| panic!("{input:?}: {error}"));
     let config = BrokerConfig::build(Layers::static_config(&source)).unwrap();
     let describe = |listener: &super::Listener| match &listener.advertised {
-        Some((host, port)) => format!("{listener} told {host}:{port}"),
+        Some((host, port)) => format!("{listener} advertised as {host}:{port}"),
         None => listener.to_string(),
     };
     let warnings_containing = |text: &str| warnings.iter().filter(|warning| warning.contains(text)).cloned().collect();
@@ -66,8 +66,8 @@ fn sample_files_of_kafka_releases_load() {
     let names = format!("controller.listener.names=CONTROLLER\nlistener.security.protocol.map={PROTOCOLS}\n");
     let voters = "controller.quorum.voters=1@localhost:9093\n";
     let servers = "controller.quorum.bootstrap.servers=localhost:9093\n";
-    let wildcard = "PLAINTEXT://:9092 told localhost:9092";
-    let loopback = "PLAINTEXT://localhost:9092 told localhost:9092";
+    let wildcard = "PLAINTEXT://:9092 advertised as localhost:9092";
+    let loopback = "PLAINTEXT://localhost:9092 advertised as localhost:9092";
     for (release, settings, listener, expected_roles) in [
         (
             "4.3 server",
@@ -85,7 +85,7 @@ fn sample_files_of_kafka_releases_load() {
                 "process.roles=controller\nnode.id=1\n{servers}listeners=CONTROLLER://:9093\n\
                  advertised.listeners=CONTROLLER://localhost:9093\ncontroller.listener.names=CONTROLLER\n"
             ),
-            "CONTROLLER://:9093 told localhost:9093",
+            "CONTROLLER://:9093 advertised as localhost:9093",
             Roles::Controller,
         ),
         (
@@ -133,7 +133,7 @@ fn sample_files_of_kafka_releases_load() {
 const PROTOCOL_MAP: &str = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,PLAINTEXT_HOST:PLAINTEXT";
 const VOTER: &str = "1@controller-1:9093";
 const EXPECTED_LISTENERS: &[&str] =
-    &["PLAINTEXT_HOST://:9092 told localhost:9092", "PLAINTEXT://:19092 told broker:19092"];
+    &["PLAINTEXT_HOST://:9092 advertised as localhost:9092", "PLAINTEXT://:19092 advertised as broker:19092"];
 
 /// An image's name and variables, with the expected listeners and roles.
 type ImageCase = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Roles);
@@ -196,7 +196,10 @@ const IMAGES: &[ImageCase] = &[
             ("KAFKA_JMX_PORT", "9101"),
             ("CLUSTER_ID", ""),
         ],
-        &["PLAINTEXT_HOST://0.0.0.0:9092 told localhost:9092", "PLAINTEXT://0.0.0.0:19092 told broker:19092"],
+        &[
+            "PLAINTEXT_HOST://0.0.0.0:9092 advertised as localhost:9092",
+            "PLAINTEXT://0.0.0.0:19092 advertised as broker:19092",
+        ],
         Roles::Combined,
     ),
     (
@@ -215,7 +218,7 @@ const IMAGES: &[ImageCase] = &[
             ("KAFKA_CLIENT_PASSWORDS", ""),
             ("KAFKA_HEAP_OPTS", "-Xmx1g"),
         ],
-        &["PLAINTEXT://:9092 told kafka:9092"],
+        &["PLAINTEXT://:9092 advertised as kafka:9092"],
         Roles::Combined,
     ),
     (
@@ -225,7 +228,7 @@ const IMAGES: &[ImageCase] = &[
             ("KAFKA_ZOOKEEPER_CONNECT", "zookeeper:2181"),
             ("DOCKER_API_VERSION", "1.22"),
         ],
-        &["PLAINTEXT://:9092 told 192.0.2.1:9092"],
+        &["PLAINTEXT://:9092 advertised as 192.0.2.1:9092"],
         Roles::Combined,
     ),
     (

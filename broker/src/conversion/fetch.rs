@@ -37,25 +37,25 @@ impl Conversions {
         fetch: LegacyFetch,
     ) -> Vec<PartitionRead> {
         let converter = DownConverter { fetch, max_uncompressed_bytes: self.max_uncompressed_bytes };
-        let all_at_log_end = targets.iter().zip(&resolved).all(|(targets, found)| {
-            found.partition.as_ref().is_none_or(|partition| targets.fetch_offset == partition.high_watermark())
+        let all_at_log_end = targets.iter().zip(&resolved).all(|(target, found)| {
+            found.partition.as_ref().is_none_or(|partition| target.fetch_offset == partition.high_watermark())
         });
         if all_at_log_end {
-            return targets.iter().zip(resolved).map(|(targets, found)| empty_read(targets, found)).collect();
+            return targets.iter().zip(resolved).map(|(target, found)| empty_read(target, found)).collect();
         }
         let requested_bytes =
-            targets.iter().map(|targets| usize::try_from(targets.max_bytes).unwrap_or(0)).sum::<usize>();
+            targets.iter().map(|target| usize::try_from(target.max_bytes).unwrap_or(0)).sum::<usize>();
         let mut reservation = self.reserve(requested_bytes.min(fetch.total_bytes)).await;
         let (owned_targets, count) = (targets.to_vec(), targets.len());
         let read = self.run(move || {
             let mut remaining_budget = reservation.bytes.min(fetch.total_bytes);
             let mut is_first = true;
             let mut found = Vec::with_capacity(owned_targets.len());
-            for (targets, resolved) in owned_targets.iter().zip(resolved) {
+            for (target, resolved) in owned_targets.iter().zip(resolved) {
                 let result = match resolved.partition {
                     Some(partition) => {
                         let at_least_one = remaining_budget > 0 && (is_first || fetch.version < FIRST_LIMITED_VERSION);
-                        let set = converter.read_partition(targets, &partition, remaining_budget, at_least_one);
+                        let set = converter.read_partition(target, &partition, remaining_budget, at_least_one);
                         if let Ok(set) = &set {
                             remaining_budget = remaining_budget.saturating_sub(set.len());
                             is_first &= set.is_empty();

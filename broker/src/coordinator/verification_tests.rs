@@ -169,8 +169,8 @@ impl Fixture {
 /// Labels each verification result for comparison.
 fn labels(results: &[VerificationResult]) -> Vec<Result<&'static str, ErrorCode>> {
     let kind = |check: TransactionCheck| match check {
-        TransactionCheck::Ongoing => "open already",
-        TransactionCheck::Verified(_) => "asked",
+        TransactionCheck::Ongoing => "ongoing",
+        TransactionCheck::Verified(_) => "verified",
         TransactionCheck::Off => "unchecked",
     };
     results.iter().map(|result| result.map(kind)).collect()
@@ -194,13 +194,13 @@ async fn older_client_writes_only_to_added_partitions() {
     let results = fixture.verify(producer, TxnSupport::Abortable, &[2, 1, 0]).await;
     assert_eq!(
         labels(&results),
-        [Ok("asked"), Err(ErrorCode::TRANSACTION_ABORTABLE), Ok("asked")],
+        [Ok("verified"), Err(ErrorCode::TRANSACTION_ABORTABLE), Ok("verified")],
         "each partition has its own result"
     );
 
     assert!(fixture.write(producer, 2, results[0].unwrap()).await);
     let again = fixture.verify(producer, TxnSupport::Abortable, &[2, 0]).await;
-    assert_eq!(labels(&again), [Ok("open already"), Ok("asked")]);
+    assert_eq!(labels(&again), [Ok("ongoing"), Ok("verified")]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -208,7 +208,7 @@ async fn newer_client_adds_partitions_by_writing_to_them() {
     let fixture = Fixture::start(&[]).await;
     let producer = fixture.init().await;
     let results = fixture.verify(producer, TxnSupport::ImplicitAdd, &[1, 0]).await;
-    assert_eq!(labels(&results), [Ok("asked"); 2]);
+    assert_eq!(labels(&results), [Ok("verified"); 2]);
     assert_eq!(fixture.partitions_in_txn().await, [0, 1], "added, so that they receive the transaction marker");
 }
 
@@ -218,7 +218,7 @@ async fn disabled_verification_skips_older_clients_but_still_adds_for_newer_ones
     let producer = fixture.init().await;
     assert_eq!(labels(&fixture.verify(producer, TxnSupport::Legacy, &[0]).await), [Ok("unchecked")]);
     assert_eq!(fixture.partitions_in_txn().await, Vec::<i32>::new());
-    assert_eq!(labels(&fixture.verify(producer, TxnSupport::ImplicitAdd, &[1]).await), [Ok("asked")]);
+    assert_eq!(labels(&fixture.verify(producer, TxnSupport::ImplicitAdd, &[1]).await), [Ok("verified")]);
     assert_eq!(fixture.partitions_in_txn().await, [1]);
 }
 
@@ -252,7 +252,7 @@ async fn verification_resumes_as_soon_as_the_previous_transaction_completes() {
     for round in 0..20 {
         let started = Instant::now();
         let results = fixture.verify(producer, TxnSupport::ImplicitAdd, &[0, 1, 2]).await;
-        assert_eq!(labels(&results), [Ok("asked"); 3], "round {round}");
+        assert_eq!(labels(&results), [Ok("verified"); 3], "round {round}");
         for (index, result) in (0..).zip(results) {
             assert!(fixture.write(producer, index, result.unwrap()).await, "round {round}");
         }

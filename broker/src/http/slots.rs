@@ -178,7 +178,7 @@ impl Slot {
         let (mut work, mut timer) = (pin!(work), pin!(sleep(HEAD_TIMEOUT)));
         poll_fn(|context| {
             lock(&self.state).waker = Some(context.waker().clone());
-            // The work goes first: progress cancels an eviction, and a queued request responds to one with 503.
+            // Poll the work first: progress cancels an eviction, and a queued request responds to one with 503.
             if let Poll::Ready(done) = work.as_mut().poll(context) {
                 return Poll::Ready(Some(done));
             }

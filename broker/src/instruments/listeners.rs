@@ -125,7 +125,7 @@ mod tests {
         let connect = |version: usize| {
             let connection = OpenConnectionGuard::new("BOUNDED");
             connection.set_software("client", &version.to_string());
-            connection.set_software("another", "says nothing new");
+            connection.set_software("another", "ignored");
             connection
         };
         let counts = || ListenerTraffic::for_listener("BOUNDED").software();

@@ -59,7 +59,7 @@ impl ResidentMemory {
         }
     }
 
-    /// Whether `bytes` more would leave less than a quarter of the limit for work and for what is not accounted.
+    /// Whether `bytes` more would leave less than a quarter of the limit for request handling and untracked memory.
     pub(super) fn is_near_limit(&self, bytes: usize) -> bool {
         self.sampled_bytes.load(Ordering::Relaxed) + bytes > self.limit_bytes / 4 * 3
     }

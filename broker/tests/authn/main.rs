@@ -1,6 +1,6 @@
 //! Client authentication tests against an in-process broker: each mechanism, timeouts and impersonation.
 
-#![allow(clippy::unwrap_used, reason = "whatever fails here fails the test")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod certificates;
 mod fixture;

@@ -258,12 +258,12 @@ mod tests {
     fn secret_files_override_settings_as_in_kafka_images() {
         let directory = tempfile::tempdir().unwrap();
         std::fs::write(directory.path().join("store"), "").unwrap();
-        std::fs::write(directory.path().join("creds"), "opened\n").unwrap();
+        std::fs::write(directory.path().join("creds"), "from-file\n").unwrap();
         let setting_of = |value: &str| Setting { value: value.to_owned(), origin: Origin::CommandLine };
         let read = |listener: &str, credentials: &str, password: Option<&str>| {
             let mut settings = BTreeMap::from([
                 ("advertised.listeners".to_owned(), setting_of(listener)),
-                ("ssl.keystore.location".to_owned(), setting_of("/said")),
+                ("ssl.keystore.location".to_owned(), setting_of("/explicit")),
             ]);
             settings.extend(password.map(|password| ("ssl.keystore.password".to_owned(), setting_of(password))));
             let image_settings = BTreeMap::from([
@@ -279,9 +279,9 @@ mod tests {
         };
         let expect = |location: &str, password: &str| ([location.to_owned(), password.to_owned()], String::new());
         // Some deployments put the password file's name in both variables.
-        assert_eq!(read("SSL://a:1", "creds", Some("creds")), expect("/store", "opened"));
-        assert_eq!(read("OUTER://a:1", "creds", Some("said")), expect("/said", "said"));
-        assert_eq!(read("OUTER://a:1", "creds", None), expect("/said", "opened"));
+        assert_eq!(read("SSL://a:1", "creds", Some("creds")), expect("/store", "from-file"));
+        assert_eq!(read("OUTER://a:1", "creds", Some("explicit")), expect("/explicit", "explicit"));
+        assert_eq!(read("OUTER://a:1", "creds", None), expect("/explicit", "from-file"));
         // Others put the password itself in both.
         assert_eq!(read("SSL://a:1", "hunter2", Some("hunter2")), expect("/store", "hunter2"));
         let (_, problems) = read("SSL://a:1", "hunter2", None);
