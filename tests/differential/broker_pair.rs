@@ -294,12 +294,12 @@ impl BrokerPair {
                 && known.scenario != known_differences::RANDOM
                 && std::env::var_os("DIFFERENTIAL_ONLY").is_none()
             {
-                println!("STALE this difference is gone, or is not provoked any more: {known:?}");
+                println!("STALE this known difference no longer occurs: {known:?}");
                 stale = true;
             }
         }
         println!(
-            "{} differences, {} intended ones seen",
+            "{} differences, {} known differences seen",
             self.differences.len(),
             self.known_hits.iter().sum::<usize>()
         );

@@ -10,7 +10,7 @@ pub(crate) const CLUSTER: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
-        reason: "success has no message; Kafka sends an empty one",
+        reason: "on success, Ottla returns a null error message and Kafka an empty one",
     },
     KnownDifference {
         scenario: "cluster: the quorum",
@@ -19,7 +19,7 @@ pub(crate) const CLUSTER: &[KnownDifference] = &[
         path: "replica_directory_id",
         kafka: "AAAAAAAAAAAAAAAAAAAAAA",
         ottla: "",
-        reason: "Kafka knows directories from kraft.version 1 on; here they are always known",
+        reason: "Kafka reports directory IDs only from kraft.version 1; Ottla always reports them",
     },
     KnownDifference {
         scenario: "cluster: the quorum",
@@ -28,15 +28,15 @@ pub(crate) const CLUSTER: &[KnownDifference] = &[
         path: "listeners[CONTROLLER]",
         kafka: "CONTROLLER",
         ottla: "nothing",
-        reason: "the controller has no listener of its own",
+        reason: "Ottla has no separate controller listener",
     },
     KnownDifference {
-        scenario: "cluster: features: a level that it has",
+        scenario: "cluster: features: the current level",
         api: "UpdateFeatures",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "NONE",
         ottla: "",
-        reason: "no feature has levels here yet",
+        reason: "Ottla does not support feature levels yet",
     },
 ];

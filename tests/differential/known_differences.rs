@@ -20,7 +20,7 @@ pub(crate) struct KnownDifference {
     pub(crate) kafka: &'static str,
     /// Substring of Ottla's value.
     pub(crate) ottla: &'static str,
-    #[allow(dead_code, reason = "for readers, and for the report of what is stale")]
+    #[allow(dead_code, reason = "read only through Debug, in the report of stale entries")]
     pub(crate) reason: &'static str,
 }
 
@@ -59,7 +59,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "[ottla.",
         kafka: "nothing",
         ottla: "ottla.",
-        reason: "keys of our own",
+        reason: "Ottla has its own config keys",
     },
     KnownDifference {
         scenario: "",
@@ -68,7 +68,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "[confluent.",
         kafka: "nothing",
         ottla: "confluent.",
-        reason: "keys of Confluent's broker that ask for a schema",
+        reason: "Ottla supports Confluent's schema validation config keys",
     },
     KnownDifference {
         scenario: "api_versions: software",
@@ -77,7 +77,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "api_keys",
         kafka: "",
         ottla: "",
-        reason: "APIs are advertised when they work; some are not served yet",
+        reason: "Ottla advertises only the APIs that it implements",
     },
     KnownDifference {
         scenario: "api_versions: software",
@@ -86,7 +86,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "features",
         kafka: "",
         ottla: "",
-        reason: "features are claimed with their semantics: share groups and others are not served yet",
+        reason: "Ottla advertises only the features that it implements, which excludes share groups and others",
     },
     KnownDifference {
         scenario: "",
@@ -95,7 +95,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "None",
         ottla: "<words>",
-        reason: "an error is explained where Kafka says nothing",
+        reason: "Ottla returns an error message where Kafka returns none",
     },
     KnownDifference {
         scenario: "",
@@ -104,7 +104,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "NONE",
         ottla: "None",
-        reason: "success has no message; Kafka names the error that is none",
+        reason: "on success, Ottla returns a null error message and Kafka returns NONE",
     },
     KnownDifference {
         scenario: "",
@@ -113,7 +113,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
-        reason: "success has no message; Kafka sends an empty one",
+        reason: "on success, Ottla returns a null error message and Kafka an empty one",
     },
     KnownDifference {
         scenario: "",
@@ -122,7 +122,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "configs[min.insync.replicas].config_source",
         kafka: "3",
         ottla: "5",
-        reason: "Kafka sets this key for the cluster as part of eligible leader replicas (KIP-966), which are not served",
+        reason: "Kafka sets this key cluster-wide for eligible leader replicas (KIP-966); Ottla does not",
     },
     KnownDifference {
         scenario: "",
@@ -131,7 +131,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "configs[min.insync.replicas]",
         kafka: "",
         ottla: "",
-        reason: "Kafka sets this key for the cluster as part of eligible leader replicas (KIP-966), which are not served",
+        reason: "Kafka sets this key cluster-wide for eligible leader replicas (KIP-966); Ottla does not",
     },
     KnownDifference {
         scenario: "topics: create configured with",
@@ -140,7 +140,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "value",
         kafka: "",
         ottla: "",
-        reason: "a value is shown as it was understood, as DescribeConfigs of both show it",
+        reason: "Ottla returns the normalized value, as DescribeConfigs does on both brokers",
     },
     KnownDifference {
         scenario: "metadata: neither id nor name",
@@ -149,7 +149,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails with a null pointer; this is an invalid request",
+        reason: "Kafka throws a NullPointerException; Ottla rejects the request as invalid",
     },
     KnownDifference {
         scenario: "metadata: by name and by id at once",
@@ -158,7 +158,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "topics[meta.one]",
         kafka: "nothing",
         ottla: "NONE",
-        reason: "Kafka forgets the names when there is an id",
+        reason: "Kafka ignores topic names if the request contains a topic ID",
     },
     KnownDifference {
         scenario: "metadata: describe invalid names",
@@ -167,16 +167,16 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
         ottla: "INVALID_TOPIC_EXCEPTION",
-        reason: "Kafka has no answer for an invalid name here; this is the one of Metadata",
+        reason: "Kafka fails on an invalid name; Ottla returns the same error as for Metadata",
     },
     KnownDifference {
-        scenario: "produce: a format before record batches",
+        scenario: "produce: a legacy message format",
         api: "Produce",
         versions: 0..=2,
         path: "",
         kafka: "closed",
         ottla: "",
-        reason: "Kafka advertises these versions and closes the connection; clients of 0.8 to 0.10 are served here",
+        reason: "Kafka advertises these versions but closes the connection; Ottla supports 0.8 to 0.10 clients",
     },
     KnownDifference {
         scenario: "produce: codec 5",
@@ -185,7 +185,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on a codec it does not know; this names the reason",
+        reason: "Kafka fails on an unknown codec; Ottla returns a specific error",
     },
     KnownDifference {
         scenario: "produce: codec 7",
@@ -194,52 +194,52 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on a codec it does not know; this names the reason",
+        reason: "Kafka fails on an unknown codec; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "produce: gzip that is none",
+        scenario: "produce: invalid gzip data",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "produce: snappy that is none",
+        scenario: "produce: invalid snappy data",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "produce: lz4 that is none",
+        scenario: "produce: invalid lz4 data",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "produce: zstd that is none",
+        scenario: "produce: invalid zstd data",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "produce: a batch and a few bytes",
+        scenario: "produce: a batch with trailing bytes",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "bytes behind the only batch are refused; Kafka drops them in silence",
+        reason: "Ottla rejects trailing bytes after the batch; Kafka silently drops them",
     },
     KnownDifference {
         scenario: "produce: records out of order",
@@ -248,7 +248,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "records get offsets in order; Kafka keeps those they have, and consumers pass over some",
+        reason: "Ottla assigns sequential offsets; Kafka keeps the offset deltas, so consumers skip records",
     },
     KnownDifference {
         scenario: "produce: recompressed",
@@ -257,7 +257,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "records",
         kafka: "",
         ottla: "",
-        reason: "another deflate implementation makes other bytes of the same records",
+        reason: "the deflate implementations compress the same records to different bytes",
     },
     KnownDifference {
         scenario: "produce: as compressed as the topic",
@@ -266,7 +266,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "records",
         kafka: "",
         ottla: "",
-        reason: "another deflate implementation makes other bytes of the same records",
+        reason: "the deflate implementations compress the same records to different bytes",
     },
     KnownDifference {
         scenario: "records: all offsets 0",
@@ -275,16 +275,16 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "records get offsets in order; Kafka keeps those of plain batches and fails on compressed ones",
+        reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
-        scenario: "records: offsets in disorder",
+        scenario: "records: offsets out of order",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "records get offsets in order; Kafka keeps those of plain batches and fails on compressed ones",
+        reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
         scenario: "records: gaps between offsets",
@@ -293,7 +293,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "records get offsets in order; Kafka keeps those of plain batches and fails on compressed ones",
+        reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
         scenario: "records: an offset before the first",
@@ -302,7 +302,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "records get offsets in order; Kafka keeps those of plain batches and fails on compressed ones",
+        reason: "Ottla assigns sequential offsets; Kafka keeps the deltas if uncompressed, and otherwise fails",
     },
     KnownDifference {
         scenario: "records: a length too small",
@@ -311,7 +311,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "a record whose length is wrong is refused in every codec; Kafka takes it compressed, and consumers stop at it",
+        reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
     },
     KnownDifference {
         scenario: "records: a length too large",
@@ -320,7 +320,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "a record whose length is wrong is refused in every codec; Kafka takes it compressed, and consumers stop at it",
+        reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
     },
     KnownDifference {
         scenario: "records: a negative length",
@@ -329,7 +329,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "a record whose length is wrong is refused in every codec; Kafka takes it compressed, and consumers stop at it",
+        reason: "Ottla always rejects a wrong record length; Kafka accepts it if compressed, which blocks consumers",
     },
     KnownDifference {
         scenario: "records: no stream",
@@ -338,16 +338,16 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
-        scenario: "records: a stream cut short",
+        scenario: "records: a truncated stream",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
         scenario: "records: a flipped bit",
@@ -356,7 +356,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on what does not unpack; this names the reason",
+        reason: "Kafka fails on data that it cannot decompress; Ottla returns a specific error",
     },
     KnownDifference {
         scenario: "records: two streams",
@@ -365,16 +365,16 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "a stream that not every consumer reads is written anew; Kafka keeps it, or refuses it",
+        reason: "Ottla recompresses a stream that some consumers cannot read; Kafka keeps or rejects it",
     },
     KnownDifference {
-        scenario: "records: a stream and something else",
+        scenario: "records: a stream with trailing bytes",
         api: "",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "a stream that not every consumer reads is written anew; Kafka keeps it, or refuses it",
+        reason: "Ottla recompresses a stream that some consumers cannot read; Kafka keeps or rejects it",
     },
     KnownDifference {
         scenario: "produce: no partitions",
@@ -383,7 +383,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "responses[",
         kafka: "nothing",
         ottla: "name",
-        reason: "every topic of a request is answered, even for no partitions",
+        reason: "Ottla's response includes every requested topic, even one without partitions",
     },
     KnownDifference {
         scenario: "produce: one partition twice",
@@ -392,7 +392,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "no client does it: both batches are kept, and both are answered",
+        reason: "no client sends this; Ottla appends and acknowledges both batches",
     },
     KnownDifference {
         scenario: "produce: one topic in two parts",
@@ -401,7 +401,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "no client does it: the answer has the shape of the request",
+        reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
         scenario: "produce: sequence: ",
@@ -410,7 +410,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "log_append_time_ms",
         kafka: "<above 0>",
         ottla: "-1",
-        reason: "a duplicate is answered like its original",
+        reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
         scenario: "transactions: ",
@@ -419,7 +419,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "log_append_time_ms",
         kafka: "<above 0>",
         ottla: "-1",
-        reason: "a duplicate is answered like its original",
+        reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
         scenario: "produce: a producer epoch of -1",
@@ -428,7 +428,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "log_append_time_ms",
         kafka: "<above 0>",
         ottla: "-1",
-        reason: "a duplicate is answered like its original",
+        reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
     KnownDifference {
         scenario: "fetch: isolation level 2",
@@ -437,7 +437,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on it; what is out of range counts as the nearest that is not",
+        reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
         scenario: "fetch: isolation level -1",
@@ -446,7 +446,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on it; what is out of range counts as the nearest that is not",
+        reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
         scenario: "fetch: at most -1 bytes",
@@ -455,7 +455,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka fails on it; what is out of range counts as the nearest that is not",
+        reason: "Kafka fails on the out-of-range value; Ottla clamps it",
     },
     KnownDifference {
         scenario: "offsets: one topic twice",
@@ -464,7 +464,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "no client does it: the answer has the shape of the request",
+        reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
         scenario: "offsets after deletion: one topic twice",
@@ -473,25 +473,25 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "no client does it: the answer has the shape of the request",
+        reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
-        scenario: "offsets after deletion: moment -3",
+        scenario: "offsets after deletion: timestamp -3",
         api: "ListOffsets",
         versions: ALL_VERSIONS,
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka finds a record that is deleted already",
+        reason: "Kafka returns the offset of a deleted record",
     },
     KnownDifference {
-        scenario: "configs: change: an operation nobody knows",
+        scenario: "configs: change: an unknown operation",
         api: "IncrementalAlterConfigs",
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
         ottla: "INVALID_REQUEST",
-        reason: "Kafka fails on it; the request is to blame",
+        reason: "Kafka reports a server error for an invalid request",
     },
     KnownDifference {
         scenario: "configs: change: a negative operation",
@@ -500,7 +500,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
         ottla: "INVALID_REQUEST",
-        reason: "Kafka fails on it; the request is to blame",
+        reason: "Kafka reports a server error for an invalid request",
     },
     KnownDifference {
         scenario: "commits: delete offsets: no partitions",
@@ -509,7 +509,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "topics[read]",
         kafka: "nothing",
         ottla: "partitions: []",
-        reason: "every topic of a request is answered, even for no partitions",
+        reason: "Ottla's response includes every requested topic, even one without partitions",
     },
     KnownDifference {
         scenario: "",
@@ -518,7 +518,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "<words>",
-        reason: "an error is explained where Kafka says nothing",
+        reason: "Ottla returns an error message where Kafka returns none",
     },
     KnownDifference {
         scenario: "",
@@ -527,7 +527,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
-        reason: "no message is null, not empty",
+        reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
         scenario: "",
@@ -536,7 +536,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
-        reason: "no message is null, not empty",
+        reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
         scenario: "",
@@ -545,7 +545,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "error_message",
         kafka: "\"\"",
         ottla: "None",
-        reason: "no message is null, not empty",
+        reason: "Ottla encodes an absent error message as null, and Kafka as an empty string",
     },
     KnownDifference {
         scenario: "fetch: good and bad ones",
@@ -554,7 +554,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "Kafka puts errors first, and so may name a topic twice in one answer",
+        reason: "Kafka lists failed partitions first, so a topic may appear twice in its response",
     },
     KnownDifference {
         scenario: "fetch: one partition twice",
@@ -563,7 +563,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "",
         kafka: "",
         ottla: "",
-        reason: "no client does it: the answer has the shape of the request",
+        reason: "no client sends this; Ottla's response mirrors the structure of the request",
     },
     KnownDifference {
         scenario: "",
@@ -572,7 +572,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "groups[join.errors]",
         kafka: "join.errors",
         ottla: "nothing",
-        reason: "a join that was refused leaves no group behind",
+        reason: "Ottla does not create a group for a rejected join",
     },
     KnownDifference {
         scenario: RANDOM,
@@ -581,6 +581,6 @@ const GENERAL: &[KnownDifference] = &[
         path: "log_append_time_ms",
         kafka: "<above 0>",
         ottla: "-1",
-        reason: "a duplicate is answered like its original",
+        reason: "Ottla returns the same response for a duplicate batch as for the original",
     },
 ];

@@ -4,13 +4,13 @@ use crate::known_differences::{ALL_VERSIONS, KnownDifference};
 
 pub(crate) const SECURITY: &[KnownDifference] = &[
     KnownDifference {
-        scenario: "security: create a rule ",
+        scenario: "security: create an ACL ",
         api: "CreateAcls",
         versions: ALL_VERSIONS,
         path: "error_code",
         kafka: "UNKNOWN_SERVER_ERROR",
         ottla: "INVALID_REQUEST",
-        reason: "Kafka fails on a rule of any type, pattern, operation or permission; the request is to blame",
+        reason: "Kafka reports a server error for an invalid ACL whose type, pattern, operation or permission is ANY",
     },
     KnownDifference {
         scenario: "security: credentials: both mechanisms at once",
@@ -19,7 +19,7 @@ pub(crate) const SECURITY: &[KnownDifference] = &[
         path: "results[e].error_code",
         kafka: "DUPLICATE_RESOURCE",
         ottla: "NONE",
-        reason: "a user may get credentials of both mechanisms at once; Kafka takes one mechanism a request",
+        reason: "Ottla accepts both mechanisms for a user in one request; Kafka accepts only one",
     },
     KnownDifference {
         scenario: "security: credentials: both mechanisms at once",
@@ -28,6 +28,6 @@ pub(crate) const SECURITY: &[KnownDifference] = &[
         path: "results[e].error_message",
         kafka: "<words>",
         ottla: "None",
-        reason: "a user may get credentials of both mechanisms at once; Kafka takes one mechanism a request",
+        reason: "Ottla accepts both mechanisms for a user in one request; Kafka accepts only one",
     },
 ];

@@ -243,7 +243,7 @@ fn delete_records(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
 
 /// Sends a group request as a non-member.
 fn non_member_request(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
-    let (group, generation_id, member) = (pick(rng, GROUPS), small_int(rng), pick(rng, &["stranger", ""]));
+    let (group, generation_id, member) = (pick(rng, GROUPS), small_int(rng), pick(rng, &["unknown", ""]));
     match rng.u8(..4) {
         0 => {
             let version = version(rng, pair.versions::<HeartbeatRequest>());
@@ -278,7 +278,7 @@ fn non_member_request(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
                 group_id: group.into(),
                 session_timeout_ms: 10_000,
                 rebalance_timeout_ms: 10_000,
-                member_id: "stranger".into(),
+                member_id: "unknown".into(),
                 protocol_type: "consumer".into(),
                 protocols: vec![join_group::JoinGroupRequestProtocol {
                     name: "range".into(),

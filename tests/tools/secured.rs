@@ -195,7 +195,7 @@ fn doctor_diagnoses_certificate_and_authentication_failures() {
     assert!(line.starts_with("FAIL  metadata") && line.contains("sasl.jaas.config"), "{line}");
     let other_certs = fixture.files.path().join("others");
     assert!(ottla().args(["cert", "client", "x", "--dir"]).arg(&other_certs).output().unwrap().status.success());
-    let line = doctor("stranger", &format!("security.protocol=SASL_SSL\n{sasl_settings}{}", ca(&other_certs)));
+    let line = doctor("untrusted-ca", &format!("security.protocol=SASL_SSL\n{sasl_settings}{}", ca(&other_certs)));
     assert!(line.starts_with("FAIL  tls") && line.contains("certificate"), "{line}");
 }
 

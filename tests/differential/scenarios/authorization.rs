@@ -133,7 +133,7 @@ fn records(pair: &mut BrokerPair) {
         topic: topic.into(),
         partitions: vec![OffsetForLeaderPartition::default()],
     };
-    pair.compare_all_versions("ends of epochs", |_| OffsetForLeaderEpochRequest {
+    pair.compare_all_versions("epoch end offsets", |_| OffsetForLeaderEpochRequest {
         topics: TOPICS.map(epoch).into(),
         ..Default::default()
     });
@@ -233,7 +233,7 @@ fn topics(pair: &mut BrokerPair) {
         resources: TOPICS.map(replace).into(),
         validate_only: true,
     });
-    pair.compare_all_versions("create, only to see", |_| CreateTopicsRequest {
+    pair.compare_all_versions("create, validation only", |_| CreateTopicsRequest {
         topics: vec![new(DENIED_MISSING), new(DENIED)],
         timeout_ms: 5000,
         validate_only: true,

@@ -33,11 +33,11 @@ fn malformed_frames(pair: &mut BrokerPair) {
     );
     pair.compare_raw("an unknown API", b"\x03\xe7\x00\x00\x00\x00\x00\x07\x00\x02me");
     pair.compare_raw("an unknown version of Metadata", b"\x00\x03\x00\x63\x00\x00\x00\x07\x00\x02me");
-    pair.compare_raw("a header cut off", b"\x00\x03\x00\x01\x00");
-    pair.compare_raw("a body cut off", b"\x00\x03\x00\x01\x00\x00\x00\x07\x00\x02me\x00\x00");
-    pair.compare_raw("a count that cannot be", b"\x00\x03\x00\x01\x00\x00\x00\x07\x00\x02me\x7f\xff\xff\xff");
+    pair.compare_raw("a truncated header", b"\x00\x03\x00\x01\x00");
+    pair.compare_raw("a truncated body", b"\x00\x03\x00\x01\x00\x00\x00\x07\x00\x02me\x00\x00");
+    pair.compare_raw("an impossible array length", b"\x00\x03\x00\x01\x00\x00\x00\x07\x00\x02me\x7f\xff\xff\xff");
     pair.compare_raw(
-        "a body with more behind it",
+        "a body with trailing bytes",
         b"\x00\x0c\x00\x00\x00\x00\x00\x07\x00\x02me\x00\x00\x00\x00\x00\x01\x00\x00more",
     );
     pair.compare_raw("an empty frame", b"");
@@ -63,7 +63,7 @@ fn coordinators(pair: &mut BrokerPair) {
             FindCoordinatorRequest { key: key.into(), key_type, coordinator_keys: vec![key.into(), "another".into()] }
         });
     }
-    pair.compare_all_versions("coordinators of nothing", |_| FindCoordinatorRequest {
+    pair.compare_all_versions("coordinators of no keys", |_| FindCoordinatorRequest {
         key: "group".into(),
         ..Default::default()
     });
@@ -89,8 +89,8 @@ fn log_dirs(pair: &mut BrokerPair) {
     pair.compare_all_versions("log dirs of one topic", |_| DescribeLogDirsRequest {
         topics: Some(vec![wanted("dirs", &[0, 1])]),
     });
-    pair.compare_all_versions("log dirs of a partition that is not there", |_| DescribeLogDirsRequest {
+    pair.compare_all_versions("log dirs of a missing partition", |_| DescribeLogDirsRequest {
         topics: Some(vec![wanted("dirs", &[0, 7]), wanted("missing", &[0])]),
     });
-    pair.compare_all_versions("log dirs of nothing", |_| DescribeLogDirsRequest { topics: Some(Vec::new()) });
+    pair.compare_all_versions("log dirs of no topics", |_| DescribeLogDirsRequest { topics: Some(Vec::new()) });
 }

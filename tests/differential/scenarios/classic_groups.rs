@@ -65,9 +65,9 @@ fn join_errors(pair: &mut BrokerPair) {
             join.protocols.clear();
             join.protocol_type.clear();
         }),
-        ("an unknown member of an unknown group", |join| join.member_id = "stranger".into()),
+        ("an unknown member of an unknown group", |join| join.member_id = "unknown".into()),
         ("an unknown static member", |join| {
-            join.member_id = "stranger".into();
+            join.member_id = "unknown".into();
             join.group_instance_id = Some("instance".into());
         }),
     ];
@@ -108,17 +108,17 @@ fn leave(side: &BrokerClient, group: &str, member: &str) -> LeaveGroupRequest {
 /// The lifecycle of a group's only member.
 fn single_member_lifecycle(pair: &mut BrokerPair, version: i16) {
     let (group, member_alias) = (format!("one.{version}"), format!("one.{version}.member"));
-    let both = pair.compare("alone: join", version, |side| join(side, &group, ""));
+    let both = pair.compare("single member: join", version, |side| join(side, &group, ""));
     store_member_id(pair, &member_alias, &both);
     if version >= 4 {
-        pair.compare("alone: describe while joining", version.min(6), |_| DescribeGroupsRequest {
+        pair.compare("single member: describe while joining", version.min(6), |_| DescribeGroupsRequest {
             groups: vec![group.clone()],
             include_authorized_operations: true,
         });
-        pair.compare("alone: join with the id", version, |side| join(side, &group, &member_alias));
+        pair.compare("single member: join with the id", version, |side| join(side, &group, &member_alias));
     }
     let describe = |pair: &mut BrokerPair, state: &str| {
-        let label = format!("alone: described when {state}");
+        let label = format!("single member: described when {state}");
         let version = version.min(pair.latest_version::<DescribeGroupsRequest>());
         pair.compare(&label, version, |_| DescribeGroupsRequest {
             groups: vec![group.clone()],
@@ -129,54 +129,67 @@ fn single_member_lifecycle(pair: &mut BrokerPair, version: i16) {
         |pair: &BrokerPair, latest: i16| version.min(latest).min(pair.latest_version::<SyncGroupRequest>().max(latest));
     let (sync_version, heartbeat_version, leave_version) = (clamp(pair, 5), clamp(pair, 4), clamp(pair, 5));
     describe(pair, "it waits for a sync");
-    pair.compare("alone: heartbeat before the sync", heartbeat_version, |side| {
+    pair.compare("single member: heartbeat before the sync", heartbeat_version, |side| {
         heartbeat(side, &group, 1, &member_alias)
     });
-    pair.compare("alone: sync of another generation", sync_version, |side| {
+    pair.compare("single member: sync of another generation", sync_version, |side| {
         sync(side, &group, 2, &member_alias, &[&member_alias])
     });
-    pair.compare("alone: sync of a stranger", sync_version, |side| sync(side, &group, 1, "stranger", &[]));
+    pair.compare("single member: sync of an unknown member", sync_version, |side| {
+        sync(side, &group, 1, "unknown", &[])
+    });
     for (label, kind, name) in [("type", "connect", "range"), ("name", "consumer", "sticky")] {
-        pair.compare(&format!("alone: sync of another protocol {label}"), sync_version, |side| SyncGroupRequest {
-            protocol_type: Some(kind.into()),
-            protocol_name: Some(name.into()),
-            ..sync(side, &group, 1, &member_alias, &[&member_alias])
+        pair.compare(&format!("single member: sync of another protocol {label}"), sync_version, |side| {
+            SyncGroupRequest {
+                protocol_type: Some(kind.into()),
+                protocol_name: Some(name.into()),
+                ..sync(side, &group, 1, &member_alias, &[&member_alias])
+            }
         });
     }
-    pair.compare("alone: sync", sync_version, |side| sync(side, &group, 1, &member_alias, &[&member_alias]));
+    pair.compare("single member: sync", sync_version, |side| sync(side, &group, 1, &member_alias, &[&member_alias]));
     describe(pair, "stable");
-    pair.compare("alone: sync again", sync_version, |side| sync(side, &group, 1, &member_alias, &[]));
+    pair.compare("single member: sync again", sync_version, |side| sync(side, &group, 1, &member_alias, &[]));
     for generation in [1, 2, 0, -1] {
-        pair.compare(&format!("alone: heartbeat of generation {generation}"), heartbeat_version, |side| {
+        pair.compare(&format!("single member: heartbeat of generation {generation}"), heartbeat_version, |side| {
             heartbeat(side, &group, generation, &member_alias)
         });
     }
-    pair.compare("alone: heartbeat of a stranger", heartbeat_version, |side| heartbeat(side, &group, 1, "stranger"));
-    pair.compare("alone: join of another type", version, |side| JoinGroupRequest {
-        protocol_type: "connect".into(),
-        ..join(side, &group, "")
+    pair.compare("single member: heartbeat of an unknown member", heartbeat_version, |side| {
+        heartbeat(side, &group, 1, "unknown")
     });
-    pair.compare("alone: join with another protocol", version, |side| JoinGroupRequest {
-        protocols: vec![protocol("sticky")],
-        ..join(side, &group, "")
-    });
-    pair.compare("alone: join of a stranger", version, |side| join(side, &group, "stranger"));
-    pair.compare("alone: the leader joins again", version, |side| join(side, &group, &member_alias));
-    pair.compare("alone: heartbeat of the generation before", heartbeat_version, |side| {
+    invalid_joins(pair, version, &group);
+    pair.compare("single member: the leader joins again", version, |side| join(side, &group, &member_alias));
+    pair.compare("single member: heartbeat of the generation before", heartbeat_version, |side| {
         heartbeat(side, &group, 1, &member_alias)
     });
-    pair.compare("alone: sync of the new generation", sync_version, |side| {
+    pair.compare("single member: sync of the new generation", sync_version, |side| {
         sync(side, &group, 2, &member_alias, &[&member_alias])
     });
     let delete = DeleteGroupsRequest { groups_names: vec![group.clone()] };
-    pair.compare("alone: delete while in use", version.min(2), |_| delete.clone());
-    pair.compare("alone: a stranger leaves", leave_version, |side| leave(side, &group, "stranger"));
-    pair.compare("alone: leave", leave_version, |side| leave(side, &group, &member_alias));
+    pair.compare("single member: delete while in use", version.min(2), |_| delete.clone());
+    pair.compare("single member: an unknown member leaves", leave_version, |side| leave(side, &group, "unknown"));
+    pair.compare("single member: leave", leave_version, |side| leave(side, &group, &member_alias));
     describe(pair, "empty");
-    pair.compare("alone: leave again", leave_version, |side| leave(side, &group, &member_alias));
-    pair.compare("alone: heartbeat after leaving", heartbeat_version, |side| heartbeat(side, &group, 2, &member_alias));
-    pair.compare("alone: sync after leaving", sync_version, |side| sync(side, &group, 2, &member_alias, &[]));
-    pair.compare("alone: join after leaving", version, |side| join(side, &group, &member_alias));
+    pair.compare("single member: leave again", leave_version, |side| leave(side, &group, &member_alias));
+    pair.compare("single member: heartbeat after leaving", heartbeat_version, |side| {
+        heartbeat(side, &group, 2, &member_alias)
+    });
+    pair.compare("single member: sync after leaving", sync_version, |side| sync(side, &group, 2, &member_alias, &[]));
+    pair.compare("single member: join after leaving", version, |side| join(side, &group, &member_alias));
+}
+
+/// Joins that a stable group rejects without a rebalance.
+fn invalid_joins(pair: &mut BrokerPair, version: i16, group: &str) {
+    pair.compare("single member: join of another type", version, |side| JoinGroupRequest {
+        protocol_type: "connect".into(),
+        ..join(side, group, "")
+    });
+    pair.compare("single member: join with another protocol", version, |side| JoinGroupRequest {
+        protocols: vec![protocol("sticky")],
+        ..join(side, group, "")
+    });
+    pair.compare("single member: join of an unknown member", version, |side| join(side, group, "unknown"));
 }
 
 fn static_member(pair: &mut BrokerPair) {
@@ -193,14 +206,14 @@ fn static_member(pair: &mut BrokerPair) {
         group_instance_id: instance.clone(),
         ..sync(side, group, 1, "static.1", &["static.1"])
     });
-    let both = pair.compare("static: the instance comes back", latest, |side| static_join(side, ""));
+    let both = pair.compare("static: the instance rejoins", latest, |side| static_join(side, ""));
     store_member_id(pair, "static.2", &both);
-    pair.compare_latest("static: heartbeat of the one before", |side| HeartbeatRequest {
+    pair.compare_latest("static: heartbeat of the previous member", |side| HeartbeatRequest {
         group_instance_id: instance.clone(),
         ..heartbeat(side, group, 1, "static.1")
     });
-    pair.compare_latest("static: join of the one before", |side| static_join(side, "static.1"));
-    pair.compare_latest("static: sync of the one before", |side| SyncGroupRequest {
+    pair.compare_latest("static: join of the previous member", |side| static_join(side, "static.1"));
+    pair.compare_latest("static: sync of the previous member", |side| SyncGroupRequest {
         group_instance_id: instance.clone(),
         ..sync(side, group, 1, "static.1", &[])
     });
@@ -266,8 +279,8 @@ fn two_members(pair: &mut BrokerPair) {
     pair.receive::<JoinGroupRequest>("two: the first has joined again", 2, version);
     pair.send(1, 3, |side| sync(side, group, 2, "two.b", &[]));
     pair.send(2, 3, |side| sync(side, group, 2, "two.a", &["two.a", "two.b"]));
-    pair.receive::<SyncGroupRequest>("two: the second is given its part", 1, 3);
-    pair.receive::<SyncGroupRequest>("two: the first is given its part", 2, 3);
+    pair.receive::<SyncGroupRequest>("two: the second receives its assignment", 1, 3);
+    pair.receive::<SyncGroupRequest>("two: the first receives its assignment", 2, 3);
     pair.compare_latest("two: described when stable", |_| DescribeGroupsRequest {
         groups: vec![group.into()],
         ..Default::default()
@@ -275,7 +288,7 @@ fn two_members(pair: &mut BrokerPair) {
     pair.compare_latest("two: both leave at once", |side| LeaveGroupRequest {
         group_id: group.into(),
         member_id: String::new(),
-        members: ["two.a", "stranger", "two.b"]
+        members: ["two.a", "unknown", "two.b"]
             .iter()
             .map(|member| MemberIdentity { member_id: side.name(member), ..Default::default() })
             .collect(),
@@ -299,23 +312,23 @@ fn is_rebalancing(pair: &mut BrokerPair, group: &str) -> bool {
 }
 
 fn member_errors(pair: &mut BrokerPair) {
-    for group in ["nobody.is.there", ""] {
-        pair.compare_all_versions(&format!("sync in {group:?}"), |side| sync(side, group, 1, "stranger", &[]));
+    for group in ["no.such.group", ""] {
+        pair.compare_all_versions(&format!("sync in {group:?}"), |side| sync(side, group, 1, "unknown", &[]));
         pair.compare_all_versions(&format!("sync in {group:?} without a member"), |side| {
             sync(side, group, -1, "", &[])
         });
         pair.compare_all_versions(&format!("sync in {group:?} without protocols"), |side| SyncGroupRequest {
             protocol_type: None,
             protocol_name: None,
-            ..sync(side, group, 1, "stranger", &[])
+            ..sync(side, group, 1, "unknown", &[])
         });
-        pair.compare_all_versions(&format!("heartbeat in {group:?}"), |side| heartbeat(side, group, 1, "stranger"));
+        pair.compare_all_versions(&format!("heartbeat in {group:?}"), |side| heartbeat(side, group, 1, "unknown"));
         pair.compare_all_versions(&format!("heartbeat in {group:?} without a member"), |side| {
             heartbeat(side, group, -1, "")
         });
-        pair.compare_all_versions(&format!("leave {group:?}"), |side| leave(side, group, "stranger"));
+        pair.compare_all_versions(&format!("leave {group:?}"), |side| leave(side, group, "unknown"));
         pair.compare_all_versions(&format!("leave {group:?} without a member"), |side| leave(side, group, ""));
-        pair.compare_all_versions(&format!("nobody leaves {group:?}"), |side| LeaveGroupRequest {
+        pair.compare_all_versions(&format!("leave {group:?} with an empty member list"), |side| LeaveGroupRequest {
             members: Vec::new(),
             ..leave(side, group, "")
         });
@@ -323,7 +336,7 @@ fn member_errors(pair: &mut BrokerPair) {
 }
 
 fn admin(pair: &mut BrokerPair) {
-    for groups in [vec!["nobody.is.there"], vec![""], vec!["one.9", "nobody.is.there", "one.9"], vec![]] {
+    for groups in [vec!["no.such.group"], vec![""], vec!["one.9", "no.such.group", "one.9"], vec![]] {
         for include_operations in [false, true] {
             pair.compare_all_versions(&format!("describe {groups:?}, operations {include_operations}"), |_| {
                 DescribeGroupsRequest {
@@ -356,7 +369,7 @@ fn admin(pair: &mut BrokerPair) {
         });
     }
     for version in pair.versions::<DeleteGroupsRequest>() {
-        let cases = [vec![""], vec!["nobody.is.there"], vec![], vec!["nobody.is.there", "nobody.is.there"]];
+        let cases = [vec![""], vec!["no.such.group"], vec![], vec!["no.such.group", "no.such.group"]];
         for groups in cases {
             pair.compare(&format!("delete {groups:?}"), version, |_| DeleteGroupsRequest {
                 groups_names: groups.iter().map(ToString::to_string).collect(),
@@ -364,7 +377,7 @@ fn admin(pair: &mut BrokerPair) {
         }
         let empty = format!("one.{version}");
         pair.compare("delete an empty group, and one that is not there", version, |_| DeleteGroupsRequest {
-            groups_names: vec![empty.clone(), "nobody.is.there".into()],
+            groups_names: vec![empty.clone(), "no.such.group".into()],
         });
         pair.compare("delete it again", version, |_| DeleteGroupsRequest { groups_names: vec![empty.clone()] });
     }

@@ -93,12 +93,12 @@ fn incremental(pair: &mut BrokerPair) {
         ("append", "m", &[("metrics", APPEND, Some("c"))]),
         ("append it again", "m", &[("metrics", APPEND, Some("c"))]),
         ("append to matches", "m", &[("match", APPEND, Some("client_id=b"))]),
-        ("append a match that is none", "m", &[("match", APPEND, Some("b"))]),
+        ("append an invalid match", "m", &[("match", APPEND, Some("b"))]),
         ("append to a number", "m", &[("interval.ms", APPEND, Some("1"))]),
         ("subtract", "m", &[("metrics", SUBTRACT, Some("c"))]),
         ("subtract what is not there", "m", &[("metrics", SUBTRACT, Some("z"))]),
         ("subtract from what is not there", "nowhere", &[("metrics", SUBTRACT, Some("z"))]),
-        ("no more of it", "nowhere", &[("metrics", DELETE, None)]),
+        ("delete its last key", "nowhere", &[("metrics", DELETE, None)]),
         ("an unknown key", "m", &[("no.such.key", SET, Some("1"))]),
         ("without an unknown key", "m", &[("no.such.key", DELETE, None)]),
         ("append to an unknown key", "m", &[("no.such.key", APPEND, Some("1"))]),
@@ -116,13 +116,13 @@ fn incremental(pair: &mut BrokerPair) {
         ("no selector", "m", &[("match", SET, Some("client_id"))]),
         ("two equals signs", "m", &[("match", SET, Some("client_id=a=b"))]),
         ("an equals sign at the end", "m", &[("match", SET, Some("client_id=a="))]),
-        ("an expression that is none", "m", &[("match", SET, Some("client_id=(a"))]),
+        ("an invalid expression", "m", &[("match", SET, Some("client_id=(a"))]),
         ("a match twice", "m", &[("match", SET, Some("client_id=a,client_id=a"))]),
         ("a selector twice", "m", &[("match", SET, Some("client_id=a,client_id=b"))]),
         ("an empty match", "m", &[("match", SET, Some("client_id=a,,"))]),
         ("good and bad ones", "m", &[("metrics", SET, Some("z")), ("interval.ms", SET, Some("1"))]),
         ("nothing", "m", &[]),
-        ("nothing of what is not there", "nowhere", &[]),
+        ("no changes to a missing subscription", "nowhere", &[]),
         ("without a name", "", &[("metrics", SET, Some("a"))]),
         ("another one", "a name with blanks", &[("interval.ms", SET, Some("1000"))]),
         ("one key less", "m", &[("interval.ms", DELETE, None)]),
@@ -141,7 +141,7 @@ fn replace(pair: &mut BrokerPair) {
         ("an unknown key", "replaced", &[("no.such.key", Some("1"))]),
         ("a bad value", "replaced", &[("interval.ms", Some("1"))]),
         ("a null value", "replaced", &[("interval.ms", None)]),
-        ("a name that is none", "", &[("metrics", Some("a"))]),
+        ("an empty name", "", &[("metrics", Some("a"))]),
         ("nothing", "replaced", &[]),
     ];
     for (label, name, configs) in cases {
@@ -176,7 +176,7 @@ fn describe(pair: &mut BrokerPair) {
     ];
     for (label, name, keys) in cases {
         for verbose in [false, true] {
-            pair.compare_all_versions(&format!("describe {label}, with more {verbose}"), |_| DescribeConfigsRequest {
+            pair.compare_all_versions(&format!("describe {label}, verbose {verbose}"), |_| DescribeConfigsRequest {
                 resources: vec![DescribeConfigsResource {
                     resource_type: CLIENT_METRICS,
                     resource_name: (*name).into(),

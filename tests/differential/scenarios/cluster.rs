@@ -74,7 +74,7 @@ fn features(pair: &mut BrokerPair) {
         ("an unknown kind of upgrade", vec![update("no.such", 1, 9)]),
         ("no kind of upgrade", vec![update("no.such", 1, 0)]),
         ("two unknown ones", vec![update("no.such", 1, 1), update("nor.this", 1, 1)]),
-        ("a level that nobody has", vec![update("group.version", 99, 1)]),
+        ("an unsupported level", vec![update("group.version", 99, 1)]),
     ];
     for (label, feature_updates) in cases {
         for validate_only in [false, true] {
@@ -83,7 +83,7 @@ fn features(pair: &mut BrokerPair) {
             });
         }
     }
-    pair.compare_all_versions("features: a level that it has", |_| UpdateFeaturesRequest {
+    pair.compare_all_versions("features: the current level", |_| UpdateFeaturesRequest {
         feature_updates: vec![update("group.version", 1, 1)],
         validate_only: true,
         ..Default::default()
@@ -99,7 +99,7 @@ fn elections(pair: &mut BrokerPair) {
         ("of one partition twice", Some(vec![topic("moved", &[0, 0])])),
         ("of no partition", Some(vec![topic("moved", &[])])),
         ("of nothing", Some(vec![])),
-        ("of what has no name", Some(vec![topic("", &[0])])),
+        ("of an empty topic name", Some(vec![topic("", &[0])])),
     ];
     for (label, topic_partitions) in cases {
         for election_type in [0, 1, 2, -1] {
@@ -133,7 +133,7 @@ fn reassignments(pair: &mut BrokerPair) {
         replicas: replicas.map(<[i32]>::to_vec),
     };
     let cases: Vec<(&str, &str, Vec<ReassignablePartition>)> = vec![
-        ("to where it is", "moved", vec![partition(0, Some(&[1]))]),
+        ("to the current replicas", "moved", vec![partition(0, Some(&[1]))]),
         ("of nothing", "moved", vec![]),
         ("cancelled", "moved", vec![partition(0, None)]),
         ("cancelled, of another partition", "moved", vec![partition(7, None)]),
@@ -179,7 +179,7 @@ fn config_resources(pair: &mut BrokerPair) {
         ("of brokers and their loggers", &[4, 8]),
         ("of client metrics", &[16]),
         ("of groups", &[32]),
-        ("of a type nobody knows", &[2, 7]),
+        ("of an unknown type", &[2, 7]),
         ("of a type of 0", &[0]),
         ("of topics twice", &[2, 2]),
         ("of all", &[]),
@@ -206,9 +206,9 @@ fn log_dirs(pair: &mut BrokerPair) {
     /// A directory, a path suffix and the partitions to move there.
     type Dir<'a> = (&'a str, &'a str, &'a [(&'a str, &'a [i32])]);
     let cases: &[(&str, &[Dir<'_>])] = &[
-        ("where they are", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 1])])]),
+        ("the current directory", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 1])])]),
         ("nowhere", &[("/no/such/directory", "", &[("moved", &[0, 1])])]),
-        ("where nothing is", &[("", "", &[("moved", &[0])])]),
+        ("an empty path", &[("", "", &[("moved", &[0])])]),
         ("a relative path", &[("data", "", &[("moved", &[0])])]),
         ("a slash too many", &[(LOG_DIR_ALIAS, "/", &[("moved", &[0])])]),
         ("below it", &[(LOG_DIR_ALIAS, "/moved-0", &[("moved", &[0])])]),
@@ -216,13 +216,13 @@ fn log_dirs(pair: &mut BrokerPair) {
             "missing ones",
             &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 2, -1]), ("missing", &[0]), ("", &[0]), ("a/b", &[0])])],
         ),
-        ("missing ones, nowhere", &[("/no/such/directory", "", &[("moved", &[2]), ("missing", &[0])])]),
-        ("nowhere first", &[("/no", "", &[("moved", &[0])]), (LOG_DIR_ALIAS, "", &[("moved", &[0])])]),
-        ("nowhere in the end", &[(LOG_DIR_ALIAS, "", &[("moved", &[0])]), ("/no", "", &[("moved", &[0])])]),
+        ("missing ones, to a missing directory", &[("/no/such/directory", "", &[("moved", &[2]), ("missing", &[0])])]),
+        ("a missing directory first", &[("/no", "", &[("moved", &[0])]), (LOG_DIR_ALIAS, "", &[("moved", &[0])])]),
+        ("a missing directory last", &[(LOG_DIR_ALIAS, "", &[("moved", &[0])]), ("/no", "", &[("moved", &[0])])]),
         ("one topic in two parts", &[(LOG_DIR_ALIAS, "", &[("moved", &[0]), ("moved", &[1])])]),
         ("one partition twice", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 0])])]),
         ("a name that is too long", &[(LOG_DIR_ALIAS, "", &[(&too_long_name, &[0])])]),
-        ("a name that fits just", &[(LOG_DIR_ALIAS, "", &[(&longest_name, &[0])])]),
+        ("the longest valid name", &[(LOG_DIR_ALIAS, "", &[(&longest_name, &[0])])]),
         ("a name that would fit with a shorter index", &[(LOG_DIR_ALIAS, "", &[(&longest_name, &[10])])]),
         ("no partitions", &[(LOG_DIR_ALIAS, "", &[("moved", &[])])]),
         ("no topics", &[(LOG_DIR_ALIAS, "", &[])]),

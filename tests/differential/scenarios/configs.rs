@@ -41,13 +41,13 @@ fn describe(pair: &mut BrokerPair) {
         ("an invalid topic", vec![resource(TOPIC, "a/b", None)]),
         ("no topic", vec![resource(TOPIC, "", None)]),
         ("an unknown broker", vec![resource(BROKER, "77", None)]),
-        ("a broker that is no number", vec![resource(BROKER, "one", None)]),
-        ("a type nobody knows", vec![resource(99, "x", None)]),
+        ("a non-numeric broker", vec![resource(BROKER, "one", None)]),
+        ("an unknown type", vec![resource(99, "x", None)]),
         ("a type of 0", vec![resource(0, "x", None)]),
         ("loggers of an unknown broker", vec![resource(BROKER_LOGGER, "77", None)]),
         ("loggers of no broker", vec![resource(BROKER_LOGGER, "", None)]),
-        ("loggers of a broker that is no number", vec![resource(BROKER_LOGGER, "one", None)]),
-        ("a logger that is not there", vec![resource(BROKER_LOGGER, "1", Some(&["no.such"]))]),
+        ("loggers of a non-numeric broker", vec![resource(BROKER_LOGGER, "one", None)]),
+        ("a missing logger", vec![resource(BROKER_LOGGER, "1", Some(&["no.such"]))]),
         (
             "some of a broker",
             vec![resource(BROKER, "1", Some(&["message.max.bytes", "log.retention.ms", "num.partitions"]))],
@@ -59,7 +59,7 @@ fn describe(pair: &mut BrokerPair) {
     ];
     for (label, resources) in cases {
         for verbose in [false, true] {
-            pair.compare_all_versions(&format!("describe {label}, with more {verbose}"), |_| DescribeConfigsRequest {
+            pair.compare_all_versions(&format!("describe {label}, verbose {verbose}"), |_| DescribeConfigsRequest {
                 resources: resources.clone(),
                 include_synonyms: verbose,
                 include_documentation: verbose,
@@ -117,12 +117,12 @@ fn incremental(pair: &mut BrokerPair) {
         ("append it again", topic_changes(&[("cleanup.policy", APPEND, Some("compact"))])),
         ("append a bad value", topic_changes(&[("cleanup.policy", APPEND, Some("burn"))])),
         ("append null", topic_changes(&[("cleanup.policy", APPEND, None)])),
-        ("append to what is no list", topic_changes(&[("retention.ms", APPEND, Some("1"))])),
+        ("append to a non-list config", topic_changes(&[("retention.ms", APPEND, Some("1"))])),
         ("subtract", topic_changes(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
         ("subtract what is not there", topic_changes(&[("cleanup.policy", SUBTRACT, Some("compact"))])),
         ("subtract all", topic_changes(&[("cleanup.policy", SUBTRACT, Some("delete"))])),
-        ("subtract from what is no list", topic_changes(&[("retention.ms", SUBTRACT, Some("1"))])),
-        ("an operation nobody knows", topic_changes(&[("retention.ms", 9, Some("1"))])),
+        ("subtract from a non-list config", topic_changes(&[("retention.ms", SUBTRACT, Some("1"))])),
+        ("an unknown operation", topic_changes(&[("retention.ms", 9, Some("1"))])),
         ("a negative operation", topic_changes(&[("retention.ms", -1, Some("1"))])),
         ("nothing of a topic", topic_changes(&[])),
         ("an unknown topic", vec![changes(TOPIC, "missing", &[("retention.ms", SET, Some("1"))])]),
@@ -130,14 +130,14 @@ fn incremental(pair: &mut BrokerPair) {
         ("no topic", vec![changes(TOPIC, "", &[("retention.ms", SET, Some("1"))])]),
         ("one topic twice", vec![changes(TOPIC, "set", &[("retention.ms", SET, Some("1"))]); 2]),
         ("an unknown broker", vec![changes(BROKER, "77", &[("message.max.bytes", SET, Some("1"))])]),
-        ("a broker that is no number", vec![changes(BROKER, "one", &[("message.max.bytes", SET, Some("1"))])]),
+        ("a non-numeric broker", vec![changes(BROKER, "one", &[("message.max.bytes", SET, Some("1"))])]),
         ("a logger of an unknown broker", vec![changes(BROKER_LOGGER, "77", &[("root", SET, Some("INFO"))])]),
-        ("a logger of no number", vec![changes(BROKER_LOGGER, "one", &[("root", SET, Some("INFO"))])]),
-        ("a logger that is not there", vec![changes(BROKER_LOGGER, "1", &[("no.such", SET, Some("INFO"))])]),
-        ("a level that is none", vec![changes(BROKER_LOGGER, "1", &[("root", SET, Some("LOUD"))])]),
+        ("a logger of a non-numeric broker", vec![changes(BROKER_LOGGER, "one", &[("root", SET, Some("INFO"))])]),
+        ("a missing logger", vec![changes(BROKER_LOGGER, "1", &[("no.such", SET, Some("INFO"))])]),
+        ("an invalid level", vec![changes(BROKER_LOGGER, "1", &[("root", SET, Some("LOUD"))])]),
         ("no level for the root logger", vec![changes(BROKER_LOGGER, "1", &[("root", DELETE, None)])]),
         ("append to a logger", vec![changes(BROKER_LOGGER, "1", &[("root", APPEND, Some("INFO"))])]),
-        ("a type nobody knows", vec![changes(99, "x", &[("a", SET, Some("1"))])]),
+        ("an unknown type", vec![changes(99, "x", &[("a", SET, Some("1"))])]),
         ("nothing", Vec::new()),
         (
             "good and bad ones",
@@ -190,7 +190,7 @@ fn replace(pair: &mut BrokerPair) {
         ("no keys", vec![alter_resource(TOPIC, "replaced", &[])]),
         ("an unknown topic", vec![alter_resource(TOPIC, "missing", &[("retention.ms", Some("1"))])]),
         ("an unknown broker", vec![alter_resource(BROKER, "77", &[("message.max.bytes", Some("1"))])]),
-        ("a type nobody knows", vec![alter_resource(99, "x", &[("a", Some("1"))])]),
+        ("an unknown type", vec![alter_resource(99, "x", &[("a", Some("1"))])]),
         // A duplicate topic is not tested, because Apache Kafka sends no response to it.
         ("nothing", Vec::new()),
     ];

@@ -168,7 +168,7 @@ fn sessions(pair: &mut BrokerPair) {
         step(pair, "add an unknown partition", 7, &[(&topic, 8, 0)], &[("missing", 0)]);
         step(pair, "out of range", 8, &[("out", 0, 99)], &[(&topic, 8)]);
         step(pair, "in range again", 9, &[("out", 0, 9)], &[]);
-        step(pair, "forget what was never there", 10, &[], &[("missing", 4), ("out", 2)]);
+        step(pair, "forget partitions outside the session", 10, &[], &[("missing", 4), ("out", 2)]);
         step(pair, "forget and add the same", 11, &[("out", 0, 9)], &[("out", 0)]);
         step(pair, "an epoch too far", 13, &[], &[]);
         step(pair, "an epoch too old", 5, &[], &[]);

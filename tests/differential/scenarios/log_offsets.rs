@@ -33,11 +33,13 @@ fn without_timestamps(pair: &mut BrokerPair) {
     create_topic(pair, "timeless", 1, &[]);
     pair.compare_latest("a record without a time", |side| produce_to(side, "timeless", 0, &batch::at(-1)));
     for timestamp in [0, -1, -2, -3] {
-        pair.compare_all_versions(&format!("moment {timestamp} where no record has a time"), |_| ListOffsetsRequest {
-            replica_id: -1,
-            isolation_level: 0,
-            topics: vec![list_offsets_topic("timeless", 0, -1, timestamp)],
-            timeout_ms: 1000,
+        pair.compare_all_versions(&format!("timestamp {timestamp} where no record has a time"), |_| {
+            ListOffsetsRequest {
+                replica_id: -1,
+                isolation_level: 0,
+                topics: vec![list_offsets_topic("timeless", 0, -1, timestamp)],
+                timeout_ms: 1000,
+            }
         });
     }
 }
@@ -54,7 +56,7 @@ fn list_offsets(pair: &mut BrokerPair) {
             } else {
                 timestamp.to_string()
             };
-            let label = format!("moment {timestamp_label} in partition {partition}");
+            let label = format!("timestamp {timestamp_label} in partition {partition}");
             for isolation_level in [0, 1] {
                 pair.compare_all_versions(&label, |_| ListOffsetsRequest {
                     replica_id: -1,
@@ -121,7 +123,7 @@ fn leader_epoch_offsets(pair: &mut BrokerPair) {
             });
         }
     }
-    pair.compare_all_versions("epochs of nothing", |_| OffsetForLeaderEpochRequest::default());
+    pair.compare_all_versions("epochs of no topics", |_| OffsetForLeaderEpochRequest::default());
 }
 
 fn delete_records(pair: &mut BrokerPair) {
@@ -140,7 +142,7 @@ fn delete_records(pair: &mut BrokerPair) {
         ("a compacted topic", "at.compacted", 0, 0),
         ("a topic without a policy", "at.kept", 0, 2),
         ("two records", "at", 0, 2),
-        ("what is gone", "at", 0, 1),
+        ("already deleted", "at", 0, 1),
         ("a batch and a half", "at", 0, 6),
     ];
     for (label, topic, partition_index, offset) in cases {
@@ -152,7 +154,7 @@ fn delete_records(pair: &mut BrokerPair) {
             timeout_ms: 1000,
         });
     }
-    pair.compare_all_versions("delete nowhere", |_| DeleteRecordsRequest::default());
+    pair.compare_all_versions("delete from no topics", |_| DeleteRecordsRequest::default());
     for offset in [0, 5, 6, 8] {
         pair.compare_all_versions(&format!("fetch offset {offset} after deletion"), |side| {
             super::fetch::fetch(side, "at", 0, offset)

@@ -93,14 +93,14 @@ fn describe_topic_partitions(pair: &mut BrokerPair) {
         ("a page of one", &["meta.one", "meta.three"], 1, None),
         ("a page of two", &["meta.one", "meta.three"], 2, None),
         ("a page of four", &["meta.one", "meta.three"], 4, None),
-        ("a page of nothing", &["meta.one"], 0, None),
-        ("a page of less", &["meta.one"], -1, None),
+        ("a page limit of 0", &["meta.one"], 0, None),
+        ("a negative page limit", &["meta.one"], -1, None),
         ("from a cursor", &["meta.one", "meta.three"], 2000, Some(("meta.three", 1))),
         ("from a cursor, a page of one", &["meta.one", "meta.three"], 1, Some(("meta.three", 1))),
-        ("from a cursor at a partition that is not there", &["meta.three"], 10, Some(("meta.three", 9))),
+        ("from a cursor at a missing partition", &["meta.three"], 10, Some(("meta.three", 9))),
         ("from a cursor below zero", &["meta.three"], 10, Some(("meta.three", -1))),
         ("from a cursor at an unknown topic", &["meta.one", "meta.three"], 10, Some(("meta.p", 0))),
-        ("from a cursor behind them", &["meta.one"], 10, Some(("z", 0))),
+        ("from a cursor past the last topic", &["meta.one"], 10, Some(("z", 0))),
     ];
     for (label, names, limit, cursor) in cases {
         pair.compare_all_versions(&format!("describe {label}"), |_| DescribeTopicPartitionsRequest {

@@ -90,7 +90,7 @@ fn simple_commits(pair: &mut BrokerPair) {
     let changes: &[(&str, Change)] = &[
         ("no metadata", |commit| commit.topics[0].partitions[0].committed_metadata = None),
         ("empty metadata", |commit| commit.topics[0].partitions[0].committed_metadata = Some(String::new())),
-        ("as much metadata as may be", |commit| {
+        ("metadata of the maximum size", |commit| {
             commit.topics[0].partitions[0].committed_metadata = Some("m".repeat(4096));
         }),
         ("too much metadata", |commit| commit.topics[0].partitions[0].committed_metadata = Some("m".repeat(4097))),
@@ -100,9 +100,9 @@ fn simple_commits(pair: &mut BrokerPair) {
         ("a generation", |commit| commit.generation_id_or_member_epoch = 1),
         ("generation 0", |commit| commit.generation_id_or_member_epoch = 0),
         ("generation -2", |commit| commit.generation_id_or_member_epoch = -2),
-        ("a member without a generation", |commit| commit.member_id = "stranger".into()),
+        ("a member without a generation", |commit| commit.member_id = "unknown".into()),
         ("a member of a generation", |commit| {
-            commit.member_id = "stranger".into();
+            commit.member_id = "unknown".into();
             commit.generation_id_or_member_epoch = 1;
         }),
         ("an instance", |commit| commit.group_instance_id = Some("instance".into())),
@@ -184,7 +184,7 @@ fn offset_fetches(pair: &mut BrokerPair) {
             request
         });
         pair.compare("fetch of no group", version, |_| OffsetFetchRequest::default());
-        for (member_id, member_epoch) in [(Some("stranger"), 0), (Some("stranger"), -1), (None, 4), (Some(""), -1)] {
+        for (member_id, member_epoch) in [(Some("unknown"), 0), (Some("unknown"), -1), (None, 4), (Some(""), -1)] {
             for group in ["simple", "nobody"] {
                 pair.compare(&format!("fetch of {group} as {member_id:?}, epoch {member_epoch}"), version, |side| {
                     let mut request = fetch(side, group, None);
@@ -207,9 +207,9 @@ fn with_members(pair: &mut BrokerPair) {
         ("the member, a generation ahead", "busy.member", 2),
         ("the member, a generation behind", "busy.member", 0),
         ("the member without a generation", "busy.member", -1),
-        ("a stranger", "stranger", 1),
-        ("nobody", "", -1),
-        ("nobody of the generation", "", 1),
+        ("an unknown member", "unknown", 1),
+        ("no member ID", "", -1),
+        ("no member ID, with the generation", "", 1),
     ];
     for stage in ["before the sync", "when stable"] {
         for (label, member, generation) in attempts {

@@ -28,7 +28,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     create_topic(pair, "in.gzip", 1, &[("compression.type", "gzip")]);
     create_topic(pair, "in.old", 1, &[]);
     for version in 0..FIRST_VERSION {
-        pair.compare("a format before record batches", version, |side| produce_to(side, "in.old", 0, &batch::plain(1)));
+        pair.compare("a legacy message format", version, |side| produce_to(side, "in.old", 0, &batch::plain(1)));
     }
     batches(pair);
     request_variants(pair);
@@ -60,9 +60,7 @@ fn batches(pair: &mut BrokerPair) {
     for (index, (label, topic, bytes)) in cases.into_iter().enumerate() {
         let partition = if topic == "in" { FIRST_CASE_PARTITION + index as i32 } else { 0 };
         compare_batch_versions(pair, label, |side| produce_to(side, topic, partition, &bytes));
-        pair.compare_latest(&format!("{label}, as it is stored"), |side| {
-            super::fetch::fetch(side, topic, partition, 0)
-        });
+        pair.compare_latest(&format!("{label}, read back"), |side| super::fetch::fetch(side, topic, partition, 0));
     }
 }
 
@@ -80,10 +78,10 @@ fn framing_cases() -> Vec<Case> {
         ("no bytes", "in", Bytes::new()),
         ("two batches", "in", two),
         ("a flipped bit", "in", corrupt),
-        ("a batch cut off in its records", "in", plain.slice(..plain.len() - 5)),
-        ("a batch cut off in its header", "in", plain.slice(..40)),
+        ("a batch truncated in its records", "in", plain.slice(..plain.len() - 5)),
+        ("a batch truncated in its header", "in", plain.slice(..40)),
         ("five bytes", "in", plain.slice(..5)),
-        ("a batch and a few bytes", "in", [&plain[..], b"more"].concat().into()),
+        ("a batch with trailing bytes", "in", [&plain[..], b"more"].concat().into()),
         ("base offset 5", "in", with_patched_header(0, &5_i64.to_be_bytes())),
         ("a batch of negative length", "in", with_patched_header(8, &(-1_i32).to_be_bytes())),
         ("a batch length too small", "in", with_patched_header(8, &10_i32.to_be_bytes())),
@@ -102,9 +100,9 @@ fn field_cases() -> Vec<Case> {
     vec![
         ("codec 5", "in", with_patched_header(22, &[5])),
         ("codec 7", "in", with_patched_header(22, &[7])),
-        ("the producer says append time", "in", with_patched_header(22, &[0x08])),
+        ("the producer sets append time", "in", with_patched_header(22, &[0x08])),
         ("a delete horizon", "in", with_patched_header(22, &[0x40])),
-        ("an attribute nobody knows", "in", with_patched_header(21, &[0x01])),
+        ("an unknown attribute", "in", with_patched_header(21, &[0x01])),
         ("a control batch", "in", with_patched_header(22, &[0x20])),
         ("a last offset delta of -1", "in", with_patched_header(23, &(-1_i32).to_be_bytes())),
         ("a last offset delta too large", "in", with_patched_header(23, &7_i32.to_be_bytes())),
@@ -142,8 +140,8 @@ fn content_cases() -> Vec<Case> {
         ("timestamp -2", "in", batch::at(-2)),
         ("a timestamp of tomorrow", "in", batch::at(start + DAY_MS)),
         ("a timestamp of last week", "in", batch::at(start - 7 * DAY_MS)),
-        ("a timestamp of last week where it is too old", "in.recent", batch::at(start - 7 * DAY_MS)),
-        ("no timestamp where it is too old", "in.recent", batch::at(-1)),
+        ("a timestamp of last week, in a topic with an age limit", "in.recent", batch::at(start - 7 * DAY_MS)),
+        ("no timestamp, in a topic with an age limit", "in.recent", batch::at(-1)),
         ("records without keys to a compacted topic", "in.compacted", batch::without_key()),
         ("records with keys to a compacted topic", "in.compacted", plain.clone()),
         ("records without keys", "in", batch::without_key()),
@@ -153,7 +151,7 @@ fn content_cases() -> Vec<Case> {
         ("a batch just too large", "in.small", batch::of_size(500 - 61 - 10)),
         ("too large for any topic", "in", batch::of_size(1_100_000)),
         ("append time", "in.stamped", plain.clone()),
-        ("append time, the producer says so too", "in.stamped", with_patched_header(22, &[0x08])),
+        ("append time, also set by the producer", "in.stamped", with_patched_header(22, &[0x08])),
         ("append time, compressed", "in.stamped", batch::compressed(Codec::Gzip)),
         ("recompressed", "in.gzip", plain),
         ("as compressed as the topic", "in.gzip", batch::compressed(Codec::Gzip)),
@@ -161,10 +159,10 @@ fn content_cases() -> Vec<Case> {
         ("snappy", "in", batch::compressed(Codec::Snappy)),
         ("lz4", "in", batch::compressed(Codec::Lz4)),
         ("zstd", "in", batch::compressed(Codec::Zstd)),
-        ("gzip that is none", "in", with_patched_header(22, &[1])),
-        ("snappy that is none", "in", with_patched_header(22, &[2])),
-        ("lz4 that is none", "in", with_patched_header(22, &[3])),
-        ("zstd that is none", "in", with_patched_header(22, &[4])),
+        ("invalid gzip data", "in", with_patched_header(22, &[1])),
+        ("invalid snappy data", "in", with_patched_header(22, &[2])),
+        ("invalid lz4 data", "in", with_patched_header(22, &[3])),
+        ("invalid zstd data", "in", with_patched_header(22, &[4])),
         ("base sequence without a producer", "in", with_patched_header(53, &0_i32.to_be_bytes())),
         ("a producer without a base sequence", "in", batch::idempotent(4000, 0, -1, 2)),
         ("a producer epoch of -1", "in", batch::idempotent(4001, -1, 0, 2)),
@@ -260,28 +258,28 @@ fn sequences(pair: &mut BrokerPair) {
         ("the first again", "a", 0, 0, 2),
         ("a gap", "a", 0, 9, 1),
         ("an overlap", "a", 0, 3, 2),
-        ("a part of one that was", "a", 0, 2, 1),
-        ("after it all", "a", 0, 5, 1),
+        ("part of an earlier batch", "a", 0, 2, 1),
+        ("the next sequence after the errors", "a", 0, 5, 1),
         ("two", "a", 0, 6, 1),
         ("three", "a", 0, 7, 1),
         ("four", "a", 0, 8, 1),
         ("five", "a", 0, 9, 1),
-        ("the first, forgotten by now", "a", 0, 0, 2),
+        ("the first, no longer cached", "a", 0, 0, 2),
         ("the fifth from the end", "a", 0, 5, 1),
         ("the sixth from the end", "a", 0, 2, 3),
         ("a new epoch that does not begin at 0", "a", 1, 10, 1),
         ("a new epoch", "a", 1, 0, 1),
         ("the epoch before", "a", 0, 10, 1),
         ("the epoch before, a duplicate", "a", 0, 9, 1),
-        ("the new epoch goes on", "a", 1, 1, 1),
-        ("an epoch further on", "a", 5, 0, 1),
+        ("the next sequence of the new epoch", "a", 1, 1, 1),
+        ("a skipped epoch", "a", 5, 0, 1),
         ("an unknown producer at 7", "b", 0, 7, 2),
-        ("and on", "b", 0, 9, 1),
+        ("its next sequence", "b", 0, 9, 1),
         ("up to the largest sequence", "c", 0, i32::MAX, 1),
-        ("around", "c", 0, 0, 1),
-        ("not around", "c", 0, 5, 1),
-        ("across the end", "d", 0, i32::MAX - 1, 4),
-        ("after the end", "d", 0, 2, 1),
+        ("the wraparound to 0", "c", 0, 0, 1),
+        ("a gap after the wraparound", "c", 0, 5, 1),
+        ("across the wraparound", "d", 0, i32::MAX - 1, 4),
+        ("after the wraparound", "d", 0, 2, 1),
     ];
     for (label, producer, epoch, sequence, count) in steps {
         pair.compare_latest(&format!("sequence: {label}"), |side| {

@@ -54,16 +54,16 @@ fn alter(pair: &mut BrokerPair, label: &str, entity: Entity, ops: &[(&str, Optio
 
 fn invalid_quotas(pair: &mut BrokerPair) {
     let cases: &[(&str, Entity, &str, f64)] = &[
-        ("of nobody", &[], "producer_byte_rate", 1.0),
-        ("of a type nobody knows", &[("group", Some("g"))], "producer_byte_rate", 1.0),
+        ("of an empty entity", &[], "producer_byte_rate", 1.0),
+        ("of an unknown type", &[("group", Some("g"))], "producer_byte_rate", 1.0),
         ("of an empty name", &[("user", Some(""))], "producer_byte_rate", 1.0),
         ("of an address and a user", &[("ip", Some("192.0.2.1")), ("user", None)], "connection_creation_rate", 1.0),
         ("of no address", &[("ip", Some("a b"))], "connection_creation_rate", 1.0),
         ("of bytes for an address", IP, "producer_byte_rate", 1.0),
         ("of connections for a client", CLIENT, "connection_creation_rate", 1.0),
-        ("by a key nobody knows", USER, "no_such_rate", 1.0),
-        ("of nothing", CLIENT, "producer_byte_rate", 0.0),
-        ("below nothing", CLIENT, "request_percentage", -1.0),
+        ("by an unknown key", USER, "no_such_rate", 1.0),
+        ("of 0", CLIENT, "producer_byte_rate", 0.0),
+        ("of a negative value", CLIENT, "request_percentage", -1.0),
         ("of half a byte", CLIENT, "consumer_byte_rate", 1.5),
         ("of too many bytes", CLIENT, "consumer_byte_rate", 1e19),
         ("of too many connections", IP, "connection_creation_rate", 3e9),
@@ -71,7 +71,7 @@ fn invalid_quotas(pair: &mut BrokerPair) {
     for (label, entity, key, value) in cases {
         alter(pair, label, entity, &[(key, Some(*value))]);
     }
-    alter(pair, "removed that is not there", CLIENT, &[("no_such_rate", None)]);
+    alter(pair, "remove an unknown key", CLIENT, &[("no_such_rate", None)]);
     pair.compare_all_versions("none", |_| AlterClientQuotasRequest::default());
 }
 
@@ -121,12 +121,12 @@ fn describe(pair: &mut BrokerPair) {
         ("of the default address", &[("ip", DEFAULT, None)]),
         ("of an address and a user", &[("ip", ANY, None), ("user", ANY, None)]),
         ("of one type twice", &[("user", ANY, None), ("user", DEFAULT, None)]),
-        ("of a type nobody knows", &[("group", ANY, None)]),
+        ("of an unknown type", &[("group", ANY, None)]),
         ("of an empty type", &[("", ANY, None)]),
-        ("of exactly nothing", &[("user", EXACT, None)]),
+        ("of an exact match without a name", &[("user", EXACT, None)]),
         ("of a named default", &[("user", DEFAULT, Some("u"))]),
         ("of any named", &[("user", ANY, Some("u"))]),
-        ("in a way nobody knows", &[("user", 3, None)]),
+        ("with an unknown match type", &[("user", 3, None)]),
     ];
     for (label, components) in cases {
         for strict in [false, true] {

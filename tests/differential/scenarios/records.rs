@@ -33,7 +33,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
         let invalid_cases = [malformed_records(codec), inconsistent_headers(codec)].concat();
         for (label, bytes) in invalid_cases.into_iter().chain(compressed_streams(codec)) {
             pair.compare_latest(&label, |side| produce_to(side, "inside", partition, &bytes));
-            pair.compare_latest(&format!("{label}, as it is stored"), |side| {
+            pair.compare_latest(&format!("{label}, read back"), |side| {
                 super::fetch::fetch(side, "inside", partition, 0)
             });
             find_by_timestamp(pair, &label, partition);
@@ -76,13 +76,13 @@ fn malformed_records(codec: Codec) -> Vec<Case> {
     vec![
         case("three records", 3, &all),
         case("all offsets 0", 3, &with_offsets([0, 0, 0])),
-        case("offsets in disorder", 3, &with_offsets([0, 2, 1])),
+        case("offsets out of order", 3, &with_offsets([0, 2, 1])),
         case("gaps between offsets", 3, &with_offsets([0, 5, 9])),
         case("an offset before the first", 3, &with_offsets([-1, 0, 1])),
-        case("fewer than it says", 4, &all),
-        case("more than it says", 2, &all),
-        case("none at all", 1, &[]),
-        case("a byte behind the last", 3, &[&all[..], &[0]].concat()),
+        case("fewer records than the count", 4, &all),
+        case("more records than the count", 2, &all),
+        case("no records", 1, &[]),
+        case("a trailing byte", 3, &[&all[..], &[0]].concat()),
         case("a byte missing", 3, &all[..all.len() - 1]),
         case("attributes", 3, &with_second_changed(|record| record.attributes = 0x7f)),
         case("a length too small", 3, &with_second_changed(|record| record.length_error = -1)),
@@ -104,7 +104,7 @@ fn malformed_records(codec: Codec) -> Vec<Case> {
             3,
             &with_second_changed(|record| record.content = &[2, b'k', 2, b'v', 0x7e, 2, b'x', 1]),
         ),
-        case("a number that does not end", 3, &with_second_changed(|record| record.content = &[0xff; 12])),
+        case("an unterminated varint", 3, &with_second_changed(|record| record.content = &[0xff; 12])),
         case("a key of length -2", 3, &with_second_changed(|record| record.content = &[3, 2, b'v', 0])),
     ]
 }
@@ -126,7 +126,7 @@ fn inconsistent_headers(codec: Codec) -> Vec<Case> {
         case("append time", batch::ATTRIBUTES_POSITION, &flag(0x08)),
         case("a control batch", batch::ATTRIBUTES_POSITION, &flag(0x20)),
         case("a delete horizon", batch::ATTRIBUTES_POSITION, &flag(0x40)),
-        case("an attribute nobody knows", batch::ATTRIBUTES_POSITION, &flag(0x80)),
+        case("an unknown attribute", batch::ATTRIBUTES_POSITION, &flag(0x80)),
     ]
 }
 
@@ -144,10 +144,10 @@ fn compressed_streams(codec: Codec) -> Vec<Case> {
     let case = |label: &str, stream: &[u8]| (format!("{label}, {}", codec.name()), with_raw_records(codec, 3, stream));
     vec![
         case("no stream", b"this is none"),
-        case("a stream cut short", &all[..all.len() - 5]),
+        case("a truncated stream", &all[..all.len() - 5]),
         case("a flipped bit", &flipped),
         case("two streams", &both),
-        case("a stream and something else", &[&all[..], b"something else"].concat()),
+        case("a stream with trailing bytes", &[&all[..], b"something else"].concat()),
     ]
 }
 
@@ -166,7 +166,7 @@ fn topic_config_validation(pair: &mut BrokerPair, codec: Codec) {
             "inside.both",
             [raw_record(0), RawRecord { content: &[1, 2, b'v', 0], ..old(1) }, raw_record(2)],
         ),
-        ("old ones where time is the broker's", "inside.stamped", [old(0), future(1), raw_record(2)]),
+        ("old ones in a LogAppendTime topic", "inside.stamped", [old(0), future(1), raw_record(2)]),
         ("for a topic without compression", "inside.plain", [raw_record(0), raw_record(1), raw_record(2)]),
     ];
     for (label, topic, records) in cases {

@@ -58,20 +58,20 @@ fn invalid_acls(pair: &mut BrokerPair) {
         ("of any pattern", AclCreation { resource_pattern_type: ANY, ..good() }),
         ("of patterns that match", AclCreation { resource_pattern_type: MATCH, ..good() }),
         ("of any operation", AclCreation { operation: ANY, ..good() }),
-        ("that says anything", AclCreation { permission_type: ANY, ..good() }),
+        ("of any permission", AclCreation { permission_type: ANY, ..good() }),
         ("of no name", acl(TOPIC, "")),
         ("of another cluster", acl(CLUSTER, "mine")),
-        ("of nobody", AclCreation { principal: "somebody".into(), ..good() }),
+        ("of a principal without a type", AclCreation { principal: "somebody".into(), ..good() }),
     ];
     for (label, creation) in cases {
         // Version 1 can express all of these cases.
         for version in 1..=pair.latest_version::<CreateAclsRequest>() {
-            pair.compare(&format!("create a rule {label}"), version, |_| CreateAclsRequest {
+            pair.compare(&format!("create an ACL {label}"), version, |_| CreateAclsRequest {
                 creations: vec![creation.clone()],
             });
         }
     }
-    pair.compare_all_versions("create no rules", |_| CreateAclsRequest::default());
+    pair.compare_all_versions("create no ACLs", |_| CreateAclsRequest::default());
     pair.compare_all_versions("delete by no filters", |_| DeleteAclsRequest::default());
 }
 
@@ -97,7 +97,7 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
         AclCreation { operation: 13, ..acl(USER, "User:another") },
     ];
     for again in ["", " again"] {
-        pair.compare_latest(&format!("create rules{again}"), |_| CreateAclsRequest { creations: creations.clone() });
+        pair.compare_latest(&format!("create ACLs{again}"), |_| CreateAclsRequest { creations: creations.clone() });
     }
     let (all, name_filter) = (filter(ANY, None, ANY), filter(ANY, Some("rules.topic"), ANY));
     let write_filter = DeleteAclsFilter { operation: WRITE, ..filter(ANY, None, ANY) };
@@ -116,7 +116,7 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
         ),
         ("those of a host", DeleteAclsFilter { host_filter: Some("192.0.2.1".into()), ..filter(ANY, None, ANY) }),
         ("those of an operation", write_filter.clone()),
-        ("those that say all", DeleteAclsFilter { operation: ALL, ..filter(ANY, None, ANY) }),
+        ("those of operation ALL", DeleteAclsFilter { operation: ALL, ..filter(ANY, None, ANY) }),
         ("denials", DeleteAclsFilter { permission_type: DENY, ..filter(ANY, None, ANY) }),
     ];
     for (label, filter) in &filters {
@@ -133,8 +133,8 @@ fn acl_lifecycle(pair: &mut BrokerPair) {
         }
     }
     let deletions = [
-        ("what two filters mean", vec![write_filter.clone(), name_filter]),
-        ("what is gone", vec![write_filter]),
+        ("by two filters", vec![write_filter.clone(), name_filter]),
+        ("already deleted", vec![write_filter]),
         ("the others", vec![all]),
     ];
     for (label, filters) in deletions {
@@ -163,7 +163,7 @@ fn credentials(pair: &mut BrokerPair) {
         ("too few iterations", vec![], vec![upsertion("a", 1, 4095)]),
         ("too many iterations", vec![], vec![upsertion("a", 2, 16385)]),
         ("no name", vec![], vec![upsertion("", 1, 4096)]),
-        ("a mechanism nobody knows", vec![], vec![upsertion("a", 3, 4096)]),
+        ("an unknown mechanism", vec![], vec![upsertion("a", 3, 4096)]),
         ("no name to delete", vec![deletion("", 1)], vec![]),
         ("two users", vec![], vec![upsertion("a", 1, 4096), upsertion("b=c,d%20", 2, 16384)]),
         ("a second mechanism", vec![], vec![upsertion("a", 2, 8192)]),
@@ -195,7 +195,7 @@ fn credentials(pair: &mut BrokerPair) {
             drop(side.receive::<AlterUserScramCredentialsRequest>(0, 0));
         }
     }
-    pair.compare_latest("credentials of everybody, when there are none", |_| DescribeUserScramCredentialsRequest {
+    pair.compare_latest("credentials of all users, when there are none", |_| DescribeUserScramCredentialsRequest {
         users: None,
     });
 }

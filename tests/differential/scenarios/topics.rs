@@ -48,20 +48,20 @@ fn rejected_creations(pair: &mut BrokerPair) {
         ("a name too long", vec![topic(&long, 1, 1)]),
         ("an umlaut", vec![topic("ä", 1, 1)]),
         ("no partitions", vec![topic("zero", 0, 1)]),
-        ("fewer than no partitions", vec![topic("minus", -2, 1)]),
+        ("a negative partition count", vec![topic("minus", -2, 1)]),
         ("no replicas", vec![topic("replicas", 1, 0)]),
-        ("fewer than no replicas", vec![topic("replicas", 1, -2)]),
+        ("a negative replication factor", vec![topic("replicas", 1, -2)]),
         ("more replicas than brokers", vec![topic("replicas", 1, 2)]),
         ("a topic that exists", vec![topic("here", 1, 1)]),
-        ("a topic that exists, with a wrong shape", vec![topic("here", 0, 9)]),
-        ("a name that exists but for its punctuation", vec![topic("a.b", 1, 1), topic("a_b", 1, 1)]),
+        ("an existing topic, with invalid counts", vec![topic("here", 0, 9)]),
+        ("names that differ only in punctuation", vec![topic("a.b", 1, 1), topic("a_b", 1, 1)]),
         ("one name twice", vec![topic("twice", 1, 1), topic("twice", 1, 1)]),
         ("one name twice and another", vec![topic("twice", 1, 1), topic("twice", 2, 1), topic("single", 0, 1)]),
-        ("an assignment to nobody", vec![assigned_topic("assigned", &[(0, &[])])]),
+        ("an assignment without replicas", vec![assigned_topic("assigned", &[(0, &[])])]),
         ("an assignment to an unknown broker", vec![assigned_topic("assigned", &[(0, &[77])])]),
         ("an assignment to one broker twice", vec![assigned_topic("assigned", &[(0, &[1, 1])])]),
         ("an assignment of other partitions", vec![assigned_topic("assigned", &[(1, &[1])])]),
-        ("an assignment with a hole", vec![assigned_topic("assigned", &[(0, &[1]), (2, &[1])])]),
+        ("an assignment with a gap", vec![assigned_topic("assigned", &[(0, &[1]), (2, &[1])])]),
         ("an assignment of one partition twice", vec![assigned_topic("assigned", &[(0, &[1]), (0, &[1])])]),
         ("an assignment of a negative partition", vec![assigned_topic("assigned", &[(-1, &[1])])]),
         ("an assignment to a negative broker", vec![assigned_topic("assigned", &[(0, &[-1])])]),
@@ -75,17 +75,17 @@ fn rejected_creations(pair: &mut BrokerPair) {
         ),
         ("an unknown config", vec![configured_topic("config", &[("no.such.config", Some("1"))])]),
         ("a config without a value", vec![configured_topic("config", &[("retention.ms", None)])]),
-        ("a config that is no number", vec![configured_topic("config", &[("retention.ms", Some("soon"))])]),
+        ("a non-numeric config", vec![configured_topic("config", &[("retention.ms", Some("soon"))])]),
         ("a config that is empty", vec![configured_topic("config", &[("retention.ms", Some(""))])]),
         ("a config out of range", vec![configured_topic("config", &[("retention.ms", Some("-2"))])]),
         ("a ratio out of range", vec![configured_topic("config", &[("min.cleanable.dirty.ratio", Some("1.5"))])]),
         ("an unknown policy", vec![configured_topic("config", &[("cleanup.policy", Some("burn"))])]),
         ("an unknown codec", vec![configured_topic("config", &[("compression.type", Some("rar"))])]),
-        ("a flag that is none", vec![configured_topic("config", &[("unclean.leader.election.enable", Some("maybe"))])]),
+        ("an invalid boolean", vec![configured_topic("config", &[("unclean.leader.election.enable", Some("maybe"))])]),
         ("small segments", vec![configured_topic("config", &[("segment.bytes", Some("13"))])]),
         ("no replicas in sync", vec![configured_topic("config", &[("min.insync.replicas", Some("0"))])]),
         (
-            "lags the wrong way around",
+            "a minimum lag above the maximum",
             vec![configured_topic(
                 "config",
                 &[("min.compaction.lag.ms", Some("9")), ("max.compaction.lag.ms", Some("5"))],
@@ -96,7 +96,7 @@ fn rejected_creations(pair: &mut BrokerPair) {
     for (label, topics) in cases {
         for validate_only in [true, false] {
             // Version 0 has no `validate_only`, so only requests that are always rejected are sent in every version.
-            if validate_only || label == "a name that exists but for its punctuation" {
+            if validate_only || label == "names that differ only in punctuation" {
                 let build =
                     |_: &_| CreateTopicsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only: true };
                 pair.compare_latest(&format!("create, validation only: {label}"), build);
@@ -165,16 +165,16 @@ fn partitions(pair: &mut BrokerPair) {
         ("an unknown topic", vec![grow_to("missing", 3, None)]),
         ("an invalid name", vec![grow_to("a/b", 3, None)]),
         ("no name", vec![grow_to("", 3, None)]),
-        ("as many", vec![grow_to("here", 2, None)]),
+        ("the same count", vec![grow_to("here", 2, None)]),
         ("fewer", vec![grow_to("here", 1, None)]),
         ("none", vec![grow_to("here", 0, None)]),
-        ("less than none", vec![grow_to("here", -1, None)]),
+        ("a negative count", vec![grow_to("here", -1, None)]),
         ("too few assignments", vec![grow_to("here", 4, Some(&[&[1]]))]),
         ("too many assignments", vec![grow_to("here", 3, Some(&[&[1], &[1]]))]),
         ("no assignments", vec![grow_to("here", 3, Some(&[]))]),
         ("an unknown broker", vec![grow_to("here", 3, Some(&[&[9]]))]),
         ("one broker twice", vec![grow_to("here", 3, Some(&[&[1, 1]]))]),
-        ("nobody", vec![grow_to("here", 3, Some(&[&[]]))]),
+        ("no replicas", vec![grow_to("here", 3, Some(&[&[]]))]),
         ("one topic twice", vec![grow_to("here", 3, None), grow_to("here", 4, None)]),
     ];
     for (label, topics) in cases {
@@ -194,7 +194,7 @@ fn partitions(pair: &mut BrokerPair) {
         }
         await_leaders(pair, &name, 3);
         let topic = grow_to(&name, 4, Some(&[&[1]]));
-        pair.compare("more partitions where they are put", version, |_| CreatePartitionsRequest {
+        pair.compare("more partitions with assignments", version, |_| CreatePartitionsRequest {
             topics: vec![topic.clone()],
             timeout_ms: 5000,
             validate_only: false,

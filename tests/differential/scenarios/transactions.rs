@@ -105,14 +105,14 @@ fn await_markers(pair: &mut BrokerPair, id: &str) {
 
 fn init_producer_id_cases(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, i32, i64, i16)] = &[
-        ("no time", "timed", 0, -1, -1),
-        ("less than no time", "timed", -1, -1, -1),
-        ("too much time", "timed", 900_001, -1, -1),
-        ("as much time as there is", "timed", 900_000, -1, -1),
+        ("a timeout of 0", "timed", 0, -1, -1),
+        ("a negative timeout", "timed", -1, -1, -1),
+        ("a timeout above the maximum", "timed", 900_001, -1, -1),
+        ("the maximum timeout", "timed", 900_000, -1, -1),
         ("an id without an epoch", "timed", 1_000, 7, -1),
         ("an epoch without an id", "timed", 1_000, -1, 7),
-        ("of somebody else", "first", 1_000, 123_456, 0),
-        ("an epoch that is to come", "first", 1_000, 123_456, 99),
+        ("another producer's ID", "first", 1_000, 123_456, 0),
+        ("a future epoch", "first", 1_000, 123_456, 99),
     ];
     for (label, id, timeout_ms, producer_id, producer_epoch) in cases {
         pair.compare_all_versions(&format!("init: {label}"), |_| {
@@ -120,7 +120,7 @@ fn init_producer_id_cases(pair: &mut BrokerPair) {
         });
     }
     init_producer(pair, "first", "first");
-    pair.compare_latest("init: goes on with what it has", |side| {
+    pair.compare_latest("init: with the current ID and epoch", |side| {
         init_request("first", 60_000, side.number("first"), epoch(side, "first"))
     });
     init_producer(pair, "first", "first");
@@ -238,7 +238,7 @@ fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce_version: i16,
     let id = format!("whole-{produce_version}");
     init_producer(pair, &id, &id);
     let label = |text: &str| format!("v{produce_version}: {text}");
-    pair.compare(&label("records of a transaction that nobody began"), 11, |side| {
+    pair.compare(&label("records outside a transaction"), 11, |side| {
         transactional_produce(side, &id, partition, 0, 11)
     });
     for committed in [true, false] {
@@ -257,7 +257,9 @@ fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce_version: i16,
         let both = pair.compare(&label("end"), end_version, |side| end_txn_request(side, &id, &id, 0, committed));
         await_markers(pair, &id);
         pair.compare(&label("end again"), end_version, |side| end_txn_request(side, &id, &id, 0, committed));
-        pair.compare(&label("end otherwise"), end_version, |side| end_txn_request(side, &id, &id, 0, !committed));
+        pair.compare(&label("end with the opposite result"), end_version, |side| {
+            end_txn_request(side, &id, &id, 0, !committed)
+        });
         compare_reads(pair, &label("when it has ended"), partition);
         if end_version >= 5 {
             for (side, response) in [(&mut pair.kafka, both.kafka), (&mut pair.ottla, both.ottla)] {
@@ -355,10 +357,10 @@ fn admin_apis(pair: &mut BrokerPair) {
     for (label, states, pattern) in [
         ("all", vec![], None),
         ("some states", vec!["CompleteCommit", "NoSuchState"], None),
-        ("no state that there is", vec!["NoSuchState"], None),
+        ("only an unknown state", vec!["NoSuchState"], None),
         ("by a pattern", vec![], Some("whole-.*")),
         ("by half a pattern", vec![], Some("whole")),
-        ("by a pattern that is none", vec![], Some("(")),
+        ("by an invalid pattern", vec![], Some("(")),
     ] {
         pair.compare_all_versions(&format!("list: {label}"), |_| ListTransactionsRequest {
             state_filters: states.iter().map(|state| state.to_string()).collect(),

@@ -28,45 +28,47 @@ fn test_member<'a>(group: &'a str, member: &'a str) -> SimulatedMember<'a> {
 fn single_member(pair: &mut BrokerPair, version: i16) {
     let group = format!("consumer.one.{version}");
     let one = SimulatedMember { group: &group, member: "one", topics: &[TOPIC] };
-    one.send_version(pair, "alone: join", version, |_| one.join_request());
+    one.send_version(pair, "single member: join", version, |_| one.join_request());
     describe(pair, "alone", &group);
-    one.send_version(pair, "alone: heartbeat", version, |side| one.heartbeat_request(side));
-    one.send_version(pair, "alone: heartbeat with what it has", version, |side| one.ack_request(side));
-    one.send_version(pair, "alone: everything once more", version, |side| ConsumerGroupHeartbeatRequest {
+    one.send_version(pair, "single member: heartbeat", version, |side| one.heartbeat_request(side));
+    one.send_version(pair, "single member: heartbeat with its owned partitions", version, |side| one.ack_request(side));
+    one.send_version(pair, "single member: everything once more", version, |side| ConsumerGroupHeartbeatRequest {
         member_epoch: one.epoch(side),
         topic_partitions: one.ack_request(side).topic_partitions,
         ..one.join_request()
     });
-    one.send_version(pair, "alone: joins again", version, |_| one.join_request());
-    describe(pair, "alone: joined again", &group);
-    pair.compare("alone: a later epoch", version, |side| one.heartbeat_at_epoch(side, 7));
-    pair.compare("alone: a stranger", version, |_| heartbeat_request(&group, "stranger", 1));
-    pair.compare("alone: a stranger leaves", version, |_| heartbeat_request(&group, "stranger", -1));
-    pair.compare("alone: an instance that nobody has", version, |side| ConsumerGroupHeartbeatRequest {
+    one.send_version(pair, "single member: joins again", version, |_| one.join_request());
+    describe(pair, "single member: joined again", &group);
+    pair.compare("single member: a later epoch", version, |side| one.heartbeat_at_epoch(side, 7));
+    pair.compare("single member: an unknown member", version, |_| heartbeat_request(&group, "unknown", 1));
+    pair.compare("single member: an unknown member leaves", version, |_| heartbeat_request(&group, "unknown", -1));
+    pair.compare("single member: an unknown instance", version, |side| ConsumerGroupHeartbeatRequest {
         instance_id: Some("unknown".into()),
         ..one.heartbeat_request(side)
     });
-    pair.compare("alone: leaves for now without an instance", version, |_| heartbeat_request(&group, "one", -2));
+    pair.compare("single member: leaves temporarily without an instance", version, |_| {
+        heartbeat_request(&group, "one", -2)
+    });
     for (label, assignor) in [("an unknown assignor", "mine"), ("an empty assignor", "")] {
-        one.send_version(pair, &format!("alone: {label}"), version, |side| ConsumerGroupHeartbeatRequest {
+        one.send_version(pair, &format!("single member: {label}"), version, |side| ConsumerGroupHeartbeatRequest {
             server_assignor: Some(assignor.into()),
             ..one.heartbeat_request(side)
         });
     }
     list_in_state(pair, "alone", "Stable");
-    delete(pair, "alone: deleted with a member", &group);
-    one.send_version(pair, "alone: after all that", version, |side| one.heartbeat_request(side));
-    pair.compare("alone: leave", version, |_| heartbeat_request(&group, "one", -1));
-    pair.compare("alone: leave again", version, |_| heartbeat_request(&group, "one", -1));
-    pair.compare("alone: heartbeat after it", version, |side| one.heartbeat_request(side));
-    describe(pair, "alone: left", &group);
-    list_in_state(pair, "alone: left", "Empty");
-    one.send_version(pair, "alone: comes back", version, |_| one.join_request());
-    describe(pair, "alone: is back", &group);
-    pair.compare("alone: leaves at last", version, |_| heartbeat_request(&group, "one", -1));
-    delete(pair, "alone: deleted", &group);
-    describe(pair, "alone: deleted", &group);
-    pair.compare("alone: heartbeat when deleted", version, |side| one.heartbeat_request(side));
+    delete(pair, "single member: deleted with a member", &group);
+    one.send_version(pair, "single member: after all that", version, |side| one.heartbeat_request(side));
+    pair.compare("single member: leave", version, |_| heartbeat_request(&group, "one", -1));
+    pair.compare("single member: leave again", version, |_| heartbeat_request(&group, "one", -1));
+    pair.compare("single member: heartbeat after it", version, |side| one.heartbeat_request(side));
+    describe(pair, "single member: left", &group);
+    list_in_state(pair, "single member: left", "Empty");
+    one.send_version(pair, "single member: rejoins", version, |_| one.join_request());
+    describe(pair, "single member: is back", &group);
+    pair.compare("single member: leaves at last", version, |_| heartbeat_request(&group, "one", -1));
+    delete(pair, "single member: deleted", &group);
+    describe(pair, "single member: deleted", &group);
+    pair.compare("single member: heartbeat when deleted", version, |side| one.heartbeat_request(side));
 }
 
 /// The first member owns all partitions and releases half to the second.
@@ -75,13 +77,13 @@ fn two_members(pair: &mut BrokerPair) {
     let (first, second) = (test_member(GROUP, "first"), test_member(GROUP, "second"));
     first.join(pair, "two: the first joins");
     second.join(pair, "two: the second joins");
-    describe(pair, "two: the first has not heard of it", GROUP);
+    describe(pair, "two: before the first heartbeats", GROUP);
     list_in_state(pair, "two", "Reconciling");
     second.heartbeat(pair, "two: the second waits");
-    first.heartbeat(pair, "two: the first is told to give back");
-    describe(pair, "two: the first gives back", GROUP);
+    first.heartbeat(pair, "two: the first receives the revocation");
+    describe(pair, "two: the first is revoking", GROUP);
     first.heartbeat(pair, "two: the first is not done");
-    pair.compare_latest("two: the first says it has all still", |side| {
+    pair.compare_latest("two: the first still reports all partitions", |side| {
         let all = super::join_request(GROUP, "first").topic_partitions.map(|_| {
             vec![consumer_group_heartbeat::RequestedTopicPartitions {
                 topic_id: side.topic_id(SHARED_TOPIC),
@@ -91,13 +93,13 @@ fn two_members(pair: &mut BrokerPair) {
         ConsumerGroupHeartbeatRequest { topic_partitions: all, ..first.heartbeat_request(side) }
     });
     second.acknowledge(pair, "two: the second has nothing yet");
-    first.acknowledge(pair, "two: the first has given back");
-    describe(pair, "two: the second may have it", GROUP);
-    second.heartbeat(pair, "two: the second gets it");
+    first.acknowledge(pair, "two: the first has revoked");
+    describe(pair, "two: the partitions are released", GROUP);
+    second.heartbeat(pair, "two: the second receives its assignment");
     describe(pair, "two: settled", GROUP);
     list_in_state(pair, "two", "Stable");
     for test_member in [first, second] {
-        test_member.acknowledge(pair, "two: heartbeat with what it has");
+        test_member.acknowledge(pair, "two: heartbeat with its owned partitions");
         test_member.heartbeat(pair, "two: heartbeat");
     }
     first.leave(pair, "two: the first leaves", -1);
@@ -115,23 +117,23 @@ fn three_members(pair: &mut BrokerPair) {
     let [first, second, third] = ["first", "second", "third"].map(|member| test_member(GROUP, member));
     first.join(pair, "three: the first joins");
     second.join(pair, "three: the second joins");
-    first.heartbeat(pair, "three: the first is told");
-    third.join(pair, "three: the third joins while the first gives back");
+    first.heartbeat(pair, "three: the first receives the change");
+    third.join(pair, "three: the third joins while the first is revoking");
     describe(pair, "three: all are there", GROUP);
     second.heartbeat(pair, "three: the second waits");
-    first.acknowledge(pair, "three: the first has given back to the second");
-    describe(pair, "three: the first has given back", GROUP);
+    first.acknowledge(pair, "three: the first acknowledges the revocation");
+    describe(pair, "three: the first has revoked", GROUP);
     for round in 1..=3 {
         for test_member in [first, second, third] {
-            test_member.heartbeat(pair, &format!("three: {} asks, round {round}", test_member.member));
-            test_member.acknowledge(pair, &format!("three: {} says what it has, round {round}", test_member.member));
+            test_member.heartbeat(pair, &format!("three: {} heartbeats, round {round}", test_member.member));
+            test_member.acknowledge(pair, &format!("three: {} acknowledges, round {round}", test_member.member));
         }
         describe(pair, &format!("three: round {round}"), GROUP);
     }
     second.leave(pair, "three: the second leaves", -1);
     first.leave(pair, "three: the first leaves too", -1);
     third.heartbeat(pair, "three: the third inherits");
-    third.acknowledge(pair, "three: the third has it");
+    third.acknowledge(pair, "three: the third acknowledges");
     describe(pair, "three: the third is alone", GROUP);
     third.leave(pair, "three: the third leaves", -1);
 }
@@ -142,19 +144,21 @@ fn lost_responses(pair: &mut BrokerPair) {
     let (first, second) = (test_member(GROUP, "first"), test_member(GROUP, "second"));
     first.join(pair, "missed: the first joins");
     second.join(pair, "missed: the second joins");
-    first.heartbeat(pair, "missed: the first is told");
-    first.acknowledge(pair, "missed: the first has given back");
+    first.heartbeat(pair, "missed: the first receives the change");
+    first.acknowledge(pair, "missed: the first has revoked");
     let owned_at_epoch = |side: &crate::broker_client::BrokerClient, epoch_delta: i32| ConsumerGroupHeartbeatRequest {
         topic_partitions: first.ack_request(side).topic_partitions,
         ..first.heartbeat_at_epoch(side, epoch_delta)
     };
-    pair.compare_latest("missed: the epoch before, with what it has", |side| owned_at_epoch(side, -1));
+    pair.compare_latest("missed: the epoch before, with its owned partitions", |side| owned_at_epoch(side, -1));
     pair.compare_latest("missed: the epoch before, with nothing", |side| ConsumerGroupHeartbeatRequest {
         topic_partitions: Some(Vec::new()),
         ..first.heartbeat_at_epoch(side, -1)
     });
-    pair.compare_latest("missed: the epoch before, without a word", |side| first.heartbeat_at_epoch(side, -1));
-    pair.compare_latest("missed: the epoch before, with more than it has", |side| ConsumerGroupHeartbeatRequest {
+    pair.compare_latest("missed: the epoch before, with null owned partitions", |side| {
+        first.heartbeat_at_epoch(side, -1)
+    });
+    pair.compare_latest("missed: the epoch before, with unowned partitions", |side| ConsumerGroupHeartbeatRequest {
         topic_partitions: Some(vec![consumer_group_heartbeat::RequestedTopicPartitions {
             topic_id: side.topic_id(SHARED_TOPIC),
             partitions: (0..6).collect(),
@@ -162,13 +166,13 @@ fn lost_responses(pair: &mut BrokerPair) {
         ..first.heartbeat_at_epoch(side, -1)
     });
     pair.compare_latest("missed: an epoch of the future", |side| owned_at_epoch(side, 1));
-    second.heartbeat(pair, "missed: the second gets its part");
-    pair.compare_latest("missed: the second did not hear of it", |side| second.heartbeat_at_epoch(side, 0));
+    second.heartbeat(pair, "missed: the second receives its assignment");
+    pair.compare_latest("missed: the second missed the response", |side| second.heartbeat_at_epoch(side, 0));
     first.send(pair, "missed: the first joins once more", |_| first.join_request());
     describe(pair, "missed: the first joined once more", GROUP);
     for test_member in [first, second] {
         test_member.heartbeat(pair, "missed: heartbeat");
-        test_member.acknowledge(pair, "missed: heartbeat with what it has");
+        test_member.acknowledge(pair, "missed: heartbeat with its owned partitions");
         test_member.leave(pair, "missed: leave", -1);
     }
 }
@@ -179,8 +183,8 @@ fn leave_during_revocation(pair: &mut BrokerPair) {
     let (first, second) = (test_member(GROUP, "first"), test_member(GROUP, "second"));
     first.join(pair, "slow: the first joins");
     second.join(pair, "slow: the second joins");
-    first.heartbeat(pair, "slow: the first is told");
-    describe(pair, "slow: the first gives back", GROUP);
+    first.heartbeat(pair, "slow: the first receives the change");
+    describe(pair, "slow: the first is revoking", GROUP);
     first.leave(pair, "slow: the first leaves", -1);
     describe(pair, "slow: the first has left", GROUP);
     second.heartbeat(pair, "slow: the second gets all");

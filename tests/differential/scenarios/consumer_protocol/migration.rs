@@ -18,7 +18,7 @@ const ASSIGNMENT: &[u8] = b"\0\x01\0\0\0\x01\0\x08consumed\0\0\0\x02\0\0\0\0\0\0
 /// A classic member commits for retained and revoked partitions, in its own and nearby generations.
 fn commit_in_generations(pair: &mut BrokerPair, group: &str, member: &str) {
     for (partition, generation_id) in [(0, 1), (1, 1), (0, 0), (0, 2), (0, 3)] {
-        let label = format!("moves: classic commit of {partition} in generation {generation_id}");
+        let label = format!("migration: classic commit of {partition} in generation {generation_id}");
         pair.compare_latest(&label, |side| OffsetCommitRequest {
             generation_id_or_member_epoch: generation_id,
             member_id: side.name(member),
@@ -56,42 +56,42 @@ pub(super) fn run(pair: &mut BrokerPair) {
     };
     let heartbeat =
         |side: &BrokerClient, generation_id| classic_heartbeat(GROUP, side.name(CLASSIC_MEMBER), generation_id);
-    let both = pair.compare_latest("moves: join", |side| join(side, ""));
+    let both = pair.compare_latest("migration: join", |side| join(side, ""));
     classic_groups::store_member_id(pair, CLASSIC_MEMBER, &both);
-    pair.compare_latest("moves: join with the id", |side| join(side, CLASSIC_MEMBER));
-    pair.compare_latest("moves: sync", |side| sync(side, 1, true));
-    pair.compare_latest("moves: a member of the consumer protocol joins", |_| join_request(GROUP, "new"));
-    describe(pair, "moves: upgraded", GROUP);
-    list(pair, "moves: listed when upgraded");
-    pair.compare_latest("moves: classic heartbeat", |side| heartbeat(side, 1));
-    pair.compare_latest("moves: classic heartbeat of another generation", |side| heartbeat(side, 7));
-    pair.compare_latest("moves: classic heartbeat for the other", |_| classic_heartbeat(GROUP, "new".into(), 2));
-    pair.compare_latest("moves: classic sync too early", |side| sync(side, 1, false));
-    pair.compare_latest("moves: classic join again", |side| join(side, CLASSIC_MEMBER));
-    pair.compare_latest("moves: classic sync of another protocol", |side| SyncGroupRequest {
+    pair.compare_latest("migration: join with the id", |side| join(side, CLASSIC_MEMBER));
+    pair.compare_latest("migration: sync", |side| sync(side, 1, true));
+    pair.compare_latest("migration: a member of the consumer protocol joins", |_| join_request(GROUP, "new"));
+    describe(pair, "migration: upgraded", GROUP);
+    list(pair, "migration: listed when upgraded");
+    pair.compare_latest("migration: classic heartbeat", |side| heartbeat(side, 1));
+    pair.compare_latest("migration: classic heartbeat of another generation", |side| heartbeat(side, 7));
+    pair.compare_latest("migration: classic heartbeat for the other", |_| classic_heartbeat(GROUP, "new".into(), 2));
+    pair.compare_latest("migration: classic sync too early", |side| sync(side, 1, false));
+    pair.compare_latest("migration: classic join again", |side| join(side, CLASSIC_MEMBER));
+    pair.compare_latest("migration: classic sync of another protocol", |side| SyncGroupRequest {
         protocol_name: Some("sticky".into()),
         ..sync(side, 2, false)
     });
-    pair.compare_latest("moves: classic sync again", |side| sync(side, 2, false));
-    pair.compare_latest("moves: classic heartbeat again", |side| heartbeat(side, 2));
+    pair.compare_latest("migration: classic sync again", |side| sync(side, 2, false));
+    pair.compare_latest("migration: classic heartbeat again", |side| heartbeat(side, 2));
     commit_in_generations(pair, GROUP, CLASSIC_MEMBER);
-    pair.compare_latest("moves: the other gets the rest", |_| heartbeat_request(GROUP, "new", 2));
-    describe(pair, "moves: settled", GROUP);
-    pair.compare_latest("moves: classic join of another type", |side| JoinGroupRequest {
+    pair.compare_latest("migration: the other gets the rest", |_| heartbeat_request(GROUP, "new", 2));
+    describe(pair, "migration: settled", GROUP);
+    pair.compare_latest("migration: classic join of another type", |side| JoinGroupRequest {
         protocol_type: "connect".into(),
         ..join(side, CLASSIC_MEMBER)
     });
-    pair.compare_latest("moves: classic join with another strategy", |side| JoinGroupRequest {
+    pair.compare_latest("migration: classic join with another strategy", |side| JoinGroupRequest {
         protocols: vec![JoinGroupRequestProtocol { name: "own".into(), metadata: Bytes::from_static(SUBSCRIPTION) }],
         ..join(side, CLASSIC_MEMBER)
     });
-    pair.compare_latest("moves: the other leaves", |_| heartbeat_request(GROUP, "new", -1));
-    describe(pair, "moves: downgraded", GROUP);
-    list(pair, "moves: listed when downgraded");
-    pair.compare_latest("moves: heartbeat after it", |side| heartbeat(side, 2));
-    pair.compare_latest("moves: join after it", |side| join(side, CLASSIC_MEMBER));
-    pair.compare_latest("moves: sync after it", |side| sync(side, 3, true));
-    pair.compare_latest("moves: described after it", |_| DescribeGroupsRequest {
+    pair.compare_latest("migration: the other leaves", |_| heartbeat_request(GROUP, "new", -1));
+    describe(pair, "migration: downgraded", GROUP);
+    list(pair, "migration: listed when downgraded");
+    pair.compare_latest("migration: heartbeat after it", |side| heartbeat(side, 2));
+    pair.compare_latest("migration: join after it", |side| join(side, CLASSIC_MEMBER));
+    pair.compare_latest("migration: sync after it", |side| sync(side, 3, true));
+    pair.compare_latest("migration: described after it", |_| DescribeGroupsRequest {
         groups: vec![GROUP.into()],
         ..Default::default()
     });

@@ -11,7 +11,7 @@ use crate::broker_client::BrokerClient;
 use crate::broker_pair::BrokerPair;
 use crate::scenarios::classic_groups;
 
-const GROUP: &str = "consumer.doors";
+const GROUP: &str = "consumer.mixed";
 
 pub(super) fn run(pair: &mut BrokerPair) {
     classic_requests(pair);
@@ -43,17 +43,18 @@ fn describe_with_both_apis(pair: &mut BrokerPair, label: &str, group: &str) {
 /// Sends classic group requests to a consumer-protocol group.
 fn classic_requests(pair: &mut BrokerPair) {
     let member_one = member_one(GROUP);
-    member_one.join(pair, "doors: join");
-    describe_with_both_apis(pair, "doors", GROUP);
-    for (label, generation_id, member) in [("the member", 1, "one"), ("a stranger", 1, "stranger"), ("nobody", -1, "")]
+    member_one.join(pair, "mixed: join");
+    describe_with_both_apis(pair, "mixed", GROUP);
+    for (label, generation_id, member) in
+        [("the member", 1, "one"), ("an unknown member", 1, "unknown"), ("no member ID", -1, "")]
     {
-        pair.compare_all_versions(&format!("doors: classic heartbeat of {label}"), |_| HeartbeatRequest {
+        pair.compare_all_versions(&format!("mixed: classic heartbeat of {label}"), |_| HeartbeatRequest {
             group_id: GROUP.into(),
             generation_id,
             member_id: member.into(),
             group_instance_id: None,
         });
-        pair.compare_all_versions(&format!("doors: sync of {label}"), |_| SyncGroupRequest {
+        pair.compare_all_versions(&format!("mixed: sync of {label}"), |_| SyncGroupRequest {
             group_id: GROUP.into(),
             generation_id,
             member_id: member.into(),
@@ -73,21 +74,21 @@ fn classic_requests(pair: &mut BrokerPair) {
             join.protocol_type = "connect".into();
         }),
         ("an unknown instance with an id", |join| {
-            join.member_id = "stranger".into();
+            join.member_id = "unknown".into();
             join.group_instance_id = Some("instance".into());
         }),
         ("a session too short", |join| join.session_timeout_ms = 1),
     ];
     for (label, change) in cases {
-        pair.compare_all_versions(&format!("doors: classic join: {label}"), |side| {
+        pair.compare_all_versions(&format!("mixed: classic join: {label}"), |side| {
             let mut request = join(side, GROUP, "", &["range"]);
             change(&mut request);
             request
         });
     }
     classic_member(pair, &member_one);
-    member_one.leave(pair, "doors: leave", -1);
-    describe_with_both_apis(pair, "doors: left", GROUP);
+    member_one.leave(pair, "mixed: leave", -1);
+    describe_with_both_apis(pair, "mixed: left", GROUP);
 }
 
 /// An admin client removes members with LeaveGroup.
@@ -103,43 +104,43 @@ fn admin_removes_members(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>
         members,
     };
     for version in pair.versions::<LeaveGroupRequest>() {
-        for member in ["stranger", "", "one", "one"] {
-            pair.compare(&format!("doors: leave of {member:?}"), version, |_| leave(vec![identity(member, None)]));
+        for member in ["unknown", "", "one", "one"] {
+            pair.compare(&format!("mixed: leave of {member:?}"), version, |_| leave(vec![identity(member, None)]));
         }
-        member_one.join(pair, "doors: joins after it was removed");
+        member_one.join(pair, "mixed: joins after it was removed");
     }
-    member_one.send(pair, "doors: has a name", |side| ConsumerGroupHeartbeatRequest {
+    member_one.send(pair, "mixed: sets an instance ID", |side| ConsumerGroupHeartbeatRequest {
         instance_id: Some("instance".into()),
         ..member_one.heartbeat_request(side)
     });
     for (label, members) in [
-        ("another name", vec![identity("", Some("another"))]),
-        ("another's name", vec![identity("stranger", Some("instance"))]),
+        ("another instance ID", vec![identity("", Some("another"))]),
+        ("another member's instance ID", vec![identity("unknown", Some("instance"))]),
         (
-            "its name and some twice",
+            "its instance ID, and duplicates",
             vec![
                 identity("", Some("instance")),
                 identity("one", None),
                 identity("one", None),
-                identity("stranger", None),
+                identity("unknown", None),
             ],
         ),
     ] {
-        pair.compare_latest(&format!("doors: leave of {label}"), |_| leave(members.clone()));
+        pair.compare_latest(&format!("mixed: leave of {label}"), |_| leave(members.clone()));
     }
-    describe(pair, "doors: removed", GROUP);
-    member_one.join(pair, "doors: joins at last");
+    describe(pair, "mixed: removed", GROUP);
+    member_one.join(pair, "mixed: joins at last");
 }
 
 /// A classic member joins and shares partitions with the consumer-protocol member.
 fn classic_member(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>) {
-    const CLASSIC_MEMBER: &str = "doors.old";
-    let both = pair.compare_latest("doors: a classic member asks for an id", |side| join(side, GROUP, "", &["range"]));
+    const CLASSIC_MEMBER: &str = "mixed.old";
+    let both = pair.compare_latest("mixed: a classic member asks for an id", |side| join(side, GROUP, "", &["range"]));
     classic_groups::store_member_id(pair, CLASSIC_MEMBER, &both);
-    pair.compare_latest("doors: a classic member joins", |side| {
+    pair.compare_latest("mixed: a classic member joins", |side| {
         join(side, GROUP, CLASSIC_MEMBER, &["range", "roundrobin"])
     });
-    describe_with_both_apis(pair, "doors: mixed", GROUP);
+    describe_with_both_apis(pair, "mixed: both protocols", GROUP);
     let sync = |side: &BrokerClient, generation_id: i32| SyncGroupRequest {
         group_id: GROUP.into(),
         generation_id,
@@ -154,29 +155,29 @@ fn classic_member(pair: &mut BrokerPair, member_one: &SimulatedMember<'_>) {
         member_id: side.name(CLASSIC_MEMBER),
         group_instance_id: None,
     };
-    pair.compare_latest("doors: the classic member syncs", |side| sync(side, member_one.epoch(side) + 1));
-    pair.compare_latest("doors: the classic member beats", |side| heartbeat(side, member_one.epoch(side) + 1));
-    member_one.heartbeat(pair, "doors: the other is told");
-    member_one.acknowledge(pair, "doors: the other has given back");
-    pair.compare_latest("doors: the classic member is to join", |side| heartbeat(side, member_one.epoch(side)));
-    pair.compare_latest("doors: the classic member joins again", |side| join(side, GROUP, CLASSIC_MEMBER, &["range"]));
-    pair.compare_latest("doors: the classic member syncs again", |side| sync(side, member_one.epoch(side)));
-    pair.compare_latest("doors: the classic member beats again", |side| heartbeat(side, member_one.epoch(side)));
-    describe_with_both_apis(pair, "doors: mixed and settled", GROUP);
-    pair.compare_latest("doors: no strategy in common", |side| join(side, GROUP, "", &["sticky"]));
-    pair.compare_latest("doors: the classic member leaves", |side| LeaveGroupRequest {
+    pair.compare_latest("mixed: the classic member syncs", |side| sync(side, member_one.epoch(side) + 1));
+    pair.compare_latest("mixed: the classic member heartbeats", |side| heartbeat(side, member_one.epoch(side) + 1));
+    member_one.heartbeat(pair, "mixed: the other receives the change");
+    member_one.acknowledge(pair, "mixed: the other has revoked");
+    pair.compare_latest("mixed: the classic member must rejoin", |side| heartbeat(side, member_one.epoch(side)));
+    pair.compare_latest("mixed: the classic member joins again", |side| join(side, GROUP, CLASSIC_MEMBER, &["range"]));
+    pair.compare_latest("mixed: the classic member syncs again", |side| sync(side, member_one.epoch(side)));
+    pair.compare_latest("mixed: the classic member heartbeats again", |side| heartbeat(side, member_one.epoch(side)));
+    describe_with_both_apis(pair, "mixed: both protocols, stable", GROUP);
+    pair.compare_latest("mixed: no strategy in common", |side| join(side, GROUP, "", &["sticky"]));
+    pair.compare_latest("mixed: the classic member leaves", |side| LeaveGroupRequest {
         group_id: GROUP.into(),
         member_id: side.name(CLASSIC_MEMBER),
         members: vec![MemberIdentity { member_id: side.name(CLASSIC_MEMBER), ..Default::default() }],
     });
-    member_one.heartbeat(pair, "doors: the other inherits");
-    describe_with_both_apis(pair, "doors: the other is alone", GROUP);
+    member_one.heartbeat(pair, "mixed: the other inherits");
+    describe_with_both_apis(pair, "mixed: the other is alone", GROUP);
 }
 
 /// After the last consumer-protocol member leaves, a classic client can take over the group.
 fn classic_member_joins_empty_consumer_group(pair: &mut BrokerPair) {
-    const GROUP: &str = "consumer.doors.emptied";
-    const CLASSIC_MEMBER: &str = "doors.emptied.old";
+    const GROUP: &str = "consumer.mixed.emptied";
+    const CLASSIC_MEMBER: &str = "mixed.emptied.old";
     let member_one = member_one(GROUP);
     member_one.join(pair, "emptied: join");
     member_one.leave(pair, "emptied: leave", -1);
@@ -201,8 +202,8 @@ fn classic_member_joins_empty_consumer_group(pair: &mut BrokerPair) {
 
 /// Groups with only committed offsets, or with classic members that are not consumers.
 fn consumer_joins_non_consumer_groups(pair: &mut BrokerPair) {
-    const SIMPLE: &str = "consumer.doors.simple";
-    const CONNECT: &str = "consumer.doors.connect";
+    const SIMPLE: &str = "consumer.mixed.simple";
+    const CONNECT: &str = "consumer.mixed.connect";
     pair.compare_latest("simple: commit", |side| crate::scenarios::offset_commits::commit(side, SIMPLE, TOPIC, 0, 3));
     describe_with_both_apis(pair, "simple", SIMPLE);
     let simple = member_one(SIMPLE);
@@ -214,8 +215,8 @@ fn consumer_joins_non_consumer_groups(pair: &mut BrokerPair) {
         protocol_type: "connect".into(),
         ..join(side, CONNECT, "", &["default"])
     });
-    classic_groups::store_member_id(pair, "doors.connect", &both);
+    classic_groups::store_member_id(pair, "mixed.connect", &both);
     pair.compare_latest("connect: a consumer joins", |_| member_one(CONNECT).join_request());
-    pair.compare_latest("connect: a consumer is alive", |_| super::heartbeat_request(CONNECT, "one", 1));
+    pair.compare_latest("connect: a consumer heartbeats", |_| super::heartbeat_request(CONNECT, "one", 1));
     describe_with_both_apis(pair, "connect", CONNECT);
 }

@@ -30,10 +30,10 @@ const COMMITTERS: &[(&str, &str, i32)] = &[
     ("the member, an epoch ahead", "one", 1),
     ("the member, an epoch behind", "one", -1),
     ("the member without an epoch", "one", i32::MIN),
-    ("a stranger", "stranger", 0),
-    ("a stranger without an epoch", "stranger", i32::MIN),
-    ("nobody", "", i32::MIN),
-    ("nobody of the epoch", "", 0),
+    ("an unknown member", "unknown", 0),
+    ("an unknown member without an epoch", "unknown", i32::MIN),
+    ("no member ID", "", i32::MIN),
+    ("no member ID, with the epoch", "", 0),
 ];
 
 fn relative_epoch(test_member: &SimulatedMember<'_>, side: &BrokerClient, epoch_delta: i32) -> i32 {
@@ -101,21 +101,21 @@ fn during_reconciliation(pair: &mut BrokerPair) {
     let (one, two) = (test_member(GROUP, "one"), test_member(GROUP, "two"));
     one.join(pair, "moved: join");
     two.join(pair, "moved: another joins");
-    try_all_committers(pair, "moved: before it hears of it", &one);
-    one.heartbeat(pair, "moved: told");
-    try_all_committers(pair, "moved: told", &one);
-    one.acknowledge(pair, "moved: given back");
-    try_all_committers(pair, "moved: given back", &one);
+    try_all_committers(pair, "moved: before its next heartbeat", &one);
+    one.heartbeat(pair, "moved: revocation received");
+    try_all_committers(pair, "moved: revocation received", &one);
+    one.acknowledge(pair, "moved: revocation acknowledged");
+    try_all_committers(pair, "moved: revocation acknowledged", &one);
     // Commit two partitions in one request, of which the member still owns only one.
-    pair.compare_latest("moved: given back: commit of both an epoch behind", |side| {
+    pair.compare_latest("moved: revocation acknowledged: commit of both an epoch behind", |side| {
         let mut request = commit(&one, side, "one", -1, (TOPIC, 0));
         let other = commit(&one, side, "one", -1, (TOPIC, 1)).topics.remove(0);
         request.topics[0].partitions.extend(other.partitions);
         request
     });
-    pair.compare_latest("moved: given back: after it", |side| offset_commits::fetch(side, GROUP, None));
-    two.heartbeat(pair, "moved: given");
-    try_all_committers(pair, "moved: given to the other", &one);
+    pair.compare_latest("moved: revocation acknowledged: after it", |side| offset_commits::fetch(side, GROUP, None));
+    two.heartbeat(pair, "moved: assigned");
+    try_all_committers(pair, "moved: assigned to the other", &one);
     for test_member in [one, two] {
         test_member.leave(pair, "moved: leave", -1);
     }
@@ -185,11 +185,11 @@ pub(crate) fn transactional_commits(pair: &mut BrokerPair) {
     transactions::init_producer(pair, ID, ID);
     try_all_committers(pair, "of a group");
     two.join(pair, "of a group: another joins");
-    try_all_committers(pair, "of a group: before it hears of it");
-    one.heartbeat(pair, "of a group: told");
-    one.acknowledge(pair, "of a group: given back");
-    two.heartbeat(pair, "of a group: given");
-    try_all_committers(pair, "of a group: given to the other");
+    try_all_committers(pair, "of a group: before its next heartbeat");
+    one.heartbeat(pair, "of a group: revocation received");
+    one.acknowledge(pair, "of a group: revocation acknowledged");
+    two.heartbeat(pair, "of a group: assigned");
+    try_all_committers(pair, "of a group: assigned to the other");
     for test_member in [one, two] {
         test_member.leave(pair, "of a group: leave", -1);
     }

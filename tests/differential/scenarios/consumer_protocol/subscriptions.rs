@@ -50,7 +50,7 @@ fn topic_lists(pair: &mut BrokerPair) {
     for (label, topics) in changes {
         one.send(pair, &format!("lists: {label}"), |side| with_topics(one.heartbeat_request(side), topics));
         describe(pair, &format!("lists: {label}"), GROUP);
-        one.acknowledge(pair, &format!("lists: {label}: says what it has"));
+        one.acknowledge(pair, &format!("lists: {label}: acknowledges"));
         one.heartbeat(pair, &format!("lists: {label}: heartbeat"));
         describe(pair, &format!("lists: {label}: settled"), GROUP);
     }
@@ -61,7 +61,7 @@ fn topic_lists(pair: &mut BrokerPair) {
         with_topics(two.heartbeat_request(side), &[TOPIC, OTHER_TOPIC])
     });
     describe(pair, "lists: the other waits", GROUP);
-    two.send(pair, "lists: another time-out", |side| ConsumerGroupHeartbeatRequest {
+    two.send(pair, "lists: another timeout", |side| ConsumerGroupHeartbeatRequest {
         rebalance_timeout_ms: 30_000,
         rack_id: Some("rack".into()),
         ..two.heartbeat_request(side)
@@ -80,9 +80,9 @@ fn assignors(pair: &mut BrokerPair) {
     };
     one.send(pair, "assignors: range", |_| with_assignor(with_topics(one.join_request(), &[OTHER_TOPIC]), "range"));
     two.send(pair, "assignors: range too", |_| with_assignor(with_topics(two.join_request(), &[OTHER_TOPIC]), "range"));
-    one.heartbeat(pair, "assignors: told");
-    one.acknowledge(pair, "assignors: given back");
-    two.heartbeat(pair, "assignors: given");
+    one.heartbeat(pair, "assignors: revocation received");
+    one.acknowledge(pair, "assignors: revocation acknowledged");
+    two.heartbeat(pair, "assignors: assigned");
     describe(pair, "assignors: range", GROUP);
     one.send(pair, "assignors: one wants uniform", |side| with_assignor(one.heartbeat_request(side), "uniform"));
     two.send(pair, "assignors: so does the other", |side| with_assignor(two.heartbeat_request(side), "uniform"));
@@ -108,13 +108,13 @@ fn regex_subscriptions(pair: &mut BrokerPair) {
     one.await_assignment(pair, "patterns: joins", 5, |_| {
         with_regex(with_topics(one.join_request(), &[]), "consumed|consumed[.]to+")
     });
-    one.acknowledge(pair, "patterns: has it");
+    one.acknowledge(pair, "patterns: acknowledges");
     describe(pair, "patterns: resolved", GROUP);
-    pair.compare_latest("patterns: another that is none", |side| with_regex(one.heartbeat_request(side), "["));
+    pair.compare_latest("patterns: an invalid pattern", |side| with_regex(one.heartbeat_request(side), "["));
     pair.compare_latest("patterns: what RE2 lacks", |side| with_regex(one.heartbeat_request(side), r"(a)\1"));
-    one.await_assignment(pair, "patterns: less", 2, |side| regex_heartbeat(side, r"\Qconsumed\E"));
-    one.acknowledge(pair, "patterns: has less");
-    describe(pair, "patterns: less", GROUP);
+    one.await_assignment(pair, "patterns: fewer topics", 2, |side| regex_heartbeat(side, r"\Qconsumed\E"));
+    one.acknowledge(pair, "patterns: acknowledges fewer topics");
+    describe(pair, "patterns: fewer topics", GROUP);
     one.send(pair, "patterns: a list too", |side| with_topics(one.heartbeat_request(side), &[OTHER_TOPIC]));
     one.acknowledge(pair, "patterns: has the list too");
     describe(pair, "patterns: a list too", GROUP);
@@ -147,9 +147,9 @@ fn topic_changes(pair: &mut BrokerPair) {
     one.await_assignment(pair, "topics: there is one", 2, resubscribe);
     describe(pair, "topics: there is one", GROUP);
     two.send(pair, "topics: another joins", |_| with_topics(two.join_request(), &[LATER_TOPIC]));
-    one.heartbeat(pair, "topics: told");
-    one.acknowledge(pair, "topics: given back");
-    two.heartbeat(pair, "topics: given");
+    one.heartbeat(pair, "topics: revocation received");
+    one.acknowledge(pair, "topics: revocation acknowledged");
+    two.heartbeat(pair, "topics: assigned");
     pair.compare_latest("topics: grow", |_| CreatePartitionsRequest {
         topics: vec![CreatePartitionsTopic { name: LATER_TOPIC.into(), count: 4, assignments: None }],
         timeout_ms: 5000,
@@ -167,7 +167,7 @@ fn topic_changes(pair: &mut BrokerPair) {
     await_deleted(pair, LATER_TOPIC);
     one.await_assignment(pair, "topics: is gone", 0, resubscribe);
     one.acknowledge(pair, "topics: has nothing");
-    two.heartbeat(pair, "topics: the other is told");
+    two.heartbeat(pair, "topics: the other receives the change");
     two.acknowledge(pair, "topics: the other has nothing");
     describe(pair, "topics: is gone", GROUP);
     for test_member in [one, two] {
