@@ -1,12 +1,6 @@
 //! The typical environments and data directories of the four Kafka images that this image replaces.
 
-use crate::podman::{Container, ContainerSpec, READY, image};
-
-fn start_ready(options: &[&str], environment: &[(&str, &str)], command: &[&str]) -> Option<Container> {
-    let container = Container::run(image()?, &ContainerSpec { options, environment, command });
-    container.wait_for(READY);
-    Some(container)
-}
+use crate::podman::{Container, ContainerSpec, image, start_ready};
 
 /// Variables that Kubernetes injects when the cluster has a Service named `kafka`.
 const SERVICE_LINKS: [(&str, &str); 6] = [

@@ -1,13 +1,7 @@
 //! The individual rules by which the four Kafka images map variables and files to settings. `drop_in.rs` tests
 //! complete environments.
 
-use crate::podman::{Container, ContainerSpec, READY, image};
-
-fn start_ready(options: &[&str], environment: &[(&str, &str)]) -> Option<Container> {
-    let container = Container::run(image()?, &ContainerSpec { options, environment, command: &[] });
-    container.wait_for(READY);
-    Some(container)
-}
+use crate::podman::{Container, ContainerSpec, image, start_ready};
 
 /// Asserts that startup fails and returns the log.
 fn failed_start_log(environment: &[(&str, &str)]) -> Option<String> {
@@ -53,7 +47,7 @@ fn non_setting_variables_log_no_warning() {
         ("LOG4J_LOGGER_KAFKA", "INFO"),
         ("START_TIMEOUT", "60"),
     ];
-    let Some(container) = start_ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment, &[]) else { return };
     let (_, err) = container.logs();
     assert!(!err.contains("WARN") && !err.contains("ERROR"), "{err}");
 }
@@ -66,7 +60,7 @@ fn variables_map_to_settings_and_override_config_file() {
     for mount_point in ["/mnt/shared/config", "/bitnami/kafka/config"] {
         let volume = format!("{}:{mount_point}:ro", directory.path().display());
         let environment = [("KAFKA_NUM_PARTITIONS", "7"), ("KAFKA_CFG_LOG_RETENTION_MS", "6000000")];
-        let Some(container) = start_ready(&["--volume", &volume], &environment) else { return };
+        let Some(container) = start_ready(&["--volume", &volume], &environment, &[]) else { return };
         assert_eq!(setting(&container, "num.partitions"), "7");
         assert_eq!(setting(&container, "log.retention.ms"), "6000000");
         assert_eq!(setting(&container, "message.max.bytes"), "2000000", "from the file in {mount_point}");
@@ -83,7 +77,7 @@ fn file_suffix_variable_reads_value_from_file() {
     let volume = format!("{}:/run/secrets:ro", directory.path().display());
     let environment =
         [("KAFKA_CFG_BROKER_RACK_FILE", "/run/secrets/rack"), ("KAFKA_KRAFT_CLUSTER_ID_FILE", "/run/secrets/id")];
-    let Some(container) = start_ready(&["--volume", &volume], &environment) else { return };
+    let Some(container) = start_ready(&["--volume", &volume], &environment, &[]) else { return };
     assert_eq!(setting(&container, "broker.rack"), "zone-7");
     let meta = container.sh("cat /var/lib/kafka/data/meta.properties");
     assert!(meta.contains("cluster.id=abcdefghijklmnopqrstuv"), "{meta}");
@@ -108,7 +102,7 @@ fn typical_single_node_compose_variables_are_accepted() {
         ("KAFKA_SKIP_KRAFT_STORAGE_INIT", "true"),
         ("KAFKA_INITIAL_CONTROLLERS", "1@localhost:9093:0"),
     ];
-    let Some(container) = start_ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment, &[]) else { return };
     container.round_trip("localhost:9092");
     container.round_trip("localhost:9095");
     let (_, err) = container.logs();
@@ -154,7 +148,7 @@ fn a_controller_is_healthy_without_brokers() {
         ("KAFKA_CONTROLLER_LISTENER_NAMES", "CONTROLLER"),
         ("KAFKA_LISTENERS", "CONTROLLER://:9093"),
     ];
-    let Some(container) = start_ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment, &[]) else { return };
     assert_eq!(
         container.sh("ottla healthcheck && timeout 2 wget -q -Y off -O - http://localhost:8080/readyz").trim(),
         "ready"
@@ -165,7 +159,7 @@ fn a_controller_is_healthy_without_brokers() {
 fn kafka_create_topics_accepts_newline_separator() {
     let environment =
         [("KAFKA_CREATE_TOPICS", "one:2:1\nstate:1:1:compact\n"), ("KAFKA_CREATE_TOPICS_SEPARATOR", "$'\\n'")];
-    let Some(container) = start_ready(&[], &environment) else { return };
+    let Some(container) = start_ready(&[], &environment, &[]) else { return };
     assert_eq!(container.sh("ottla topic describe one -o json").matches("\"leader\"").count(), 2);
     assert!(container.sh("ottla topic describe state").contains("compact"));
 }
@@ -180,14 +174,14 @@ fn topics_from_mounted_config_map_exist_when_ready() {
     std::os::unix::fs::symlink("..data/topics.yaml", directory.path().join("topics.yaml")).unwrap();
     let volume = format!("{}:/etc/ottla/topics:ro", directory.path().display());
     let environment = [("OTTLA_TOPICS_FILE", "/etc/ottla/topics")];
-    let Some(container) = start_ready(&["--volume", &volume, "--read-only"], &environment) else { return };
+    let Some(container) = start_ready(&["--volume", &volume, "--read-only"], &environment, &[]) else { return };
     assert_eq!(container.sh("ottla topic describe orders -o json").matches("\"leader\"").count(), 3);
     assert!(container.sh("kafka-topics --bootstrap-server localhost:9092 --list").contains("clicks"));
 }
 
 #[test]
 fn common_compose_health_checks_work_unchanged() {
-    let Some(container) = start_ready(&[], &[]) else { return };
+    let Some(container) = start_ready(&[], &[], &[]) else { return };
     for check in [
         "kafka-topics --bootstrap-server localhost:9092 --list",
         "kafka-topics.sh --bootstrap-server localhost:9092 --list",

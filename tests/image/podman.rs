@@ -81,6 +81,13 @@ pub(crate) struct ContainerSpec<'a> {
     pub(crate) command: &'a [&'a str],
 }
 
+/// Starts a container and waits until the broker is ready. Returns `None` if the image tests are skipped.
+pub(crate) fn start_ready(options: &[&str], environment: &[(&str, &str)], command: &[&str]) -> Option<Container> {
+    let container = Container::run(image()?, &ContainerSpec { options, environment, command });
+    container.wait_for(READY);
+    Some(container)
+}
+
 /// A container, removed when the test ends.
 pub(crate) struct Container {
     name: String,

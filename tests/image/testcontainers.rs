@@ -2,7 +2,7 @@
 //! script that it copies into the running container, and the log line that it waits for. Port 32768 stands in for the
 //! randomly mapped port.
 
-use crate::podman::{Container, ContainerSpec, image};
+use crate::podman::{Container, ContainerSpec, READY, image};
 
 struct TestcontainersModule {
     environment: Vec<(&'static str, &'static str)>,
@@ -27,6 +27,12 @@ fn start(module: &TestcontainersModule) -> Option<Container> {
     Some(container)
 }
 
+const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+const CLIENTS_ON_9092: &str = "PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094";
+const CLIENTS_ON_9093: &str = "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094";
+const JAVA_COMMAND: &[&str] =
+    &["sh", "-c", "while [ ! -f /tmp/testcontainers_start.sh ]; do sleep 0.1; done; /tmp/testcontainers_start.sh"];
+
 const SINGLE_REPLICA_SETTINGS: [(&str, &str); 6] = [
     ("KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR", "1"),
     ("KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS", "1"),
@@ -41,8 +47,9 @@ fn with_one_replica(rest: &[(&'static str, &'static str)]) -> Vec<(&'static str,
 }
 
 /// The environment of modules that start a combined broker and controller.
-fn kraft_environment(listeners: &'static str) -> Vec<(&'static str, &'static str)> {
+fn kraft_environment(listeners: &'static str, cluster_id: &'static str) -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
+        ("CLUSTER_ID", cluster_id),
         ("KAFKA_LISTENERS", listeners),
         ("KAFKA_LISTENER_SECURITY_PROTOCOL_MAP", "BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT"),
         ("KAFKA_INTER_BROKER_LISTENER_NAME", "BROKER"),
@@ -66,12 +73,10 @@ fn zookeeper_environment() -> Vec<(&'static str, &'static str)> {
     ])
 }
 
-const READY_LINE: &str = "Transitioning from RECOVERY to RUNNING";
-
 #[test]
 fn java_apache_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094,TC-0://kafka:19092");
-    environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
+    let mut environment =
+        kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094,TC-0://kafka:19092", CLUSTER_ID);
     environment.retain(|(variable, _)| *variable != "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP");
     environment.push((
         "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP",
@@ -80,39 +85,29 @@ fn java_apache_module_starts() {
     start(&TestcontainersModule {
         environment,
         options: &["--add-host", "kafka:127.0.0.1"],
-        command: &[
-            "sh",
-            "-c",
-            "while [ ! -f /tmp/testcontainers_start.sh ]; do sleep 0.1; done; /tmp/testcontainers_start.sh",
-        ],
+        command: JAVA_COMMAND,
         script: Some((
             "/tmp/testcontainers_start.sh",
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093,TC-0://kafka:19092\n\
              /etc/kafka/docker/run \n",
         )),
-        ready_line: READY_LINE,
+        ready_line: READY,
         internal_address: "kafka:19092",
     });
 }
 
 #[test]
 fn java_confluent_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094");
-    environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
     start(&TestcontainersModule {
-        environment,
+        environment: kraft_environment("PLAINTEXT://:9092,BROKER://:9093,CONTROLLER://:9094", CLUSTER_ID),
         options: &["--add-host", "box:127.0.0.1"],
-        command: &[
-            "sh",
-            "-c",
-            "while [ ! -f /tmp/testcontainers_start.sh ]; do sleep 0.1; done; /tmp/testcontainers_start.sh",
-        ],
+        command: JAVA_COMMAND,
         script: Some((
             "/tmp/testcontainers_start.sh",
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://box:9093\n\
              /etc/confluent/docker/run \n",
         )),
-        ready_line: READY_LINE,
+        ready_line: READY,
         internal_address: "box:9093",
     });
 }
@@ -154,13 +149,9 @@ fn advertise(container: &Container, bootstrap: &str, listeners_config: &str) {
 
 #[test]
 fn go_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
-    environment.push((
-        "KAFKA_REST_BOOTSTRAP_SERVERS",
-        "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094",
-    ));
-    // Set by the `WithClusterID` option. The script still formats with another ID and ignores the resulting error.
-    environment.push(("CLUSTER_ID", "test-cluster"));
+    // `WithClusterID` sets the ID. The script still formats with another ID and ignores the resulting error.
+    let mut environment = kraft_environment(CLIENTS_ON_9093, "test-cluster");
+    environment.push(("KAFKA_REST_BOOTSTRAP_SERVERS", CLIENTS_ON_9093));
     start(&TestcontainersModule {
         environment,
         options: &["--entrypoint", "sh", "--add-host", "box:127.0.0.1"],
@@ -178,7 +169,7 @@ fn go_module_starts() {
              echo '' > /etc/confluent/docker/ensure\n\
              /etc/confluent/docker/configure\n/etc/confluent/docker/launch",
         )),
-        ready_line: READY_LINE,
+        ready_line: READY,
         internal_address: "box:9092",
     });
 }
@@ -205,11 +196,9 @@ fn python_module_starts() {
 
 #[test]
 fn python_kraft_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
-    // 16 random bytes in standard padded base64.
-    environment.push(("CLUSTER_ID", "+9/Ax6o1SkSd+2Hn/2Zq3A=="));
+    // The cluster ID is 16 random bytes in standard padded base64.
     start(&TestcontainersModule {
-        environment,
+        environment: kraft_environment(CLIENTS_ON_9093, "+9/Ax6o1SkSd+2Hn/2Zq3A=="),
         options: &["--add-host", "box:127.0.0.1"],
         command: &["sh", "-c", "while [ ! -f /tc-start.sh ]; do sleep 0.1; done; sh /tc-start.sh"],
         script: Some((
@@ -226,8 +215,7 @@ fn python_kraft_module_starts() {
 
 #[test]
 fn nodejs_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092,CONTROLLER://0.0.0.0:9094");
-    environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
+    let mut environment = kraft_environment(CLIENTS_ON_9093, CLUSTER_ID);
     environment.push(("KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE", "false"));
     let module = TestcontainersModule {
         environment,
@@ -241,7 +229,7 @@ fn nodejs_module_starts() {
             "#!/bin/bash\nexport KAFKA_ADVERTISED_LISTENERS=BROKER://box:9092,PLAINTEXT://localhost:32768\n\
              /etc/confluent/docker/run \n",
         )),
-        ready_line: READY_LINE,
+        ready_line: READY,
         internal_address: "box:9092",
     };
     let Some(container) = start(&module) else { return };
@@ -257,18 +245,16 @@ fn nodejs_module_starts() {
 
 #[test]
 fn dotnet_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
-    environment.push(("CLUSTER_ID", "4L6g3nShT-eMCtK--X86sw"));
     for run in ["/etc/kafka/docker/run", "/etc/confluent/docker/run"] {
         let script = format!(
             "#!/bin/bash\n\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:32768,BROKER://127.0.0.1:9093,\nexec {run}\n"
         );
         start(&TestcontainersModule {
-            environment: environment.clone(),
+            environment: kraft_environment(CLIENTS_ON_9092, CLUSTER_ID),
             options: &["--entrypoint", "[\"/bin/sh\",\"-c\"]"],
             command: &["while [ ! -f /testcontainers.sh ]; do sleep 0.1; done; /testcontainers.sh"],
             script: Some(("/testcontainers.sh", script.leak())),
-            ready_line: READY_LINE,
+            ready_line: READY,
             internal_address: "127.0.0.1:9093",
         });
     }
@@ -295,21 +281,16 @@ fn dotnet_zookeeper_module_starts() {
 
 #[test]
 fn rust_apache_module_starts() {
-    let mut environment = kraft_environment("PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094");
-    environment.push(("CLUSTER_ID", "5L6g3nShT-eMCtK--X86sw"));
-    let module = TestcontainersModule {
-        environment,
+    let environment = kraft_environment(CLIENTS_ON_9092, "5L6g3nShT-eMCtK--X86sw");
+    let spec = ContainerSpec {
+        environment: &environment,
         options: &["--entrypoint", "bash"],
         command: &[
             "-c",
             "while [ ! -f /opt/kafka/testcontainers_start.sh  ]; do sleep 0.1; done; \
              chmod 755 /opt/kafka/testcontainers_start.sh && /opt/kafka/testcontainers_start.sh",
         ],
-        script: None,
-        ready_line: "Kafka Server started",
-        internal_address: "localhost:9093",
     };
-    let spec = ContainerSpec { options: module.options, environment: &module.environment, command: module.command };
     let Some(image) = image() else { return };
     let container = Container::run(image, &spec);
     // The script is written from inside, as the container's user.
@@ -317,8 +298,8 @@ fn rust_apache_module_starts() {
         "printf '#!/usr/bin/env bash\\nexport KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:32768,BROKER://localhost:9093\\n\
          /etc/kafka/docker/run \\n' > /opt/kafka/testcontainers_start.sh",
     );
-    container.wait_for(module.ready_line);
-    container.round_trip(module.internal_address);
+    container.wait_for("Kafka Server started");
+    container.round_trip("localhost:9093");
 }
 
 #[test]

@@ -132,7 +132,8 @@ fn contains_bytes(needle: &[u8], haystack: &[u8]) -> bool {
     haystack.windows(needle.len()).any(|window| window == needle)
 }
 
-fn any_file_contains(needle: &[u8], path: &Path) -> bool {
+/// Whether `needle` occurs in any file under `path`.
+pub(crate) fn any_file_contains(needle: &[u8], path: &Path) -> bool {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().any(|entry| any_file_contains(needle, &entry.unwrap().path()));
     }

@@ -30,6 +30,5 @@ mod retention;
 mod schema_limits;
 mod schema_registry;
 mod security;
-
 mod total_retention;
 mod transactions;

@@ -1,10 +1,11 @@
 //! A broker secured with a single command line.
 
-use std::path::Path;
 use std::process::{Command, Output};
 
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
+
+use crate::authorization::any_file_contains;
 
 const SECRET: &str = "her-secret";
 
@@ -13,14 +14,6 @@ fn logged_client_properties(log: &str, clients: &str, password: &str) -> String 
     let lines = log.lines().skip_while(|line| !line.starts_with(clients)).skip(1);
     let lines = lines.take_while(|line| line.starts_with("  ")).map(|line| line.trim().to_owned() + "\n");
     lines.collect::<String>().replace("PASSWORD", password)
-}
-
-/// Whether `secret` occurs in any file under `directory`.
-fn any_file_contains(directory: &Path, secret: &[u8]) -> bool {
-    std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).any(|path| match path.is_dir() {
-        true => any_file_contains(&path, secret),
-        false => std::fs::read(&path).unwrap().windows(secret.len()).any(|window| window == secret),
-    })
 }
 
 #[test]
@@ -44,5 +37,5 @@ fn logged_client_properties_authenticate_successfully() {
         assert!(!run(clients, "another", "three").status.success(), "{clients}");
     }
     assert!(!broker.log().contains(SECRET), "{}", broker.log());
-    assert!(!any_file_contains(&broker.data_dir(), SECRET.as_bytes()));
+    assert!(!any_file_contains(SECRET.as_bytes(), &broker.data_dir()));
 }
