@@ -111,7 +111,7 @@ fn mask_token(line: &str) -> String {
     let is_random = |word: &str| word.len() >= 22 && !word.trim_start_matches(':').contains(':');
     let word = |word: &str| match word {
         word if is_time(word) => "<time>".into(),
-        word if is_random(word) => format!("<{} drawn>", word.len()),
+        word if is_random(word) => format!("<{} random>", word.len()),
         word => word.to_owned(),
     };
     line.split(' ').map(word).collect::<Vec<_>>().join(" ")
@@ -155,10 +155,7 @@ fn line(text: &str) -> String {
     }
     for marker in JAVA_TEXT_MARKERS {
         if let Some(index) = text.find(marker) {
-            let start = index + marker.len();
-            let end = text[start..].find(':').map_or(text.len(), |length| start + length);
-            // Keep the exception name, if there is one.
-            text.truncate(if marker.ends_with('.') { end } else { start });
+            text.truncate(index + marker.len());
         }
     }
     text
