@@ -9,29 +9,29 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+#[path = "simulation/group_broker.rs"]
+mod group_broker;
+#[path = "simulation/schedules.rs"]
+mod schedules;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
 use state::group::{
     ConsumerGroupState, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupConfig, GroupCoordinator,
-    GroupRecord, GroupRequest, GroupResponse, TopicMatcher, Topics,
+    GroupRequest, GroupResponse, TopicMatcher, Topics,
 };
-use state::machine::{Machine, Now, Output, ReplyTo};
+use state::machine::Output;
 use test_support::seeds::Simulation;
+
+use group_broker::{GroupBroker, id};
+use schedules::{event_counts, run_schedules};
 
 const SIMULATION: Simulation = Simulation { env_prefix: "CONSUMER_SIM", test: "consumer_simulation", runs: 2_000 };
 const TOPICS: [&str; 3] = ["a1", "a2", "b"];
 const STEPS: usize = 150;
 
-#[derive(Clone, Debug, Default, PartialEq)]
-struct Outcome {
-    crashes: u64,
-    records_lost: u64,
-    revocations: u64,
-    fenced: u64,
-}
+event_counts!(Outcome { crashes, records_lost, revocations, fenced });
 
 /// A simulated consumer. It owns its assigned partitions until it gets a new assignment or crashes.
 struct Client {
@@ -51,14 +51,9 @@ enum Subscription {
 
 struct World {
     random: fastrand::Rng,
-    now: Now,
-    image: Image,
-    topics: Topics,
-    machine: GroupCoordinator,
-    log: Vec<GroupRecord>,
+    broker: GroupBroker,
     clients: Vec<Client>,
     clients_created: usize,
-    last_request_id: u64,
     outcome: Outcome,
 }
 
@@ -67,36 +62,11 @@ fn compile_prefix(pattern: &str) -> Result<TopicMatcher, String> {
     Ok(Box::new(move |name| name.starts_with(&pattern)))
 }
 
-fn id(topic: usize) -> Uuid {
-    Uuid([topic as u8 + 1; 16])
-}
-
 impl World {
     fn new(seed: u64) -> World {
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut image = Image::default();
-        image.apply(&Command::RegisterBroker(RegisterBroker {
-            broker_id: 0,
-            incarnation_id: id(200),
-            directory_id: id(201),
-            listeners: Vec::new(),
-            rack: None,
-            fenced: false,
-            replaces_epoch: -1,
-            lost_records: false,
-        }));
-        let topic = |(index, name): (usize, &&str)| NewTopic {
-            name: (*name).to_owned(),
-            id: id(index),
-            assignments: vec![vec![0]; random.usize(1..6)],
-            configs: BTreeMap::new(),
-        };
-        image.apply(&Command::CreateTopics(TOPICS.iter().enumerate().map(topic).collect()));
-        let topics = Topics::new(Arc::new(image.clone()));
-        let (machine, log, clients) = (new_machine(), Vec::new(), Vec::new());
-        let now = Now { monotonic_ms: 1, wall_ms: 1 };
-        let outcome = Outcome::default();
-        World { random, now, image, topics, machine, log, clients, clients_created: 0, last_request_id: 0, outcome }
+        let broker = GroupBroker::new(&TOPICS, || random.usize(1..6), new_machine);
+        World { random, broker, clients: Vec::new(), clients_created: 0, outcome: Outcome::default() }
     }
 
     fn run(mut self) -> Outcome {
@@ -114,11 +84,11 @@ impl World {
         let roll = self.random.usize(..100);
         match roll {
             0..10 if self.clients.len() < 5 => self.add_client(),
-            10..13 => self.add_partition(),
+            10..13 => self.broker.add_partition(self.random.usize(..TOPICS.len())),
             13..17 => self.crash(0),
             17..22 => {
                 let pause_ms = self.random.u64(..20_000);
-                self.advance_to(self.now.monotonic_ms + pause_ms);
+                self.advance_to(self.broker.now.monotonic_ms + pause_ms);
             }
             _ if self.clients.is_empty() => {}
             _ => {
@@ -154,32 +124,16 @@ impl World {
         self.clients.push(client);
     }
 
-    fn add_partition(&mut self) {
-        let topic = self.random.usize(..TOPICS.len());
-        let count = self.image.topic(TOPICS[topic]).expect("the topic is never deleted").partition_count() + 1;
-        let new_partitions = NewPartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
-        self.image.apply(&Command::CreatePartitions(vec![new_partitions]));
-        self.topics = Topics::new(Arc::new(self.image.clone()));
-    }
-
     /// Restarts the coordinator from the log without its last `lost` records.
     fn crash(&mut self, lost: usize) {
         self.outcome.crashes += 1;
         self.outcome.records_lost += lost as u64;
-        self.log.truncate(self.log.len() - lost);
-        self.machine = new_machine();
-        for record in &self.log {
-            self.machine.apply(record);
-        }
-        self.machine.on_loaded(self.now);
+        self.broker.restart(lost);
     }
 
     /// Applies a call's output. Returns false if the coordinator crashed before sending the response.
     fn apply_output(&mut self, out: &Output<GroupCoordinator>, may_crash: bool) -> bool {
-        for record in &out.records {
-            self.machine.apply(record);
-            self.log.push(record.clone());
-        }
+        self.broker.append(&out.records);
         if may_crash && !out.records.is_empty() && self.random.usize(..6) == 0 {
             let lost = self.random.usize(..=out.records.len());
             self.crash(lost);
@@ -189,12 +143,9 @@ impl World {
     }
 
     fn advance_to(&mut self, until_ms: u64) {
-        while let Some(next_ms) = self.machine.next_deadline_ms().filter(|next_ms| *next_ms <= until_ms) {
-            self.set_clock(next_ms);
-            let out = self.machine.expire(self.now);
+        while let Some(out) = self.broker.expire_next(until_ms) {
             self.apply_output(&out, false);
         }
-        self.set_clock(until_ms);
         // A client whose session has expired notices that itself.
         let members = self.members();
         for client in &mut self.clients {
@@ -204,11 +155,6 @@ impl World {
         }
     }
 
-    fn set_clock(&mut self, monotonic_ms: u64) {
-        let monotonic_ms = monotonic_ms.max(self.now.monotonic_ms);
-        self.now = Now { monotonic_ms, wall_ms: monotonic_ms as i64 };
-    }
-
     fn members(&mut self) -> BTreeSet<String> {
         let described = self.call(GroupRequest::ConsumerDescribe(vec!["g".into()])).1;
         let Some(GroupResponse::ConsumerDescribe(groups)) = described else { panic!("expected ConsumerDescribe") };
@@ -216,8 +162,7 @@ impl World {
     }
 
     fn call(&mut self, request: GroupRequest) -> (Output<GroupCoordinator>, Option<GroupResponse>) {
-        self.last_request_id += 1;
-        let mut out = self.machine.handle(self.now, ReplyTo(self.last_request_id), request);
+        let (_, mut out) = self.broker.handle(request);
         let response = out.replies.pop().map(|reply| reply.response);
         (out, response)
     }
@@ -235,7 +180,7 @@ impl World {
     }
 
     fn client_heartbeat(&mut self, index: usize, with_faults: bool) {
-        let request = self.clients[index].request(&self.topics);
+        let request = self.clients[index].request(&self.broker.topics);
         let is_joining = request.member_epoch == 0;
         let response = self.heartbeat(request, with_faults);
         let client = &mut self.clients[index];
@@ -266,7 +211,7 @@ impl World {
     fn leave(&mut self, index: usize) {
         let client = self.clients.remove(index);
         if client.epoch > 0 {
-            let request = ConsumerHeartbeatRequest { member_epoch: -1, ..client.request(&self.topics) };
+            let request = ConsumerHeartbeatRequest { member_epoch: -1, ..client.request(&self.broker.topics) };
             self.heartbeat(request, true);
         }
     }
@@ -288,7 +233,7 @@ impl World {
                 self.client_heartbeat(client, false);
                 self.check_exclusive_ownership();
             }
-            self.advance_to(self.now.monotonic_ms + 1_000);
+            self.advance_to(self.broker.now.monotonic_ms + 1_000);
         }
     }
 
@@ -307,7 +252,7 @@ impl World {
             owned.extend(client.owned_partitions.iter().copied());
             let topics = client.topics();
             for &topic in &topics {
-                let partitions = self.image.topic(TOPICS[topic]).expect("the topic is never deleted").partition_count();
+                let partitions = self.broker.partition_count(topic);
                 subscribed.extend((0..partitions).map(|partition| (id(topic), partition)));
             }
             for other in self.clients.iter().filter(|other| other.topics() == topics) {
@@ -324,12 +269,12 @@ impl World {
 
     fn check_no_state_remains(&mut self) {
         self.clients.clear();
-        self.advance_to(self.now.monotonic_ms + 700_000);
+        self.advance_to(self.broker.now.monotonic_ms + 700_000);
         let (out, _) = self.call(GroupRequest::DeleteGroups(vec!["g".into()]));
         self.apply_output(&out, false);
-        assert_eq!(self.machine.counts(), Default::default());
+        assert_eq!(self.broker.machine.counts(), Default::default());
         self.crash(0);
-        assert_eq!(self.machine.counts(), Default::default(), "no state remains after a reload");
+        assert_eq!(self.broker.machine.counts(), Default::default(), "no state remains after a reload");
     }
 }
 
@@ -390,20 +335,9 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn random_schedules_preserve_all_invariants() {
-    let outcomes = SIMULATION.outcomes(run);
-    let runs = outcomes.len() as u64;
-    let total = outcomes.iter().fold(Outcome::default(), |a, b| Outcome {
-        crashes: a.crashes + b.crashes,
-        records_lost: a.records_lost + b.records_lost,
-        revocations: a.revocations + b.revocations,
-        fenced: a.fenced + b.fenced,
-    });
-    println!("{runs} schedules: {total:?}");
-    if runs >= SIMULATION.runs {
-        // Verify that the scenarios under test occurred often enough.
-        assert!(total.crashes > 5 * runs && total.records_lost > runs && total.revocations > 2 * runs, "{total:?}");
-        assert!(total.fenced > runs / 20, "{total:?}");
-    }
+    let Some((total, runs)) = run_schedules(&SIMULATION, run) else { return };
+    assert!(total.crashes > 5 * runs && total.records_lost > runs && total.revocations > 2 * runs, "{total:?}");
+    assert!(total.fenced > runs / 20, "{total:?}");
 }
 
 #[test]

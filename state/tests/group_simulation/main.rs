@@ -10,10 +10,13 @@
 
 mod checker;
 mod client;
+#[path = "../simulation/schedules.rs"]
+mod schedules;
 mod world;
 
 use test_support::seeds::Simulation;
 
+use schedules::run_schedules;
 use world::{Outcome, World};
 
 const SIMULATION: Simulation = Simulation { env_prefix: "GROUP_SIM", test: "group_simulation", runs: 5_000 };
@@ -24,17 +27,10 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn random_schedules_preserve_all_invariants() {
-    let outcomes = SIMULATION.outcomes(run);
-    let runs = outcomes.len() as u64;
-    let mut total = Outcome::default();
-    outcomes.iter().for_each(|outcome| total.add(outcome));
-    println!("{} schedules: {total:?}", outcomes.len());
-    if runs >= SIMULATION.runs {
-        // Verify that the scenarios under test occurred often enough.
-        assert!(total.reloads > 2 * runs && total.records_lost > runs / 2, "{total:?}");
-        assert!(total.commits_acknowledged > 4 * runs && total.offsets_seen > 10 * runs, "{total:?}");
-        assert!(total.assignments > 8 * runs && total.fenced > runs / 20, "{total:?}");
-    }
+    let Some((total, runs)) = run_schedules(&SIMULATION, run) else { return };
+    assert!(total.reloads > 2 * runs && total.records_lost > runs / 2, "{total:?}");
+    assert!(total.commits_acknowledged > 4 * runs && total.offsets_seen > 10 * runs, "{total:?}");
+    assert!(total.assignments > 8 * runs && total.fenced > runs / 20, "{total:?}");
 }
 
 #[test]

@@ -12,6 +12,7 @@ use state::machine::{Machine, Now, Output, ReplyTo, SendWhen};
 
 use crate::checker::{Cause, Checker, joins};
 use crate::client::{Client, PARTITIONS, Phase, TOPICS, commit, random_topics};
+use crate::schedules::event_counts;
 
 pub(crate) const RETENTION_MS: i64 = 600_000;
 const FAULT_STEPS: u32 = 500;
@@ -19,33 +20,17 @@ const SETTLE_MS: u64 = 120_000;
 const GROUPS: [&str; 3] = ["g0", "g1", "simple"];
 const PRODUCERS: [i64; 2] = [7, 8];
 
-/// Event counts, used to check the simulation's coverage.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub(crate) requests: u64,
-    pub(crate) reloads: u64,
-    pub(crate) records_lost: u64,
-    pub(crate) commits_acknowledged: u64,
-    pub(crate) offsets_seen: u64,
-    pub(crate) assignments: u64,
-    pub(crate) fenced: u64,
-    pub(crate) records: u64,
-    pub(crate) end_ms: u64,
-}
-
-impl Outcome {
-    pub(crate) fn add(&mut self, other: &Outcome) {
-        self.requests += other.requests;
-        self.reloads += other.reloads;
-        self.records_lost += other.records_lost;
-        self.commits_acknowledged += other.commits_acknowledged;
-        self.offsets_seen += other.offsets_seen;
-        self.assignments += other.assignments;
-        self.fenced += other.fenced;
-        self.records += other.records;
-        self.end_ms += other.end_ms;
-    }
-}
+event_counts!(Outcome {
+    requests,
+    reloads,
+    records_lost,
+    commits_acknowledged,
+    offsets_seen,
+    assignments,
+    fenced,
+    records,
+    end_ms,
+});
 
 /// A request that has no response yet.
 struct PendingRequest {

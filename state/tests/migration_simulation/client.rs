@@ -10,11 +10,9 @@ use state::group::{
     SyncRequest, SyncResponse, Topics,
 };
 
-pub(crate) const TOPICS: [&str; 2] = ["a", "b"];
+use super::group_broker::id;
 
-pub(crate) fn id(topic: usize) -> Uuid {
-    Uuid([topic as u8 + 1; 16])
-}
+pub(crate) const TOPICS: [&str; 2] = ["a", "b"];
 
 /// A client's rebalance protocol.
 #[derive(Clone, Copy, PartialEq, Eq)]

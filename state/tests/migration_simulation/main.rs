@@ -12,10 +12,15 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod client;
+#[path = "../simulation/group_broker.rs"]
+mod group_broker;
+#[path = "../simulation/schedules.rs"]
+mod schedules;
 mod world;
 
 use test_support::seeds::Simulation;
 
+use schedules::run_schedules;
 use world::{Outcome, World};
 
 const SIMULATION: Simulation = Simulation { env_prefix: "MIGRATION_SIM", test: "migration_simulation", runs: 2_000 };
@@ -26,17 +31,10 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn random_schedules_preserve_all_invariants() {
-    let outcomes = SIMULATION.outcomes(run);
-    let runs = outcomes.len() as u64;
-    let mut total = Outcome::default();
-    outcomes.iter().for_each(|outcome| total.add(outcome));
-    println!("{runs} schedules: {total:?}");
-    if runs >= SIMULATION.runs {
-        // Verify that the scenarios under test occurred often enough.
-        assert!(total.crashes > 3 * runs && total.migrations_lost > runs / 20, "{total:?}");
-        assert!(total.upgrades > runs / 2 && total.downgrades > runs / 2, "{total:?}");
-        assert!(total.rejoins_requested > 3 * runs && total.revocations > runs / 2, "{total:?}");
-    }
+    let Some((total, runs)) = run_schedules(&SIMULATION, run) else { return };
+    assert!(total.crashes > 3 * runs && total.migrations_lost > runs / 20, "{total:?}");
+    assert!(total.upgrades > runs / 2 && total.downgrades > runs / 2, "{total:?}");
+    assert!(total.rejoins_requested > 3 * runs && total.revocations > runs / 2, "{total:?}");
 }
 
 #[test]

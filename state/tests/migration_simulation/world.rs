@@ -1,54 +1,37 @@
 //! Runs one schedule: clients of both protocols and a coordinator that crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
 use state::group::{
     ConsumerRecord, GroupConfig, GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, LeaveRequest,
-    LeavingMember, ListRequest, Topics,
+    LeavingMember, ListRequest,
 };
-use state::machine::{Machine, Now, Output, ReplyTo};
+use state::machine::Output;
 
-use super::client::{Client, Phase, RebalanceProtocol, TOPICS, id};
+use super::client::{Client, Phase, RebalanceProtocol, TOPICS};
+use super::group_broker::GroupBroker;
+use super::schedules::event_counts;
 
 const STEPS: usize = 200;
 
-#[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Outcome {
-    pub(crate) crashes: u64,
+event_counts!(Outcome {
+    crashes,
     /// Protocol migrations that were lost in a crash before they were logged.
-    pub(crate) migrations_lost: u64,
-    pub(crate) upgrades: u64,
-    pub(crate) downgrades: u64,
+    migrations_lost,
+    upgrades,
+    downgrades,
     /// The number of times a heartbeat response made a classic member rejoin.
-    pub(crate) rejoins_requested: u64,
-    pub(crate) revocations: u64,
-}
-
-impl Outcome {
-    pub(crate) fn add(&mut self, other: &Outcome) {
-        self.crashes += other.crashes;
-        self.migrations_lost += other.migrations_lost;
-        self.upgrades += other.upgrades;
-        self.downgrades += other.downgrades;
-        self.rejoins_requested += other.rejoins_requested;
-        self.revocations += other.revocations;
-    }
-}
+    rejoins_requested,
+    revocations,
+});
 
 pub(crate) struct World {
     random: fastrand::Rng,
-    now: Now,
-    image: Image,
-    topics: Topics,
-    machine: GroupCoordinator,
-    log: Vec<GroupRecord>,
+    broker: GroupBroker,
     clients: Vec<Client>,
     /// The protocol of all classic clients in this schedule, because eager and cooperative clients share no assignor.
     classic_protocol: RebalanceProtocol,
     next_client_number: usize,
-    last_request_id: u64,
     responses: BTreeMap<u64, GroupResponse>,
     outcome: Outcome,
 }
@@ -56,35 +39,13 @@ pub(crate) struct World {
 impl World {
     pub(crate) fn new(seed: u64) -> World {
         let mut random = fastrand::Rng::with_seed(seed);
-        let mut image = Image::default();
-        image.apply(&Command::RegisterBroker(RegisterBroker {
-            broker_id: 0,
-            incarnation_id: id(199),
-            directory_id: id(200),
-            listeners: Vec::new(),
-            rack: None,
-            fenced: false,
-            replaces_epoch: -1,
-            lost_records: false,
-        }));
-        let topic = |(index, name): (usize, &&str)| NewTopic {
-            name: (*name).to_owned(),
-            id: id(index),
-            assignments: vec![vec![0]; random.usize(1..5)],
-            configs: BTreeMap::new(),
-        };
-        image.apply(&Command::CreateTopics(TOPICS.iter().enumerate().map(topic).collect()));
+        let broker = GroupBroker::new(&TOPICS, || random.usize(1..5), new_machine);
         World {
             classic_protocol: if random.bool() { RebalanceProtocol::Eager } else { RebalanceProtocol::Cooperative },
             random,
-            now: Now { monotonic_ms: 1, wall_ms: 1 },
-            topics: Topics::new(Arc::new(image.clone())),
-            image,
-            machine: new_machine(),
-            log: Vec::new(),
+            broker,
             clients: Vec::new(),
             next_client_number: 0,
-            last_request_id: 0,
             responses: BTreeMap::new(),
             outcome: Outcome::default(),
         }
@@ -105,11 +66,11 @@ impl World {
         let roll = self.random.usize(..100);
         match roll {
             0..10 if self.clients.len() < 5 => self.add_client(),
-            10..12 => self.add_partition(),
+            10..12 => self.broker.add_partition(self.random.usize(..TOPICS.len())),
             12..15 => self.crash(0),
             15..20 => {
                 let pause_ms = self.random.u64(..12_000);
-                self.advance_to(self.now.monotonic_ms + pause_ms);
+                self.advance_to(self.broker.now.monotonic_ms + pause_ms);
             }
             _ if self.clients.is_empty() => {}
             _ => {
@@ -134,27 +95,14 @@ impl World {
         self.clients.push(Client::new(protocol, format!("client-{}", self.next_client_number)));
     }
 
-    fn add_partition(&mut self) {
-        let topic = self.random.usize(..TOPICS.len());
-        let count = self.partition_counts()[topic] + 1;
-        let new_partitions = NewPartitions { topic_id: id(topic), count, assignments: vec![vec![0]] };
-        self.image.apply(&Command::CreatePartitions(vec![new_partitions]));
-        self.topics = Topics::new(Arc::new(self.image.clone()));
-    }
-
     fn partition_counts(&self) -> [i32; 2] {
-        TOPICS.map(|name| self.image.topic(name).expect("the topic is never deleted").partition_count())
+        std::array::from_fn(|topic| self.broker.partition_count(topic))
     }
 
     /// Restarts the coordinator from the log without its last `lost` records.
     fn crash(&mut self, lost: usize) {
         self.outcome.crashes += 1;
-        self.log.truncate(self.log.len() - lost);
-        self.machine = new_machine();
-        for record in &self.log {
-            self.machine.apply(record);
-        }
-        self.machine.on_loaded(self.now);
+        self.broker.restart(lost);
         self.responses.clear();
         for client in &mut self.clients {
             client.on_no_response();
@@ -165,10 +113,7 @@ impl World {
     fn apply_output(&mut self, out: Output<GroupCoordinator>, may_crash: bool) -> bool {
         let migration = Migration::of(&out.records);
         let records = out.records.len();
-        for record in out.records {
-            self.machine.apply(&record);
-            self.log.push(record);
-        }
+        self.broker.append(&out.records);
         if may_crash && records > 0 && self.random.usize(..10) == 0 {
             let lost = match migration {
                 // A migration's records are appended atomically.
@@ -186,12 +131,9 @@ impl World {
     }
 
     fn advance_to(&mut self, until_ms: u64) {
-        while let Some(next_ms) = self.machine.next_deadline_ms().filter(|next_ms| *next_ms <= until_ms) {
-            self.set_clock(next_ms);
-            let out = self.machine.expire(self.now);
+        while let Some(out) = self.broker.expire_next(until_ms) {
             self.apply_output(out, false);
         }
-        self.set_clock(until_ms);
         // A client whose session has expired notices that itself.
         let members = self.members();
         for client in &mut self.clients {
@@ -201,11 +143,6 @@ impl World {
         }
     }
 
-    fn set_clock(&mut self, monotonic_ms: u64) {
-        let monotonic_ms = monotonic_ms.max(self.now.monotonic_ms);
-        self.now = Now { monotonic_ms, wall_ms: monotonic_ms as i64 };
-    }
-
     fn members(&mut self) -> BTreeSet<String> {
         let Some(GroupResponse::ConsumerDescribe(groups)) =
             self.call(GroupRequest::ConsumerDescribe(vec!["g".into()]), false)
@@ -213,18 +150,16 @@ impl World {
             panic!("expected ConsumerDescribe")
         };
         let consumers = groups.into_iter().flatten().flat_map(|group| group.members).map(|member| member.member_id);
-        let classic_protocol =
-            self.machine.describe(&["g".into()]).remove(0).members.into_iter().map(|member| member.member_id);
-        consumers.chain(classic_protocol).collect()
+        let classic_members =
+            self.broker.machine.describe(&["g".into()]).remove(0).members.into_iter().map(|member| member.member_id);
+        consumers.chain(classic_members).collect()
     }
 
     fn send(&mut self, request: GroupRequest, with_faults: bool) -> Option<u64> {
         if with_faults && self.random.usize(..12) == 0 {
             return None;
         }
-        self.last_request_id += 1;
-        let request_id = self.last_request_id;
-        let out = self.machine.handle(self.now, ReplyTo(request_id), request);
+        let (request_id, out) = self.broker.handle(request);
         let arrived = self.apply_output(out, with_faults);
         if arrived && with_faults && self.random.usize(..12) == 0 {
             self.responses.remove(&request_id);
@@ -241,7 +176,7 @@ impl World {
     fn advance_client(&mut self, index: usize, with_faults: bool) {
         if self.clients[index].is_consumer() {
             let client = &self.clients[index];
-            let request = client.consumer_heartbeat(client.epoch, &self.topics);
+            let request = client.consumer_heartbeat(client.epoch, &self.broker.topics);
             let response = self.call(GroupRequest::ConsumerHeartbeat(Box::new(request)), with_faults);
             match response {
                 Some(GroupResponse::ConsumerHeartbeat(response)) => {
@@ -255,7 +190,7 @@ impl World {
         match self.clients[index].phase {
             Phase::Unjoined => {
                 self.next_client_number += 1;
-                let request = self.clients[index].join(self.next_client_number as u64, &self.topics);
+                let request = self.clients[index].join(self.next_client_number as u64, &self.broker.topics);
                 if let Some(request_id) = self.send(request, with_faults) {
                     self.clients[index].phase = Phase::Joining(request_id);
                 }
@@ -287,7 +222,7 @@ impl World {
     }
 
     fn send_sync(&mut self, index: usize, with_faults: bool) {
-        let request = self.clients[index].sync(&self.topics);
+        let request = self.clients[index].sync(&self.broker.topics);
         match self.send(request, with_faults) {
             Some(request_id) => self.clients[index].phase = Phase::Syncing(request_id),
             None => self.clients[index].on_no_response(),
@@ -297,7 +232,7 @@ impl World {
     fn leave(&mut self, index: usize) {
         let client = self.clients.remove(index);
         if client.is_consumer() && client.epoch > 0 {
-            let request = client.consumer_heartbeat(-1, &self.topics);
+            let request = client.consumer_heartbeat(-1, &self.broker.topics);
             self.call(GroupRequest::ConsumerHeartbeat(Box::new(request)), true);
         } else if !client.is_consumer() && !client.member_id.is_empty() {
             let members = vec![LeavingMember { member_id: client.member_id, group_instance_id: None, reason: None }];
@@ -322,14 +257,14 @@ impl World {
                 self.advance_client(client, false);
                 self.check_exclusive_ownership();
             }
-            self.advance_to(self.now.monotonic_ms + 1_000);
+            self.advance_to(self.broker.now.monotonic_ms + 1_000);
         }
     }
 
     fn check_balanced(&mut self) {
         let Some(fewest) = self.clients.iter().map(|client| client.owned_partitions.len()).min() else { return };
         let expected = if self.clients.iter().any(Client::is_consumer) { "consumer" } else { "classic" };
-        let listed = self.machine.list(&ListRequest::default());
+        let listed = self.broker.machine.list(&ListRequest::default());
         assert_eq!(listed.iter().map(|group| group.group_type).collect::<Vec<_>>(), [expected], "{listed:?}");
         assert_eq!(listed[0].state, "Stable");
         let owned: BTreeSet<(usize, i32)> =
@@ -351,11 +286,11 @@ impl World {
 
     fn check_no_state_remains(&mut self) {
         self.clients.clear();
-        self.advance_to(self.now.monotonic_ms + 700_000);
+        self.advance_to(self.broker.now.monotonic_ms + 700_000);
         self.call(GroupRequest::DeleteGroups(vec!["g".into()]), false);
-        assert_eq!(self.machine.counts(), Default::default());
+        assert_eq!(self.broker.machine.counts(), Default::default());
         self.crash(0);
-        assert_eq!(self.machine.counts(), Default::default(), "no state remains after a reload");
+        assert_eq!(self.broker.machine.counts(), Default::default(), "no state remains after a reload");
     }
 }
 

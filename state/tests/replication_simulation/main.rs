@@ -19,10 +19,13 @@ mod faults;
 mod log;
 mod process;
 mod reports;
+#[path = "../simulation/schedules.rs"]
+mod schedules;
 mod world;
 
 use test_support::seeds::Simulation;
 
+use schedules::run_schedules;
 use world::{Outcome, Setup, World};
 
 const SIMULATION: Simulation =
@@ -34,24 +37,17 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn random_schedules_preserve_all_invariants() {
-    let outcomes = SIMULATION.outcomes(run);
-    let runs = outcomes.len() as u64;
-    let mut total = Outcome::default();
-    outcomes.iter().for_each(|outcome| total.add(outcome));
-    println!("{} schedules: {total:?}", outcomes.len());
-    if runs >= SIMULATION.runs {
-        // Verify that the scenarios under test occurred often enough.
-        assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
-        assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
-        assert!(
-            total.disks_damaged > runs / 2 && total.reassigned > runs / 8 && total.elections_from_elr > runs / 4,
-            "{total:?}"
-        );
-        assert!(
-            total.elections_by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100,
-            "{total:?}"
-        );
-    }
+    let Some((total, runs)) = run_schedules(&SIMULATION, run) else { return };
+    assert!(total.acknowledged > 20 * runs && total.leader_epochs > 2 * runs, "{total:?}");
+    assert!(total.truncations > runs / 2 && total.isr_changes > 5 * runs, "{total:?}");
+    assert!(
+        total.disks_damaged > runs / 2 && total.reassigned > runs / 8 && total.elections_from_elr > runs / 4,
+        "{total:?}"
+    );
+    assert!(
+        total.elections_by_log > runs / 4 && total.rollbacks > runs / 8 && total.disputes > runs / 100,
+        "{total:?}"
+    );
 }
 
 #[test]

@@ -13,6 +13,7 @@ use crate::checker::Checker;
 use crate::client::Client;
 use crate::controller::{Controller, Proposer};
 use crate::process::{Broker, Process, ProcessId, Role, Task};
+use crate::schedules::event_counts;
 
 pub(crate) const PARTITION: PartitionId = PartitionId { topic_id: Uuid([7; 16]), partition: 0 };
 pub(crate) const LIVENESS: LivenessConfig =
@@ -46,37 +47,21 @@ impl Setup {
     }
 }
 
-/// Event counts, used to check the simulation's coverage.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub(crate) acknowledged: u64,
-    pub(crate) leader_epochs: u64,
-    pub(crate) isr_changes: u64,
-    pub(crate) elections_from_elr: u64,
-    pub(crate) elections_by_log: u64,
-    pub(crate) rollbacks: u64,
-    pub(crate) disputes: u64,
-    pub(crate) truncations: u64,
-    pub(crate) disks_damaged: u64,
-    pub(crate) reassigned: u64,
-    pub(crate) events: u64,
-}
+event_counts!(Outcome {
+    acknowledged,
+    leader_epochs,
+    isr_changes,
+    elections_from_elr,
+    elections_by_log,
+    rollbacks,
+    disputes,
+    truncations,
+    disks_damaged,
+    reassigned,
+    events,
+});
 
 impl Outcome {
-    pub(crate) fn add(&mut self, other: &Outcome) {
-        self.acknowledged += other.acknowledged;
-        self.leader_epochs += other.leader_epochs;
-        self.isr_changes += other.isr_changes;
-        self.elections_from_elr += other.elections_from_elr;
-        self.elections_by_log += other.elections_by_log;
-        self.rollbacks += other.rollbacks;
-        self.disputes += other.disputes;
-        self.truncations += other.truncations;
-        self.disks_damaged += other.disks_damaged;
-        self.reassigned += other.reassigned;
-        self.events += other.events;
-    }
-
     pub(crate) fn record_transition(&mut self, old: &Image, new: &Image) {
         let (old, new) = (partition_of(old), partition_of(new));
         self.leader_epochs += u64::from(new.leader_epoch > old.leader_epoch);

@@ -13,10 +13,13 @@
 mod checker;
 mod client;
 mod partition;
+#[path = "../simulation/schedules.rs"]
+mod schedules;
 mod world;
 
 use test_support::seeds::Simulation;
 
+use schedules::run_schedules;
 use world::{Outcome, World};
 
 const SIMULATION: Simulation =
@@ -28,18 +31,11 @@ fn run(seed: u64) -> Outcome {
 
 #[test]
 fn random_schedules_preserve_all_invariants() {
-    let outcomes = SIMULATION.outcomes(run);
-    let runs = outcomes.len() as u64;
-    let mut total = Outcome::default();
-    outcomes.iter().for_each(|outcome| total.add(outcome));
-    println!("{} schedules: {total:?}", outcomes.len());
-    if runs >= SIMULATION.runs {
-        // Verify that the scenarios under test occurred often enough.
-        assert!(total.reloads > 5 * runs && total.records_lost > 2 * runs, "{total:?}");
-        assert!(total.commits > 3 * runs && total.aborts > 4 * runs && total.timeouts > runs, "{total:?}");
-        assert!(total.stale_markers > runs && total.marker_retries > runs / 2, "{total:?}");
-        assert!(total.rotations > runs / 2 && total.fenced > 2 * runs, "{total:?}");
-    }
+    let Some((total, runs)) = run_schedules(&SIMULATION, run) else { return };
+    assert!(total.reloads > 5 * runs && total.records_lost > 2 * runs, "{total:?}");
+    assert!(total.commits > 3 * runs && total.aborts > 4 * runs && total.timeouts > runs, "{total:?}");
+    assert!(total.stale_markers > runs && total.marker_retries > runs / 2, "{total:?}");
+    assert!(total.rotations > runs / 2 && total.fenced > 2 * runs, "{total:?}");
 }
 
 #[test]

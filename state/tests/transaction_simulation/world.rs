@@ -9,6 +9,7 @@ use state::transaction::*;
 use crate::checker::{Checker, newest};
 use crate::client::{Client, ClientResponse, Operation, TIMEOUT_MS, TOPIC};
 use crate::partition::{Partition, Record};
+use crate::schedules::event_counts;
 
 const FAULT_STEPS: u32 = 600;
 const PARTITIONS: i32 = 4;
@@ -16,33 +17,17 @@ const IDS: [&str; 3] = ["a", "b", "c"];
 const EXPIRATION_MS: i64 = 3_600_000;
 const REQUEST_TIMEOUT_MS: u64 = 1_000;
 
-/// Event counts, used to check the simulation's coverage.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    pub(crate) reloads: u64,
-    pub(crate) records_lost: u64,
-    pub(crate) commits: u64,
-    pub(crate) aborts: u64,
-    pub(crate) timeouts: u64,
-    pub(crate) stale_markers: u64,
-    pub(crate) marker_retries: u64,
-    pub(crate) rotations: u64,
-    pub(crate) fenced: u64,
-}
-
-impl Outcome {
-    pub(crate) fn add(&mut self, other: &Outcome) {
-        self.reloads += other.reloads;
-        self.records_lost += other.records_lost;
-        self.commits += other.commits;
-        self.aborts += other.aborts;
-        self.timeouts += other.timeouts;
-        self.stale_markers += other.stale_markers;
-        self.marker_retries += other.marker_retries;
-        self.rotations += other.rotations;
-        self.fenced += other.fenced;
-    }
-}
+event_counts!(Outcome {
+    reloads,
+    records_lost,
+    commits,
+    aborts,
+    timeouts,
+    stale_markers,
+    marker_retries,
+    rotations,
+    fenced,
+});
 
 /// The sender of a message and its state at the time of sending.
 #[derive(Clone, Copy, Debug)]
