@@ -121,11 +121,6 @@ impl Image {
         self.topics.iter().map(|(_, topic)| topic)
     }
 
-    /// The topics from `name` (inclusive) in name order, for paginated responses (KIP-966).
-    pub fn topics_from(&self, name: &str) -> impl Iterator<Item = &Arc<Topic>> {
-        self.topics.iter_from(name).map(|(_, topic)| topic)
-    }
-
     /// The overrides of a resource, or `None` when it has none.
     pub fn configs(&self, resource: &ConfigResource) -> Option<&Configs> {
         self.configs.get(resource)

@@ -35,11 +35,6 @@ impl Image {
         self.scram.iter().map(|(user, credentials)| (&**user, credentials))
     }
 
-    /// Whether both images have the same credentials. Cheap if one image was derived from the other.
-    pub fn has_same_scram_credentials(&self, other: &Image) -> bool {
-        self.scram.differences(&other.scram, Arc::ptr_eq).is_empty()
-    }
-
     /// Validates a credential change, using Kafka's error messages where they exist.
     ///
     /// # Errors

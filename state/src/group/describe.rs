@@ -5,8 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::classic::ClassicGroup;
-use super::consumer::{ConsumerGroup, Member};
-use super::group_state::{ClassicGroupState, ConsumerGroupState};
+use super::consumer::Member;
+use super::group_state::ClassicGroupState;
 use super::registry::GroupRegistry;
 use super::{
     DescribedConsumer, DescribedConsumerGroup, DescribedGroup, DescribedMember, GroupConfig, GroupCounts, ListRequest,
@@ -105,34 +105,13 @@ pub(super) fn count(groups: &GroupRegistry) -> GroupCounts {
     for (_, entry) in groups.iter() {
         counts.offsets += entry.offsets.committed_len();
         counts.pending_transactional_offsets += entry.offsets.pending_len();
-        if let Some(group) = &entry.consumer {
-            count_consumers(group, &mut counts);
-            continue;
+        match &entry.consumer {
+            Some(group) => counts.members += group.member_count(),
+            None => {
+                counts.members += entry.classic.members().count();
+                counts.pending_members += entry.classic.pending_member_count();
+            }
         }
-        let classic = &entry.classic;
-        match classic.state() {
-            ClassicGroupState::Empty => counts.groups_empty += 1,
-            ClassicGroupState::PreparingRebalance => counts.groups_preparing_rebalance += 1,
-            ClassicGroupState::CompletingRebalance => counts.groups_completing_rebalance += 1,
-            ClassicGroupState::Stable => counts.groups_stable += 1,
-            ClassicGroupState::Dead => {}
-        }
-        for (_, member) in classic.members() {
-            counts.members += 1;
-            counts.parked_requests += usize::from(member.is_awaiting_join()) + usize::from(member.is_awaiting_sync());
-        }
-        counts.pending_members += classic.pending_member_count();
     }
     counts
-}
-
-fn count_consumers(group: &ConsumerGroup, counts: &mut GroupCounts) {
-    counts.consumer_groups += 1;
-    counts.members += group.member_count();
-    match group.state() {
-        ConsumerGroupState::Empty => counts.consumer_groups_empty += 1,
-        ConsumerGroupState::Assigning => counts.consumer_groups_assigning += 1,
-        ConsumerGroupState::Reconciling => counts.consumer_groups_reconciling += 1,
-        ConsumerGroupState::Stable => counts.consumer_groups_stable += 1,
-    }
 }

@@ -278,30 +278,10 @@ pub struct ListedGroup {
 pub struct GroupCounts {
     /// All groups (`NumGroups`).
     pub groups: usize,
-    /// Groups in state Empty.
-    pub groups_empty: usize,
-    /// Groups in state PreparingRebalance.
-    pub groups_preparing_rebalance: usize,
-    /// Groups in state CompletingRebalance.
-    pub groups_completing_rebalance: usize,
-    /// Groups in state Stable.
-    pub groups_stable: usize,
-    /// Consumer protocol groups in any state. Included in `groups`.
-    pub consumer_groups: usize,
-    /// Groups of the consumer protocol without members.
-    pub consumer_groups_empty: usize,
-    /// Groups of the consumer protocol whose target assignment is out of date.
-    pub consumer_groups_assigning: usize,
-    /// Groups of the consumer protocol in state Reconciling.
-    pub consumer_groups_reconciling: usize,
-    /// Groups of the consumer protocol in state Stable.
-    pub consumer_groups_stable: usize,
     /// Members of all groups.
     pub members: usize,
     /// Member IDs that were issued but have not been used yet.
     pub pending_members: usize,
-    /// Requests parked in JoinGroup or SyncGroup.
-    pub parked_requests: usize,
     /// Committed offsets (`NumOffsets`).
     pub offsets: usize,
     /// Offsets of open transactions.
