@@ -320,11 +320,11 @@ fn follower_truncates_where_leader_epochs_diverge() {
     let mut follower = PartitionFollower::new(EPOCH, 9);
     follower.set_guard(TruncationGuard::Committed { unclean_epoch: Some(5) });
     for (epoch, end, expected, reason) in [
-        (4, 9, 9, "the leader has less of the epoch"),
-        (3, 12, 8, "the leader has more of the epoch before"),
-        (3, 6, 6, "it has less of that too"),
-        (2, 9, 5, "an epoch that this log has not: the next fetch asks for the one before"),
-        (0, 0, 0, "nothing in common"),
+        (4, 9, 9, "the epoch ends earlier on the leader"),
+        (3, 12, 8, "the previous epoch ends later on the leader"),
+        (3, 6, 6, "the previous epoch ends earlier on the leader"),
+        (2, 9, 5, "the follower lacks the epoch, so its next fetch sends an earlier one"),
+        (0, 0, 0, "the logs have no common records"),
     ] {
         let (mut follower, diverging) = (follower, LeaderResponse::Diverging(EpochEnd { epoch, end }));
         assert_eq!(handle_response(&mut follower, log, log, diverging), FollowerStep::TruncateTo(expected), "{reason}");

@@ -69,7 +69,7 @@ pub struct JoinRequest {
     pub protocols: Vec<(String, Bytes)>,
     /// Whether a new member must rejoin with its assigned ID (KIP-394, version 4 and up).
     pub require_known_member_id: bool,
-    /// Whether a leader can be told to skip the assignment (KIP-814, version 9 and up).
+    /// Whether the client, as leader, supports skipping the assignment (KIP-814, version 9 and up).
     pub supports_skipping_assignment: bool,
     /// The client's reason for joining (KIP-800), for logging.
     pub reason: Option<String>,

@@ -192,8 +192,8 @@ impl ClassicGroup {
             return false;
         }
         ctx.log(record);
-        // A leader that cannot be told to skip the assignment (KIP-814) is given the old leader ID, so that it does
-        // not compute an assignment that would be ignored.
+        // A leader that does not support skipping the assignment (KIP-814) receives the old leader ID, so that it
+        // does not compute an assignment that would be ignored.
         let mut response = if request.supports_skipping_assignment {
             self.join_response(member_id, self.leader.clone().unwrap_or_default())
         } else {

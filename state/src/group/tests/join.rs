@@ -109,13 +109,13 @@ fn a_member_must_share_a_protocol_with_all_others() {
 fn members_vote_for_the_protocol() {
     let mut fixture = Fixture::new();
     let protocols = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), Bytes::new())).collect::<Vec<_>>();
-    let request_id = [
+    let request_ids = [
         fixture.join(JoinRequest { protocols: protocols(&["a", "b", "c"]), ..legacy_join("m1") }),
         fixture.join(JoinRequest { protocols: protocols(&["x", "c", "b"]), ..legacy_join("m2") }),
         fixture.join(JoinRequest { protocols: protocols(&["c", "b"]), ..legacy_join("m3") }),
     ];
     fixture.advance_ms(6_000);
-    for request_id in request_id {
+    for request_id in request_ids {
         assert_eq!(
             fixture.join_response(request_id).protocol_name.as_deref(),
             Some("c"),

@@ -32,9 +32,9 @@ fn lowered_max_size_keeps_the_first_members_to_rejoin() {
     fixture.config.max_size = 2;
     fixture.reload();
     assert_eq!(fixture.state(), ClassicGroupState::PreparingRebalance);
-    let request_id: Vec<u64> = ids.iter().map(|id| fixture.join(rejoin(id))).collect();
+    let request_ids: Vec<u64> = ids.iter().map(|id| fixture.join(rejoin(id))).collect();
     let errors: Vec<ErrorCode> =
-        request_id.into_iter().map(|request_id| fixture.join_response(request_id).error).collect();
+        request_ids.into_iter().map(|request_id| fixture.join_response(request_id).error).collect();
     assert_eq!(errors, [ErrorCode::NONE, ErrorCode::NONE, ErrorCode::GROUP_MAX_SIZE_REACHED]);
 }
 

@@ -10,7 +10,7 @@ fn followers_wait_for_the_leaders_assignment() {
     assert_eq!((fixture.join_response(a).leader, fixture.join_response(b).leader), ("a".to_owned(), "a".to_owned()));
     let follower = fixture.sync("b", 1, &[]);
     assert!(fixture.is_parked(follower) && fixture.log.is_empty());
-    let leader = fixture.sync("a", 1, &[("b", "yours"), ("stranger", "nobody's")]);
+    let leader = fixture.sync("a", 1, &[("b", "yours"), ("unknown", "unused")]);
     assert_eq!(fixture.log.len(), 1, "the generation is logged in one record");
     assert_eq!(fixture.sync_response(follower), (ErrorCode::NONE, Bytes::from_static(b"yours")));
     assert_eq!(fixture.sync_response(leader), (ErrorCode::NONE, Bytes::new()));
@@ -36,7 +36,7 @@ fn sync_group_is_validated() {
     };
     let cases = [
         (SyncRequest { group_id: String::new(), ..sync(member, 1, &[]) }, ErrorCode::INVALID_GROUP_ID),
-        (sync("stranger", 1, &[]), ErrorCode::UNKNOWN_MEMBER_ID),
+        (sync("unknown", 1, &[]), ErrorCode::UNKNOWN_MEMBER_ID),
         (sync(member, 2, &[]), ErrorCode::ILLEGAL_GENERATION),
         (with_protocol("sticky", "consumer"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
         (with_protocol("range", "connect"), ErrorCode::INCONSISTENT_GROUP_PROTOCOL),
@@ -89,7 +89,7 @@ fn heartbeats_are_validated() {
     let ids = fixture.form_stable_group(1);
     assert_eq!(fixture.heartbeat(&ids[0], 1), ErrorCode::NONE);
     assert_eq!(fixture.heartbeat(&ids[0], 0), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(fixture.heartbeat("stranger", 1), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.heartbeat("unknown", 1), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(fixture.heartbeat_as(&ids[0], 1, Some("i")), ErrorCode::UNKNOWN_MEMBER_ID);
 }
 
@@ -152,7 +152,7 @@ fn removing_a_member_fails_its_parked_request() {
 fn batch_leave_causes_one_rebalance() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(3);
-    let errors = fixture.leave(&[(&ids[1], None), ("stranger", None), (&ids[2], None)]);
+    let errors = fixture.leave(&[(&ids[1], None), ("unknown", None), (&ids[2], None)]);
     assert_eq!(errors, [ErrorCode::NONE, ErrorCode::UNKNOWN_MEMBER_ID, ErrorCode::NONE]);
     let request_id = fixture.join(rejoin(&ids[0]));
     assert_eq!(fixture.join_response(request_id).generation_id, 2);

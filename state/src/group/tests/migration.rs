@@ -48,10 +48,10 @@ impl Fixture {
             fresh_member_id: format!("member-{i}"),
             ..classic_join("", &[], topics)
         };
-        let request_id: Vec<u64> = (0..shares.len()).map(|i| self.join(first(i))).collect();
+        let request_ids: Vec<u64> = (0..shares.len()).map(|i| self.join(first(i))).collect();
         self.advance_ms(2 * 3_000);
         let ids: Vec<String> =
-            request_id.into_iter().map(|request_id| self.join_response(request_id).member_id).collect();
+            request_ids.into_iter().map(|request_id| self.join_response(request_id).member_id).collect();
         let assignments = ids.iter().cloned().zip(shares.iter().map(|share| encoded_assignment(share))).collect();
         let leader = SyncRequest { assignments, ..sync(&ids[0], 1, &[]) };
         self.send(GroupRequest::Sync(leader));
@@ -335,7 +335,7 @@ fn upgrade_is_rejected_above_size_limits() {
 fn invalid_classic_requests_to_a_consumer_group_return_errors() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
-    assert_eq!(fixture.heartbeat("nobody", 2), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.heartbeat("unknown", 2), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(fixture.heartbeat("new", 2), ErrorCode::UNKNOWN_MEMBER_ID, "the member uses the consumer protocol");
     assert_eq!(fixture.heartbeat(FIRST_CLASSIC, 1), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(fixture.heartbeat_as(FIRST_CLASSIC, 2, Some("x")), ErrorCode::UNKNOWN_MEMBER_ID);
@@ -360,7 +360,7 @@ fn invalid_classic_requests_to_a_consumer_group_return_errors() {
     assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)), Ok(2));
     fixture.consumer_heartbeat(join_request("newer", &["a"], &topics));
     assert_eq!(fixture.sync_assignment(FIRST_CLASSIC, 2, &topics), Err(ErrorCode::REBALANCE_IN_PROGRESS));
-    assert_eq!(fixture.leave(&[("nobody", None), ("", None)]), [ErrorCode::UNKNOWN_MEMBER_ID; 2]);
+    assert_eq!(fixture.leave(&[("unknown", None), ("", None)]), [ErrorCode::UNKNOWN_MEMBER_ID; 2]);
     assert_eq!(fixture.leave(&[(FIRST_CLASSIC, None), (FIRST_CLASSIC, None)]), [ErrorCode::NONE; 2]);
     assert_eq!(fixture.consumer_group().unwrap().members.len(), 3);
 }
@@ -369,7 +369,7 @@ fn invalid_classic_requests_to_a_consumer_group_return_errors() {
 fn an_administrator_removes_members_of_either_protocol() {
     let topics = topics(&[6]);
     let mut fixture = Fixture::mixed_group(&topics);
-    assert_eq!(fixture.leave(&[("new", None), ("nobody", None)]), [ErrorCode::NONE, ErrorCode::UNKNOWN_MEMBER_ID]);
+    assert_eq!(fixture.leave(&[("new", None), ("unknown", None)]), [ErrorCode::NONE, ErrorCode::UNKNOWN_MEMBER_ID]);
     fixture.assert_group_type("classic");
     fixture.reload();
     fixture.assert_group_type("classic");
@@ -397,7 +397,7 @@ fn classic_members_commit_with_their_generation() {
     let mut fixture = Fixture::mixed_group(&topics);
     assert_eq!(fixture.commit_as(FIRST_CLASSIC, 2, 5), ErrorCode::NONE);
     assert_eq!(fixture.commit_as(FIRST_CLASSIC, 1, 6), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(fixture.commit_as("nobody", 2, 6), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.commit_as("unknown", 2, 6), ErrorCode::UNKNOWN_MEMBER_ID);
 
     // A member may commit with the previous generation for partitions that it has owned since then (KIP-1251).
     let kept = fixture.sync_assignment(FIRST_CLASSIC, 2, &topics).unwrap();
@@ -449,7 +449,7 @@ fn classic_member_is_removed_on_session_join_or_sync_timeout() {
 #[test]
 fn losing_the_last_consumer_member_downgrades_and_rebalances() {
     let topics = topics(&[6]);
-    for reloads in [false, true] {
+    for reload in [false, true] {
         for session_expires in [false, true] {
             let mut fixture = Fixture::mixed_group(&topics);
             fixture.commit_as(FIRST_CLASSIC, 2, 5);
@@ -464,7 +464,7 @@ fn losing_the_last_consumer_member_downgrades_and_rebalances() {
             } else {
                 fixture.consumer_heartbeat(heartbeat_request("new", -1, &topics));
             }
-            if reloads {
+            if reload {
                 fixture.reload();
             }
             fixture.advance_ms(0);
@@ -540,7 +540,7 @@ fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group(
         fresh_member_id: "fresh".into(),
         ..classic_join(member_id, &[], &topics)
     };
-    assert_eq!(fixture.rejoin_generation(static_join_request("stranger")), Err(ErrorCode::FENCED_INSTANCE_ID));
+    assert_eq!(fixture.rejoin_generation(static_join_request("unknown")), Err(ErrorCode::FENCED_INSTANCE_ID));
     assert_eq!(fixture.rejoin_generation(static_join_request("")), Ok(2));
     fixture.assert_group_type("classic");
     assert_eq!(fixture.state(), ClassicGroupState::Stable, "no rebalance is needed");

@@ -109,8 +109,8 @@ impl Fixture {
     }
 
     fn assert_all_joined(&mut self, request_ids: [u64; 2]) {
-        for request_ids in request_ids {
-            assert_eq!(self.join_response(request_ids).error, ErrorCode::NONE);
+        for request_id in request_ids {
+            assert_eq!(self.join_response(request_id).error, ErrorCode::NONE);
         }
     }
 
@@ -203,10 +203,10 @@ impl Fixture {
 
     /// Forms a stable group in generation 1 of dynamic members `member-0` (the leader), `member-1` and so on.
     fn form_stable_group(&mut self, members: usize) -> Vec<String> {
-        let request_id: Vec<u64> = (0..members).map(|i| self.join(legacy_join(&format!("member-{i}")))).collect();
+        let request_ids: Vec<u64> = (0..members).map(|i| self.join(legacy_join(&format!("member-{i}")))).collect();
         self.advance_ms(2 * 3_000);
         let ids: Vec<String> =
-            request_id.into_iter().map(|request_id| self.join_response(request_id).member_id).collect();
+            request_ids.into_iter().map(|request_id| self.join_response(request_id).member_id).collect();
         assert_eq!(self.state(), ClassicGroupState::CompletingRebalance);
         let assignments: Vec<(&str, &str)> = ids.iter().map(|id| (id.as_str(), "some")).collect();
         let syncs: Vec<u64> = ids.iter().map(|id| self.sync(id, 1, &assignments)).collect();

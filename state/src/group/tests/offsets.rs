@@ -10,7 +10,7 @@ fn commit_requires_a_member_of_the_current_generation() {
     assert_eq!(fixture.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
     assert_eq!(fixture.commit_as(&ids[1], 0, 43), ErrorCode::ILLEGAL_GENERATION);
     assert_eq!(fixture.commit_as(&ids[1], 2, 43), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(fixture.commit_as("stranger", 1, 43), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(fixture.commit_as("unknown", 1, 43), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(fixture.commit_as("", -1, 43), ErrorCode::UNKNOWN_MEMBER_ID, "the group has members");
     assert_eq!(fixture.fetch("g", "t", 0, false), (42, ErrorCode::NONE));
 }
@@ -191,12 +191,12 @@ fn group_without_offsets_stays_empty_until_deleted_or_expired() {
         }
         _ => drop(fixture.call(GroupRequest::TopicsDeleted(vec![("t".into(), Uuid([7; 16]))]))),
     };
-    for (removed_by, reloads) in [("offsets", false), ("offsets", true), ("topic", false), ("topic", true)] {
+    for (removed_by, reload) in [("offsets", false), ("offsets", true), ("topic", false), ("topic", true)] {
         let mut fixture = Fixture::new();
         let state = |fixture: &Fixture| fixture.machine.describe(&["s".into()])[0].state;
         fixture.commit(commit("s", "t", 0, 1));
         remove_offset(&mut fixture, removed_by);
-        if reloads {
+        if reload {
             fixture.reload();
         }
         assert_eq!((fixture.machine.counts().offsets, state(&fixture)), (0, ClassicGroupState::Empty), "{removed_by}");
@@ -225,8 +225,8 @@ fn recreated_topic_inherits_no_offsets() {
     for (partition, topic_id) in [(0, old_topic_id), (1, current_topic_id), (2, Uuid::ZERO)] {
         assert_eq!(fixture.commit(commit_request(topic_id, partition)), ErrorCode::NONE);
     }
-    for reloads in [false, true] {
-        if reloads {
+    for reload in [false, true] {
+        if reload {
             fixture.reload();
         }
         for requested in [Some(vec![partitions("a", &[0, 1, 2])]), None] {

@@ -32,8 +32,8 @@ fn members_have_a_full_session_after_loading() {
 fn incomplete_rebalance_is_lost_on_reload() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(2);
-    let request_id = [fixture.join(rejoin(&ids[0])), fixture.join(rejoin(&ids[1]))];
-    for request_id in request_id {
+    let request_ids = [fixture.join(rejoin(&ids[0])), fixture.join(rejoin(&ids[1]))];
+    for request_id in request_ids {
         assert_eq!(fixture.join_response(request_id).generation_id, 2);
     }
     fixture.reload();

@@ -7,8 +7,8 @@ fn form_static_group(fixture: &mut Fixture) {
     let (a, b) = (fixture.join(static_join("a", "A")), fixture.join(static_join("b", "B")));
     fixture.advance_ms(6_000);
     assert_eq!((fixture.join_response(a).error, fixture.join_response(b).error), (ErrorCode::NONE, ErrorCode::NONE));
-    let request_id = [fixture.sync("b", 1, &[]), fixture.sync("a", 1, &[("a", "for A"), ("b", "for B")])];
-    for request_id in request_id {
+    let request_ids = [fixture.sync("b", 1, &[]), fixture.sync("a", 1, &[("a", "for A"), ("b", "for B")])];
+    for request_id in request_ids {
         assert_eq!(fixture.sync_response(request_id).0, ErrorCode::NONE);
     }
 }
@@ -146,8 +146,8 @@ fn late_static_member_remains_until_its_session_expires() {
     let (a, b) = (fixture.join(a), fixture.join(static_join("b", "B")));
     fixture.advance_ms(6_000);
     fixture.assert_all_joined([a, b]);
-    let request_id = [fixture.sync("b", 1, &[]), fixture.sync("a", 1, &[])];
-    for request_id in request_id {
+    let request_ids = [fixture.sync("b", 1, &[]), fixture.sync("a", 1, &[])];
+    for request_id in request_ids {
         assert_eq!(fixture.sync_response(request_id).0, ErrorCode::NONE);
     }
     // b changes its subscription while a is disconnected but within its session timeout.
@@ -167,8 +167,8 @@ fn rebalance_waits_if_only_static_members_that_have_not_rejoined_remain() {
     let (a, b) = (fixture.join(a), fixture.join(b));
     fixture.advance_ms(3_000);
     assert_eq!((fixture.join_response(a).generation_id, fixture.join_response(b).generation_id), (1, 1));
-    let request_id = [fixture.sync("a", 1, &[]), fixture.sync("b", 1, &[])];
-    for request_id in request_id {
+    let request_ids = [fixture.sync("a", 1, &[]), fixture.sync("b", 1, &[])];
+    for request_id in request_ids {
         assert_eq!(fixture.sync_response(request_id).0, ErrorCode::NONE);
     }
     assert_eq!(fixture.leave(&[("", Some("A"))]), [ErrorCode::NONE]);

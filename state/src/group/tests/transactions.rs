@@ -66,7 +66,7 @@ fn transactional_commit_validates_the_member() {
     let ids = fixture.form_stable_group(1);
     assert_eq!(txn_commit(&mut fixture, member(&ids[0], 1), 1), ErrorCode::NONE);
     assert_eq!(txn_commit(&mut fixture, member(&ids[0], 0), 1), ErrorCode::ILLEGAL_GENERATION);
-    assert_eq!(txn_commit(&mut fixture, member("stranger", 1), 1), ErrorCode::UNKNOWN_MEMBER_ID);
+    assert_eq!(txn_commit(&mut fixture, member("unknown", 1), 1), ErrorCode::UNKNOWN_MEMBER_ID);
     assert_eq!(txn_commit(&mut fixture, non_member(), 1), ErrorCode::NONE, "old versions send no member id");
 }
 
