@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
-use protocol::records::{Codec, batches};
+use protocol::records::Codec;
 use protocol::wire::{Records, SHARED_MIN_BYTES};
 use protocol::{ErrorCode, Uuid};
 use storage::{AbortedTransaction, PartitionLog, ReadError, StorageError};
@@ -237,16 +236,12 @@ fn read_partition(
         _ => slice.high_watermark,
     };
     let (log, offset) = (&partition.log, target.fetch_offset);
-    // For clients without zstd support, the batches must be inspected before they are sent.
-    let is_sent_uninspected = limits.allow_zstd;
     let read = if cached_only && !log.is_in_memory(offset) {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
-        let read = if is_sent_uninspected { read(log, offset, max_bytes, upper_bound, at_least_one) } else { None };
-        let Some(read) = read else { return Ok(None) };
+        let Some(read) = read(log, offset, max_bytes, upper_bound, at_least_one) else { return Ok(None) };
         read.map(|read| (read, Vec::new()))
     } else {
-        let read = if is_sent_uninspected { PartitionLog::read_zero_copy } else { PartitionLog::read };
-        let read = || read(log, offset, max_bytes, upper_bound, at_least_one);
+        let read = || log.read_zero_copy(offset, max_bytes, upper_bound, at_least_one);
         if limits.read_committed {
             log.read_committed(offset, upper_bound, read)
         } else {
@@ -254,11 +249,13 @@ fn read_partition(
         }
     };
     let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
-    slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
-    (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
-    if !limits.allow_zstd && has_zstd(slice.records.chunks()) {
+    // A zstd batch later in a zero-copy range is sent unchanged, as Kafka sends any zstd batch of a topic whose
+    // `compression.type` is not `zstd`. A consumer that cannot decompress it reports its own error.
+    if !limits.allow_zstd && read.is_known_to_use(Codec::Zstd) {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
     }
+    slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
+    (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
     Ok(Some(slice))
 }
 
@@ -272,10 +269,6 @@ fn find_diverging_epoch(target: &FetchTarget, partition: &Partition) -> Result<O
     let (epoch, end_offset) = epoch_end.ok_or(ErrorCode::OFFSET_OUT_OF_RANGE)?;
     let agrees = epoch == target.last_fetched_epoch && end_offset >= target.fetch_offset;
     Ok((!agrees).then_some((epoch, end_offset)))
-}
-
-fn has_zstd(chunks: &[Bytes]) -> bool {
-    chunks.iter().any(|chunk| batches(chunk).any(|batch| batch.is_ok_and(|batch| batch.codec() == Codec::Zstd)))
 }
 
 impl Partition {
@@ -340,6 +333,8 @@ impl Partition {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     const CHUNK_BYTES: usize = 8 << 10;

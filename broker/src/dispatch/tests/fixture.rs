@@ -27,9 +27,16 @@ use crate::start::RunningBroker;
 pub(super) const EXISTING: &str = "xist-one";
 pub(super) const MISSING: &str = "xist-two";
 /// The super user.
-const ROOT: &str = "root";
+pub(super) const ROOT: &str = "root";
 /// A generous timeout for every wait in these tests.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// An encoded response.
+pub(super) struct Dispatched {
+    pub(super) chunks: Vec<Bytes>,
+    /// Whether the handler responded without deferring.
+    pub(super) is_immediate: bool,
+}
 
 pub(super) struct Fixture {
     running: RunningBroker,
@@ -40,6 +47,11 @@ pub(super) struct Fixture {
 
 impl Fixture {
     pub(super) async fn start() -> Fixture {
+        Fixture::start_with(&[]).await
+    }
+
+    /// Starts the broker with additional `name=value` settings.
+    pub(super) async fn start_with(settings: &[&str]) -> Fixture {
         let dir = tempfile::tempdir().unwrap();
         let set = [
             "listeners=PLAINTEXT://127.0.0.1:0",
@@ -50,7 +62,9 @@ impl Fixture {
             "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=1",
         ];
-        let input = ConfigInput { set: set.map(str::to_owned).to_vec(), ..Default::default() };
+        let mut set = set.map(str::to_owned).to_vec();
+        set.extend(settings.iter().copied().map(str::to_owned));
+        let input = ConfigInput { set, ..Default::default() };
         let (source, _) = ConfigSource::load(&input).unwrap();
         let running = crate::start::start(source).await.unwrap();
         let mut fixture = Fixture { running, _dir: dir, topic_id: Uuid::ZERO, producer: (-1, -1) };
@@ -86,6 +100,11 @@ impl Fixture {
 
     /// Sends a request as `user` and returns the response.
     pub(super) async fn send_as(&self, user: &str, request: Bytes) -> Bytes {
+        self.dispatch_as(user, request).await.chunks.concat().into()
+    }
+
+    /// Like `send_as`, but returns the response as the socket writer would get it.
+    pub(super) async fn dispatch_as(&self, user: &str, request: Bytes) -> Dispatched {
         let broker = self.running.broker();
         let address = self.running.addresses()[0];
         let connection = Arc::new(ConnectionInfo::new(address, address, &broker.authn().kafka_listeners()[0]));
@@ -94,12 +113,12 @@ impl Fixture {
         let frame = Frame { buffer_bytes: bytes.len(), bytes, permit: None };
         let response = async {
             match start(broker, &connection, frame).await {
-                EncodedOutcome::Respond(response) => response,
-                EncodedOutcome::Deferred(response) => response.await,
+                EncodedOutcome::Respond(chunks) => Dispatched { chunks, is_immediate: true },
+                EncodedOutcome::Deferred(response) => Dispatched { chunks: response.await, is_immediate: false },
                 _ => panic!("no response"),
             }
         };
-        timeout(TIMEOUT, response).await.unwrap().concat().into()
+        timeout(TIMEOUT, response).await.unwrap()
     }
 
     /// Creates an allow ACL for each entry.

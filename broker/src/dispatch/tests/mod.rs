@@ -1,5 +1,5 @@
-//! Authorization tests for every API: the response to a client without permissions, and the permissions that each API
-//! requires.
+//! Tests that send requests through the dispatch table: every API's response to a client without permissions, the
+//! permissions that each API requires, and zero-copy reads in every Fetch version.
 
 mod api_case;
 mod cluster_requests;
@@ -8,6 +8,7 @@ mod group_requests;
 mod permissions;
 mod topic_requests;
 mod unauthorized;
+mod zero_copy;
 
 use super::*;
 
