@@ -124,11 +124,11 @@ pub(crate) async fn read_all_partitions(
     mut reads: Vec<PartitionRead>,
     limits: ReadLimits,
 ) -> Vec<PartitionRead> {
-    if is_all_in_memory(targets, &reads) {
-        read_in_order(targets, &mut reads, limits);
+    if is_all_in_memory(targets, &reads) && try_read_cached(targets, &mut reads, limits, usize::MAX) {
         return reads;
     }
-    // A page fault on cold data blocks the thread, so it must not happen on an async worker.
+    // A page fault on cold data or a lookup of aborted transactions may wait for the disk, so neither may happen on an
+    // async worker.
     let (owned, count) = (targets.to_vec(), targets.len());
     let read = tokio::task::spawn_blocking(move || {
         read_in_order(&owned, &mut reads, limits);
@@ -163,8 +163,8 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
     is_charged
 }
 
-/// Reads without waiting for the disk. Returns false if some data is not cached or would hold more than
-/// `held_max_bytes`.
+/// Reads without waiting for the disk. Returns false if some data is not cached, aborted transactions must be looked
+/// up, or the records would hold more than `held_max_bytes`. `reads` can then be read again.
 pub(crate) fn try_read_cached(
     targets: &[FetchTarget],
     reads: &mut [PartitionRead],
@@ -192,7 +192,7 @@ fn read_each(
     for (targets, found) in targets.iter().zip(found) {
         let Some(partition) = &found.partition else { continue };
         match read_partition(targets, partition, left, is_first, limits, cached_only) {
-            Ok(Some(slice)) => found.slice = slice,
+            Ok(Some(slice)) => (found.error_code, found.slice) = (ErrorCode::NONE, slice),
             Ok(None) => return false,
             Err(code) => (found.error_code, found.slice) = (code, LogSlice::UNKNOWN),
         }
@@ -208,7 +208,7 @@ fn read_each(
     true
 }
 
-/// Returns `None` if `cached_only` is set and the data is not cached.
+/// Returns `None` if `cached_only` is set and the read could block.
 fn read_partition(
     target: &FetchTarget,
     partition: &Partition,
@@ -236,7 +236,7 @@ fn read_partition(
         _ => slice.high_watermark,
     };
     let (log, offset) = (&partition.log, target.fetch_offset);
-    let read = if cached_only && !log.is_in_memory(offset) {
+    let read = if cached_only {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
         let Some(read) = read(log, offset, max_bytes, upper_bound, at_least_one) else { return Ok(None) };
         read.map(|read| (read, Vec::new()))

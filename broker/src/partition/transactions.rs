@@ -85,13 +85,15 @@ mod tests {
     use bytes::Bytes;
     use protocol::ErrorCode;
     use protocol::records::BatchBuilder;
-    use storage::TransactionCheck;
+    use storage::{SharedLimits, TransactionCheck};
     use tokio::sync::oneshot::error::TryRecvError;
     use tokio::time::timeout;
 
     use super::*;
     use crate::partition::fixture::{DEADLINE, Fixture, FlushMode};
-    use crate::partition::read::{FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, read_in_order};
+    use crate::partition::read::{
+        FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, read_all_partitions, read_in_order, try_read_cached,
+    };
 
     const PRODUCER: i64 = 7;
 
@@ -108,20 +110,23 @@ mod tests {
         TxnMarker { producer_id: PRODUCER, producer_epoch: 0, coordinator_epoch: 0, committed, transaction_version: 0 }
     }
 
-    /// Reads from offset 0.
-    fn read(fixture: &Fixture, read_committed: bool) -> LogSlice {
-        let target = FetchTarget {
+    fn target(fixture: &Fixture, fetch_offset: i64) -> FetchTarget {
+        FetchTarget {
             topic: TopicKey::Name(fixture.partition.topic().into()),
             partition: 0,
-            fetch_offset: 0,
+            fetch_offset,
             current_leader_epoch: -1,
             last_fetched_epoch: -1,
             max_bytes: 1 << 20,
-        };
+        }
+    }
+
+    /// Reads from offset 0.
+    fn read(fixture: &Fixture, read_committed: bool) -> LogSlice {
         let (partition, error_code) = (Some(Arc::clone(&fixture.partition)), ErrorCode::NONE);
         let mut found = [PartitionRead { partition, error_code, slice: LogSlice::default() }];
         let limits = ReadLimits { total_bytes: 1 << 20, allow_zstd: true, read_committed, is_follower: false };
-        read_in_order(&[target], &mut found, limits);
+        read_in_order(&[target(fixture, 0)], &mut found, limits);
         let [found] = found;
         assert_eq!(found.error_code, ErrorCode::NONE);
         found.slice
@@ -165,5 +170,26 @@ mod tests {
         timeout(DEADLINE, appended).await.unwrap().unwrap().unwrap();
         assert_eq!(found(true), (true, 2, vec![0]));
         assert_eq!(found(false), (true, 2, vec![]), "read_uncommitted gets no aborted transactions");
+    }
+
+    /// The lookup may read the transaction index, and waits for a lock that a segment roll holds while it flushes.
+    #[tokio::test]
+    async fn read_committed_from_the_tail_cache_leaves_aborted_transactions_to_a_blocking_thread() {
+        let fixture = Fixture::with_limits(0, SharedLimits::default());
+        for committed in [false, true] {
+            write(&fixture).await;
+            let appended = fixture.partition.append_marker(marker(committed), 0).await.unwrap();
+            timeout(DEADLINE, appended).await.unwrap().unwrap().unwrap();
+        }
+        let limits = ReadLimits { total_bytes: 1 << 20, allow_zstd: true, read_committed: true, is_follower: false };
+        let resolve = || vec![PartitionRead::from_lookup(Ok(Arc::clone(&fixture.partition)))];
+        let is_inline = |offset| try_read_cached(&[target(&fixture, offset)], &mut resolve(), limits, usize::MAX);
+        // The abort marker is at offset 1, and the log ends at 4.
+        assert_eq!([0, 1, 2, 3, 4].map(is_inline), [false, false, true, true, true]);
+        for (offset, expected) in [(0, vec![0]), (2, vec![])] {
+            let reads = read_all_partitions(&[target(&fixture, offset)], resolve(), limits).await;
+            let aborted: Vec<i64> = reads[0].slice.aborted.iter().map(|aborted| aborted.first_offset).collect();
+            assert_eq!((reads[0].slice.len() > 0, aborted), (true, expected), "offset {offset}");
+        }
     }
 }

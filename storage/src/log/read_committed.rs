@@ -88,6 +88,10 @@ impl PartitionLog {
         upper_bound: i64,
         at_least_one: bool,
     ) -> Option<Result<ReadBatches, ReadError>> {
+        if offset >= upper_bound {
+            // No batches are returned, so aborted transactions do not matter. Most partitions of a fetch are idle.
+            return self.try_read(offset, max_bytes, upper_bound, at_least_one);
+        }
         let sequence = self.segment_seqlock.sequence();
         let segments = self.segments();
         let first = segments.partition_point(|segment| segment.base_offset() <= offset).saturating_sub(1);
