@@ -453,3 +453,55 @@ fn idle_follower_that_gave_up_rejoins_the_isr_after_the_lag_time() {
     assert_eq!(leader.next_isr_change(MAX_LAG_MS), None);
     assert_eq!(proposed_isr(leader.next_isr_change(MAX_LAG_MS + 3)), [1, 2, 3]);
 }
+
+/// A follower with a full disk repeats its fetch, because it cannot append the response.
+#[test]
+fn follower_that_gave_up_delays_no_commit_until_it_has_caught_up() {
+    let mut leader = leader(&[1, 2, 3]);
+    send_fetch(&mut leader, 1, 3, 10);
+    leader.on_log_changed(2, log(11));
+    send_fetch(&mut leader, 3, 2, 11);
+    assert_eq!(leader.high_watermark(), 10, "broker 3 is still in the ISR");
+    leader.update_assignment(4, assignment(1, &[1, 2]));
+    for end in 12..20 {
+        let now_ms = end as u64;
+        send_fetch(&mut leader, now_ms, 3, 10);
+        leader.on_log_changed(now_ms, log(end));
+        send_fetch(&mut leader, now_ms, 2, end);
+        assert_eq!((leader.high_watermark(), leader.next_isr_change(now_ms)), (end, None));
+    }
+    send_fetch(&mut leader, 20, 3, 19);
+    assert_eq!(proposed_isr(leader.next_isr_change(20)), [1, 2, 3]);
+}
+
+#[test]
+fn follower_that_gave_up_does_not_rejoin_by_repeating_its_fetch_at_the_high_watermark() {
+    let mut leader = leader_after_follower_left_isr();
+    leader.on_log_changed(3, log(11));
+    send_fetch(&mut leader, 4, 3, 10);
+    assert_eq!((leader.high_watermark(), leader.next_isr_change(4)), (10, None));
+}
+
+#[test]
+fn commits_stop_waiting_for_a_follower_outside_the_isr_that_cannot_append() {
+    let mut leader = leader(&[1, 2]);
+    send_fetch(&mut leader, 1, 3, 8);
+    leader.on_log_changed(2, log(12));
+    send_fetch(&mut leader, 3, 2, 12);
+    send_fetch(&mut leader, 4, 3, 10);
+    leader.on_log_changed(5, log(13));
+    send_fetch(&mut leader, 6, 2, 13);
+    assert_eq!(leader.high_watermark(), 12, "broker 3 is about to join");
+    send_fetch(&mut leader, 7, 3, 10);
+    assert_eq!(leader.high_watermark(), 13);
+}
+
+#[test]
+fn commits_wait_for_an_isr_member_that_cannot_append() {
+    let mut leader = leader(&[1, 2, 3]);
+    send_fetch(&mut leader, 1, 2, 10);
+    for now_ms in 1..5 {
+        send_fetch(&mut leader, now_ms, 3, 7);
+    }
+    assert_eq!((leader.high_watermark(), leader.next_isr_change(5)), (7, None), "it can still be elected");
+}

@@ -1,12 +1,13 @@
 //! One broker's disk fills up while the others have free space.
 
+use std::cell::Cell;
 use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
 use test_support::broker_process::DEADLINE;
 use test_support::command::ottla_path;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};
 use crate::test_cluster::{TestCluster, create_topic};
@@ -54,4 +55,30 @@ async fn broker_with_full_disk_transfers_leadership() {
             partitions.iter().all(|partition| ![SMALL_DISK_NODE, -1].contains(&partition.leader))
         })
         .await;
+}
+
+/// The lag time exceeds the test's timeout, so a write that waits for the full follower fails the test.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_with_full_disk_leaves_the_isr_and_delays_no_write() {
+    let nodes = TestCluster::prepared_with(3, broker_command)
+        .start_all(3, &["min.insync.replicas=2", "replica.lag.time.max.ms=600000"]);
+    let cluster = nodes.client().await;
+    create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
+    nodes.until_in_sync(1, TOPIC).await;
+    let followed = Cell::new(0);
+    nodes
+        .until_partitions(1, TOPIC, |partitions| {
+            let index = partitions.iter().position(|partition| ![SMALL_DISK_NODE, -1].contains(&partition.leader));
+            followed.set(index.unwrap_or(0));
+            index.is_some()
+        })
+        .await;
+    let mut producer = Producer::idempotent(&cluster, Codec::None).await.unwrap();
+    let record = OutgoingRecord { value: Some(vec![b'x'; RECORD_BYTES].into()), ..Default::default() };
+    for number in 0..2 * DISK_BYTES / RECORD_BYTES {
+        let send = producer.send(TOPIC, followed.get() as i32, std::slice::from_ref(&record));
+        let sent = timeout(DEADLINE, send).await;
+        assert!(matches!(sent, Ok(Ok(_))), "record {number} was not acknowledged");
+    }
+    nodes.until_partitions(1, TOPIC, |partitions| !partitions[followed.get()].isr.contains(&SMALL_DISK_NODE)).await;
 }

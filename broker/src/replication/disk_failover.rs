@@ -12,7 +12,7 @@ use tracing::warn;
 
 use crate::cluster::Cluster;
 
-const PARTITIONS_PER_COMMAND: usize = 1000;
+pub(super) const PARTITIONS_PER_COMMAND: usize = 1000;
 
 /// Checks once per heartbeat interval until `stop` changes.
 pub(super) async fn run_disk_failover(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {

@@ -14,14 +14,14 @@ use protocol::messages::fetch::{FetchPartition, FetchTopic, ForgottenTopic, Part
 use protocol::messages::{FetchRequest, FetchResponse};
 use protocol::wire::Records;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{BrokerIncarnation, PartitionId};
+use state::cluster::BrokerIncarnation;
 use state::replica::{EpochEnd, LeaderResponse};
 use storage::AppendError;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
-use super::disk_failover::resign_partitions;
+use super::failed_appends::{FailedAppend, Resignations};
 use super::leader_offsets::fetch_log_ranges;
 use super::throttle::{ReplicaThrottle, ReplicationSide};
 use crate::clock::sleep_until_some;
@@ -61,7 +61,7 @@ struct FetchFailures {
 
 impl FetchFailures {
     /// Records a failed append. Returns true only for the first one, regardless of earlier fetch errors, so that it is
-    /// reported once.
+    /// logged once.
     fn record_append_failure(&mut self) -> bool {
         !std::mem::replace(&mut self.has_append_failed, true)
     }
@@ -91,6 +91,7 @@ pub(super) struct ReplicaFetcher {
     with_waiting_consumers: HashSet<PartitionKey>,
     /// Partitions in backoff, with their retry times.
     backing_off: Vec<(Instant, PartitionKey)>,
+    resignations: Resignations,
     traffic: Arc<FetcherTraffic>,
 }
 
@@ -104,6 +105,7 @@ impl ReplicaFetcher {
             forgotten: Vec::new(),
             with_waiting_consumers: HashSet::new(),
             backing_off: Vec::new(),
+            resignations: Resignations::default(),
             traffic: FetcherTraffic::for_source(source),
         }
     }
@@ -382,22 +384,16 @@ impl ReplicaFetcher {
                     let followed = self.followed.get_mut(&partition.key());
                     if followed.is_some_and(|followed| followed.errors.record_append_failure()) {
                         error!(%partition, %error, "failed to append records from the leader; retrying");
-                        let (topic_id, partition) = partition.key();
-                        failed_appends.push(PartitionId { topic_id, partition });
                     } else {
                         debug!(%partition, %error, "appending records from the leader failed again");
                     }
+                    failed_appends.push(FailedAppend::new(partition.key(), &error));
                     self.back_off(partition.key());
                 }
                 None => {}
             }
         }
-        if !failed_appends.is_empty() {
-            // Leave the ISR, because producers wait for every member. If this proposal fails, the leader detects the
-            // lag itself.
-            let cluster = Arc::clone(&self.cluster);
-            tokio::spawn(async move { resign_partitions(&cluster, &failed_appends).await });
-        }
+        self.resignations.propose(&self.cluster, &failed_appends);
     }
 
     /// When the leader's log is damaged here, tries the replica's set-aside copy. Returns whether that made progress.

@@ -4,6 +4,7 @@
 
 mod disk_failover;
 mod disk_full;
+mod failed_appends;
 mod fetcher;
 mod follower_sessions;
 mod isr;

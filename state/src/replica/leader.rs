@@ -83,13 +83,14 @@ impl FollowerProgress {
     }
 
     /// Whether the follower may join the ISR: it is active and has fetched with its registered broker epoch. A
-    /// follower that gave up the partition must fetch again first, or wait out the lag time if it has nothing to
-    /// fetch.
+    /// follower that gave up the partition must first catch up again, or wait out the lag time if it has nothing to
+    /// fetch. A fetch alone proves nothing, because a follower with a full disk keeps fetching.
     fn is_eligible(&self, since_ms: u64) -> bool {
         let incarnation = self.replica.incarnation;
         let is_fetching = |last_fetch: LastFetch| {
-            let has_resumed =
-                self.left_isr_ms.is_none_or(|left_isr_ms| last_fetch.at_ms > left_isr_ms || left_isr_ms < since_ms);
+            let has_resumed = self
+                .left_isr_ms
+                .is_none_or(|left_isr_ms| self.caught_up_ms > Some(left_isr_ms) || left_isr_ms < since_ms);
             last_fetch.broker_epoch == incarnation.broker_epoch && has_resumed
         };
         self.replica.is_active && self.last_fetch.is_some_and(is_fetching)
@@ -188,6 +189,7 @@ impl PartitionLeader {
             return FetchDecision::Rejected(error);
         }
         let id = fetch.replica.broker_id;
+        let is_stuck_outside_isr = !self.assignment.isr.contains(&id) && self.is_repeated_fetch(fetch);
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == id)
         else {
             // The leader or the follower has stale metadata.
@@ -216,7 +218,8 @@ impl PartitionLeader {
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
             _ => None,
         };
-        follower.caught_up_ms = follower.caught_up_ms.max(caught_up_ms);
+        // Commits wait for a caught-up follower outside the ISR, but must not wait for one that cannot append.
+        follower.caught_up_ms = if is_stuck_outside_isr { None } else { follower.caught_up_ms.max(caught_up_ms) };
         let broker_epoch = fetch.replica.broker_epoch;
         // The offset may decrease if the follower has lost records.
         follower.last_fetch = Some(LastFetch { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });

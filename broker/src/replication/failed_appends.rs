@@ -1,0 +1,119 @@
+//! Takes a follower out of the ISR when it cannot append, because acks=all waits for every member.
+//!
+//! The fetcher reports each failed attempt, not only the first: a proposal can be lost, and the leader can add the
+//! follower to the ISR again.
+
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+use state::cluster::{Image, PartitionId};
+use storage::{AppendError, StorageError};
+use tokio::task::JoinHandle;
+
+use super::disk_failover::{PARTITIONS_PER_COMMAND, resign_partitions};
+use super::replica_reports::partition_id;
+use crate::cluster::Cluster;
+use crate::partition::PartitionKey;
+
+/// A partition whose fetched records could not be appended.
+pub(super) struct FailedAppend {
+    partition: PartitionId,
+    is_disk_full: bool,
+}
+
+impl FailedAppend {
+    pub(super) fn new(key: PartitionKey, error: &AppendError) -> FailedAppend {
+        let is_disk_full = matches!(
+            error,
+            AppendError::Storage(StorageError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull
+        );
+        FailedAppend { partition: partition_id(key), is_disk_full }
+    }
+
+    /// A replica that resigns does not enter the ELR. The log on a full disk is intact, so that replica stays if the
+    /// ISR would fall below its minimum: acks=all fails either way, and the leader's ISR shrink keeps it eligible.
+    fn should_resign(&self, image: &Image, node_id: i32) -> bool {
+        let Some(topic) = image.topic_by_id(self.partition.topic_id) else { return false };
+        let Some(state) = topic.partition(self.partition.partition) else { return false };
+        let keeps_min_isr = state.isr.len() > state.min_isr(image.min_insync_replicas(&topic.name));
+        state.leader != node_id && image.has_fallback_replica(state, node_id) && (keeps_min_isr || !self.is_disk_full)
+    }
+}
+
+/// One fetcher's proposals to leave ISRs. At most one is in flight.
+#[derive(Default)]
+pub(super) struct Resignations {
+    in_flight: Option<JoinHandle<()>>,
+}
+
+impl Resignations {
+    /// Proposes to leave the ISRs, without waiting. Whatever is skipped or fails is reported again by the next fetch.
+    pub(super) fn propose(&mut self, cluster: &Arc<Cluster>, failures: &[FailedAppend]) {
+        if failures.is_empty() || self.in_flight.as_ref().is_some_and(|task| !task.is_finished()) {
+            return;
+        }
+        let image = cluster.image();
+        let resigning = failures.iter().filter(|failure| failure.should_resign(&image, cluster.node_id()));
+        let partitions: Vec<PartitionId> = resigning.map(|failure| failure.partition).collect();
+        if partitions.is_empty() {
+            return;
+        }
+        let cluster = Arc::clone(cluster);
+        self.in_flight = Some(tokio::spawn(async move {
+            for partitions in partitions.chunks(PARTITIONS_PER_COMMAND) {
+                if resign_partitions(&cluster, partitions).await.is_err() {
+                    break;
+                }
+            }
+        }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use protocol::Uuid;
+    use state::cluster::{BrokerIncarnation, Command, NewTopic, RegisterBroker};
+
+    use super::*;
+
+    /// Brokers 1 to 3 share one partition, which broker 1 leads.
+    fn image_with_partition(topic_id: Uuid) -> Image {
+        let mut image = Image::default();
+        for broker_id in 1..=3 {
+            let registration = RegisterBroker {
+                broker_id,
+                incarnation_id: Uuid::from_random([broker_id as u8; 16]).unwrap(),
+                directory_id: Uuid::from_random([100 + broker_id as u8; 16]).unwrap(),
+                listeners: Vec::new(),
+                rack: None,
+                fenced: false,
+                replaces_epoch: -1,
+                lost_records: false,
+            };
+            image.apply(&Command::RegisterBroker(registration)).into_broker_epoch().unwrap();
+        }
+        let configs = [("min.insync.replicas".to_owned(), "2".to_owned())].into_iter().collect();
+        let topic = NewTopic { name: "orders".into(), id: topic_id, assignments: vec![vec![1, 2, 3]], configs };
+        assert!(image.apply(&Command::CreateTopics(vec![topic])).into_items()[0].is_ok());
+        image
+    }
+
+    #[test]
+    fn full_follower_resigns_only_while_the_isr_can_spare_it() {
+        let topic_id = Uuid::from_random([9; 16]).unwrap();
+        let mut image = image_with_partition(topic_id);
+        let failure = |kind: ErrorKind| {
+            let error = StorageError::Io { operation: "write", path: "orders-0".into(), source: kind.into() };
+            FailedAppend::new((topic_id, 0), &error.into())
+        };
+        let (full, broken) = (failure(ErrorKind::StorageFull), failure(ErrorKind::Other));
+        assert_eq!([1, 2, 3].map(|node_id| full.should_resign(&image, node_id)), [false, true, true]);
+
+        let replica = BrokerIncarnation { broker_id: 3, broker_epoch: image.broker(3).unwrap().epoch };
+        let command = Command::GiveUpPartitions { replica, partitions: vec![full.partition] };
+        assert!(image.apply(&command).into_items()[0].is_ok());
+        assert!(!full.should_resign(&image, 3), "it has left the ISR");
+        assert!(!full.should_resign(&image, 2), "it must stay an eligible leader");
+        assert!(broken.should_resign(&image, 2));
+    }
+}
