@@ -1,7 +1,8 @@
 //! Keeps crash recovery short by advancing recovery points and restart points as data is flushed.
 //!
 //! A checkpoint costs two small fsyncs off the request path. It is written once enough bytes were flushed to amortize
-//! them, or periodically if anything changed. The same timer checks that the files of open logs still exist.
+//! them, or periodically if anything changed. The same timer checks that the files of open logs still exist, and
+//! closes those of idle logs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,8 @@ use super::Partitions;
 pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
 /// Smaller amounts are checkpointed within this interval.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
+/// A flushed log closes its files after this long without an append. Its next append then runs on a blocking thread.
+const IDLE_LOG_MS: u64 = 30_000;
 
 /// Runs until `stop` changes.
 pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
@@ -38,7 +41,11 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watc
                 worker.check_files();
                 worker.reclaim_damaged_copies();
             }
-            if worker.log_dir().needs_checkpoint() { worker.checkpoint() } else { Ok(()) }
+            let written = if worker.log_dir().needs_checkpoint() { worker.checkpoint() } else { Ok(()) };
+            if is_check_due {
+                close_idle_files(&worker);
+            }
+            written
         };
         let written = tokio::task::spawn_blocking(work).await;
         // The panic hook has already reported any panic.
@@ -51,4 +58,10 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watc
             );
         }
     }
+}
+
+/// Blocks on the disk.
+fn close_idle_files(partitions: &Partitions) {
+    let now_ms = partitions.clock().monotonic_ms();
+    partitions.all().iter().for_each(|partition| partition.log().close_idle_files(now_ms, IDLE_LOG_MS));
 }

@@ -11,6 +11,7 @@ pub(crate) mod cleaner;
 pub(crate) mod deferred_sync;
 mod file_checks;
 pub(crate) mod follower_append;
+mod idle_files;
 pub(crate) mod pending_deletes;
 mod read;
 mod read_committed;
@@ -50,6 +51,7 @@ use crate::segment::map_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
 use cleaner::CleanerState;
 use deferred_sync::{UnsyncedDirs, UnsyncedNames};
+use idle_files::IdleTimer;
 use pending_deletes::PendingDeletes;
 use read_committed::SegmentSeqlock;
 use recovery::RecoveredLog;
@@ -150,6 +152,7 @@ pub(crate) struct WriterState {
     role: WriterRole,
     /// Whether the partition directory exists.
     has_dir: bool,
+    idle_timer: IdleTimer,
 }
 
 impl PartitionLog {
@@ -183,6 +186,7 @@ impl PartitionLog {
                 producers: recovered.producers,
                 role: WriterRole::Unassigned,
                 has_dir: recovered.has_dir,
+                idle_timer: IdleTimer::default(),
             }),
             restart_points: Mutex::default(),
             flush_lock: Mutex::new(()),

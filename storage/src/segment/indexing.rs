@@ -86,6 +86,15 @@ impl Segment {
         indexes.aborted.write(disk)
     }
 
+    /// Creates the index files that every sealed segment has, if they are missing. Writes no entries.
+    pub(crate) fn create_index_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        let [offset, time, _] = self.index_files();
+        for path in [offset, time] {
+            disk.open(&path, true).map_err(StorageError::io("create", &path))?;
+        }
+        Ok(())
+    }
+
     /// Starts rebuilding the indexes in temporary files.
     pub(crate) fn start_index_rebuild_in_temp_files(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let indexes = &mut *lock(&self.indexes);

@@ -498,6 +498,21 @@ impl Segment {
         }
     }
 
+    /// Closes the data file unless it has unflushed bytes. Returns whether it was open and flushed. The caller must
+    /// prevent concurrent appends.
+    pub(crate) fn close_if_flushed(&self) -> bool {
+        let can_close = self.is_open() && !self.dirty.load(Ordering::Acquire);
+        if can_close {
+            self.close();
+        }
+        can_close
+    }
+
+    /// Releases the mapping for zero-copy sends, which holds the data file and the offset index open.
+    pub(crate) fn release_mapping(&self) {
+        self.send_mapping.release();
+    }
+
     /// Durably truncates the file at the published size, dropping invalid bytes and preallocated space.
     pub(crate) fn truncate_to_size(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.file(disk)?;

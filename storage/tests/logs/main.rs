@@ -11,6 +11,7 @@ mod disk_errors;
 mod failed_fsync;
 mod follower_append;
 mod follower_power_loss;
+mod idle_files;
 mod kafka_tools;
 mod lifecycle;
 mod log_model;

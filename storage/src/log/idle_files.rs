@@ -1,0 +1,52 @@
+//! Closes the files of idle logs, so that file descriptors follow activity rather than the number of partitions.
+//!
+//! A segment with unflushed data stays open, because the kernel may forget a writeback error of a file that no process
+//! has open. The next append reopens the file, as after a restart.
+
+use tracing::debug;
+
+use super::PartitionLog;
+
+/// Measures the time since a log's last append, without reading a clock on the append path.
+#[derive(Debug, Default)]
+pub(crate) struct IdleTimer {
+    /// The log's `appended_bytes` when the timer was last restarted.
+    appended_bytes: u64,
+    started_ms: u64,
+}
+
+impl IdleTimer {
+    /// Whether `appended_bytes` has not changed for `idle_ms`. The timer then restarts.
+    fn has_expired(&mut self, appended_bytes: u64, now_ms: u64, idle_ms: u64) -> bool {
+        let is_unchanged = appended_bytes == self.appended_bytes;
+        let has_expired = is_unchanged && now_ms.saturating_sub(self.started_ms) >= idle_ms;
+        if has_expired || !is_unchanged {
+            *self = IdleTimer { appended_bytes, started_ms: now_ms };
+        }
+        has_expired
+    }
+}
+
+impl PartitionLog {
+    /// Closes the files of a flushed log that has had no append for `idle_ms`. Call this periodically with the time of
+    /// a monotonic clock. Reads and sends in progress can finish. Blocks on disk I/O.
+    pub fn close_idle_files(&self, now_ms: u64, idle_ms: u64) {
+        // The lock keeps an append from writing to a segment that is being closed. A log whose lock is taken is not idle.
+        let Ok(mut writer) = self.writer.try_lock() else { return };
+        let is_idle = !self.is_dirty() && writer.idle_timer.has_expired(self.appended_bytes(), now_ms, idle_ms);
+        if !is_idle || self.check_open().is_err() {
+            return;
+        }
+        let segments = self.segments();
+        for segment in segments.iter() {
+            // Creating files is the largest cost of closing a log, so it is better done now than at shutdown.
+            if segment.close_if_flushed()
+                && let Err(error) = segment.create_index_files(&*self.shared.disk)
+            {
+                debug!(partition = %self.partition, %error, "cannot create the index files of an idle log");
+            }
+        }
+        drop(writer);
+        segments.iter().for_each(|segment| segment.release_mapping());
+    }
+}
