@@ -150,7 +150,10 @@ pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> i
     temporary.push(".unflushed.tmp");
     let temporary = Path::new(&temporary);
     let file = disk.open(temporary, true)?;
-    file.truncate(0)?;
+    // ext4 starts writeback when a file is closed after a truncation to zero, even if it was empty.
+    if !file.is_empty()? {
+        file.truncate(0)?;
+    }
     file.write_at(content, 0)?;
     disk.rename(temporary, path)
 }

@@ -32,6 +32,7 @@ mod validate;
 
 pub use config::{LogConfig, SharedLimits};
 pub use disk::fail_stop::{LogDirState, OfflineReason};
+pub use disk::file_system::FileSystem;
 pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
 pub use disk::zero_copy::{FileLocation, file_location};
 pub use disk::{Disk, DiskFile, OsDisk};
@@ -39,6 +40,7 @@ pub use error::{AppendError, ReadError, RecordError, StorageError};
 pub use log::cleaner::{CompactionBacklog, CompactionStats, Throttler};
 pub use log::follower_append::FollowerAppendInfo;
 pub use log::retention::ClosedSegment;
+pub use log::shutdown::LogCloser;
 pub use log::transactions::AbortedTransaction;
 pub use log::{LogAppendInfo, PartitionLog, ReadBatches};
 pub use log_dir::{DamagedCopy, LogDir, PartitionDir};

@@ -28,6 +28,9 @@ use crate::mutex::lock;
 const OPENING_THREADS: usize = 4;
 /// Threads that close logs at shutdown. Each writes and flushes a few small files, so they mostly wait.
 const CLOSING_THREADS: usize = 16;
+/// Beyond this many changed logs, shutdown flushes the whole file system instead of each file. That also waits for the
+/// unflushed data of other programs, so it does not pay for a few logs.
+const FSYNCED_LOGS_MAX: usize = 128;
 
 /// The open partitions, and the state needed to open more.
 pub(crate) struct Partitions {
@@ -363,11 +366,12 @@ impl Partitions {
     /// The first failure to close a log. The next start then runs recovery.
     pub(crate) fn close(&self) -> Result<(), StorageError> {
         let open = self.all();
+        let closer = self.log_dir.log_closer(FSYNCED_LOGS_MAX);
         let next = AtomicUsize::new(0);
         let close_all = || -> Result<(), StorageError> {
             while let Some(partition) = open.get(next.fetch_add(1, Ordering::Relaxed)) {
                 partition.flush()?;
-                partition.log.close()?;
+                closer.close(&partition.log)?;
             }
             Ok(())
         };
@@ -377,6 +381,7 @@ impl Partitions {
             let join = |other: ScopedJoinHandle<'_, _>| other.join().unwrap_or_else(|panic| resume_unwind(panic));
             others.into_iter().map(join).fold(own_result, Result::and)
         })?;
+        closer.finish()?;
         self.log_dir.close_clean(open.iter().map(|partition| &partition.log))
     }
 

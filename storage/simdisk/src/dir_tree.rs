@@ -167,6 +167,13 @@ impl DirTree {
         Ok(())
     }
 
+    /// Makes the entries of all directories durable.
+    pub(crate) fn sync_all(&mut self) {
+        for change in std::mem::take(&mut self.unsynced) {
+            self.make_durable(&change);
+        }
+    }
+
     fn make_durable(&mut self, change: &Change) {
         for edit in change {
             if let Some(dir) = self.dirs.get_mut(&edit.dir) {

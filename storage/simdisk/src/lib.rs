@@ -10,7 +10,8 @@
 //!   longer than the written data with zeros or stale data of other files in the gaps.
 //!
 //! An fsync can also fail ([`SimDisk::fail_sync_after`]). Its writes then stay readable until the power fails, and
-//! never become durable unless they are written again.
+//! never become durable unless they are written again. A flush of the whole file system counts as one fsync of all
+//! files and directories, and its failure affects every file.
 //!
 //! `seeds.rs` runs a test with many random seeds.
 
@@ -25,7 +26,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use fastrand::Rng;
-use storage::{Disk, DiskFile};
+use storage::{Disk, DiskFile, FileSystem};
 
 use content::{Content, CrashBehavior, StaleData};
 use dir_tree::{DirTree, Inode};
@@ -64,6 +65,9 @@ struct SimFile {
 
 struct Lock(SimFile);
 
+#[derive(Debug)]
+struct SimFileSystem(SimDisk);
+
 impl DiskState {
     /// Counts a change towards the power failure.
     fn count_change(&mut self) -> io::Result<()> {
@@ -75,6 +79,13 @@ impl DiskState {
             }
             None => Ok(()),
         }
+    }
+
+    /// Counts an fsync towards the injected failure, and returns whether it is the one that fails.
+    fn count_sync(&mut self) -> bool {
+        let syncs_left = self.syncs_left;
+        self.syncs_left = syncs_left.and_then(|left| left.checked_sub(1));
+        syncs_left == Some(0)
     }
 
     fn content(&mut self, inode: Inode) -> &mut Content {
@@ -197,6 +208,10 @@ impl Disk for SimDisk {
         state.tree.sync(path)
     }
 
+    fn open_file_system(&self, _path: &Path) -> Option<Box<dyn FileSystem>> {
+        Some(Box::new(SimFileSystem(self.clone())))
+    }
+
     fn boot_id(&self) -> Option<String> {
         Some(self.state().power_failures.to_string())
     }
@@ -210,6 +225,24 @@ impl Disk for SimDisk {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         Ok(Box::new(Lock(self.file(inode, state.generation))))
+    }
+}
+
+impl FileSystem for SimFileSystem {
+    fn contains(&self, _dir: &Path) -> bool {
+        true
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        let mut state = self.0.state();
+        state.count_change()?;
+        if state.count_sync() {
+            state.contents.iter_mut().for_each(Content::fail_sync);
+            return Err(io::Error::other("the flush failed"));
+        }
+        state.contents.iter_mut().for_each(Content::sync);
+        state.tree.sync_all();
+        Ok(())
     }
 }
 
@@ -267,13 +300,8 @@ impl DiskFile for SimFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let syncs_left = {
-            let mut state = self.disk.state();
-            let syncs_left = state.syncs_left;
-            state.syncs_left = syncs_left.and_then(|left| left.checked_sub(1));
-            syncs_left
-        };
-        if syncs_left == Some(0) {
+        let is_failing = self.disk.state().count_sync();
+        if is_failing {
             self.change(|content, _| content.fail_sync())?;
             return Err(io::Error::other("the flush failed"));
         }

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use rustix::io::Errno;
 use tracing::error;
 
+use super::file_system::FileSystem;
 use super::{Disk, DiskFile};
 use crate::StorageError;
 
@@ -93,6 +94,13 @@ struct FailStopFile {
     state: Arc<LogDirState>,
 }
 
+#[derive(Debug)]
+struct FailStopFileSystem {
+    file_system: Box<dyn FileSystem>,
+    path: Box<Path>,
+    state: Arc<LogDirState>,
+}
+
 impl FailStopDisk {
     pub(crate) fn new(disk: Arc<dyn Disk>, state: Arc<LogDirState>) -> FailStopDisk {
         FailStopDisk { disk, state }
@@ -125,11 +133,24 @@ impl Disk for FailStopDisk {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         self.state.flush(path, || self.disk.sync_dir(path))
     }
+    fn open_file_system(&self, path: &Path) -> Option<Box<dyn FileSystem>> {
+        let file_system = self.disk.open_file_system(path)?;
+        Some(Box::new(FailStopFileSystem { file_system, path: path.into(), state: Arc::clone(&self.state) }))
+    }
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         self.disk.lock(path)
     }
     fn boot_id(&self) -> Option<String> {
         self.disk.boot_id()
+    }
+}
+
+impl FileSystem for FailStopFileSystem {
+    fn contains(&self, dir: &Path) -> bool {
+        self.file_system.contains(dir)
+    }
+    fn sync(&self) -> io::Result<()> {
+        self.state.flush(&self.path, || self.file_system.sync())
     }
 }
 

@@ -6,6 +6,7 @@
 mod cachestat;
 mod direct_io;
 pub(crate) mod fail_stop;
+pub(crate) mod file_system;
 pub(crate) mod in_flight;
 pub(crate) mod mmap;
 mod page_in;
@@ -28,6 +29,7 @@ use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, 
 use rustix::io::Errno;
 
 use direct_io::read_direct;
+use file_system::FileSystem;
 use in_flight::IN_FLIGHT;
 use writeback::write_back;
 
@@ -51,6 +53,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
+    /// Opens the file system that holds a directory. Returns `None` if it cannot be flushed reliably as a whole.
+    fn open_file_system(&self, _path: &Path) -> Option<Box<dyn FileSystem>> {
+        None
+    }
     /// Takes an exclusive lock that is released when the returned value is dropped. Fails with `WouldBlock` if another
     /// process holds it.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
@@ -164,6 +170,10 @@ impl Disk for OsDisk {
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
         let _tracked = IN_FLIGHT.track("flushing", path.into(), 0);
         File::open(path)?.sync_all()
+    }
+
+    fn open_file_system(&self, path: &Path) -> Option<Box<dyn FileSystem>> {
+        file_system::open(path)
     }
 
     fn restrict_permissions(&self, path: &Path) {

@@ -19,6 +19,7 @@ pub(crate) mod recovery;
 mod restart_points;
 pub(crate) mod retention;
 mod scrub;
+pub(crate) mod shutdown;
 pub(crate) mod tail_cache;
 mod timestamp_lookup;
 pub(crate) mod transactions;
@@ -152,6 +153,8 @@ pub(crate) struct WriterState {
     role: WriterRole,
     /// Whether the partition directory exists.
     has_dir: bool,
+    /// Whether the log was opened with the intact files of a clean shutdown.
+    was_opened_sealed: bool,
     idle_timer: IdleTimer,
 }
 
@@ -186,6 +189,7 @@ impl PartitionLog {
                 producers: recovered.producers,
                 role: WriterRole::Unassigned,
                 has_dir: recovered.has_dir,
+                was_opened_sealed: recovered.is_sealed,
                 idle_timer: IdleTimer::default(),
             }),
             restart_points: Mutex::default(),
@@ -475,6 +479,12 @@ impl PartitionLog {
     /// # Errors
     /// After an I/O error, the next start must recover the log.
     pub fn close(&self) -> Result<(), StorageError> {
+        self.close_with(|| false)
+    }
+
+    /// Closes the log. `defer_sync` is called if there are files to complete. If it returns true, they are not fsynced,
+    /// and the log does not count as closed cleanly yet.
+    fn close_with(&self, defer_sync: impl FnOnce() -> bool) -> Result<(), StorageError> {
         // A running compaction sees this flag and aborts.
         self.closed.store(true, Ordering::Release);
         let _compacting = self.cleaner.wait();
@@ -483,6 +493,14 @@ impl PartitionLog {
             return Ok(());
         }
         self.flush()?;
+        if self.has_complete_files(&writer) {
+            self.segments().iter().for_each(|segment| segment.close());
+            self.closed_cleanly.store(true, Ordering::Release);
+            return Ok(());
+        }
+        if writer.has_dir && defer_sync() {
+            return self.complete_files_without_sync(&writer);
+        }
         let disk = &*self.shared.disk;
         if let Some(active) = self.segments().last() {
             active.seal(disk)?;

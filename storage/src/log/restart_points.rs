@@ -54,7 +54,8 @@ impl PartitionLog {
     }
 
     fn is_restart_point_due(&self, restart_points: &RestartPoints) -> bool {
-        let due_bytes = self.shared.limits.restart_interval_bytes.max(restart_points.min_interval_bytes);
+        // Without an append, a restart point would replace the durable snapshot of a clean shutdown.
+        let due_bytes = self.shared.limits.restart_interval_bytes.max(restart_points.min_interval_bytes).max(1);
         restart_points.pending.is_none() && self.appended_bytes() - restart_points.taken_at_bytes >= due_bytes
     }
 
@@ -83,6 +84,15 @@ impl PartitionLog {
             write_unflushed(disk, &path, &snapshot).map_err(StorageError::io("write", &path))?;
         }
         remove_old_snapshots(disk, self.path(), active.base_offset())
+    }
+
+    /// Like `write_final_snapshot`, but as an ordinary restart point, which the caller must make durable.
+    pub(super) fn write_final_snapshot_without_sync(&self, producers: &ProducerStates) -> Result<(), StorageError> {
+        match self.segments().last().and_then(|active| active.restart_point(self.log_end_offset())) {
+            Some(point) => self.write_restart_point(&point, &producers.encode(Some(&point))),
+            // This replaces the snapshot at the start of an empty segment, which recovery relies on to be durable.
+            None => self.write_final_snapshot(producers),
+        }
     }
 }
 

@@ -24,6 +24,7 @@ use crate::files::{self, read_file, remove_file, write_file};
 use crate::log::deferred_sync::UnsyncedDirs;
 use crate::log::pending_deletes::PendingDeletes;
 use crate::log::recovery::{self, Checkpointed};
+use crate::log::shutdown::LogCloser;
 use crate::log::tail_cache::TailCache;
 use crate::log::{LogDirShared, PartitionLog};
 use crate::metadata_files::checkpoint::{Checkpoints, LogOffsets};
@@ -415,6 +416,12 @@ impl LogDir {
         });
         self.shared.checkpoints.update(&*self.shared.disk, offsets)?;
         self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
+    }
+
+    /// Starts closing many logs. The first `fsynced_logs_max` that have changed fsync their own files. The others share
+    /// one flush of the file system, if it supports that.
+    pub fn log_closer(&self, fsynced_logs_max: usize) -> LogCloser<'_> {
+        LogCloser::new(&*self.shared.disk, &self.path, fsynced_logs_max)
     }
 
     /// Writes the checkpoints and the clean shutdown marker. The marker is omitted if any log is not closed or failed

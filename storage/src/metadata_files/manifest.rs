@@ -116,8 +116,7 @@ fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageErro
     Ok(checksum)
 }
 
-/// Writes the manifest. A failure is ignored, because it only means fewer checks at the next start.
-pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
+fn render(disk: &dyn Disk, segments: &[Arc<Segment>], last: LastSegment) -> Result<String, StorageError> {
     let row = |(index, segment): (usize, &Arc<Segment>)| {
         let base = segment.base_offset();
         if last == LastSegment::Active && index + 1 == segments.len() {
@@ -125,11 +124,21 @@ pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last
         }
         Ok(format!("{base} {} {}\n", segment.size(), index_checksum(disk, segment)?))
     };
+    let rows = segments.iter().enumerate().map(row).collect::<Result<String, StorageError>>()?;
+    Ok(format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes())))
+}
+
+/// Whether the file lists exactly these segments, with the last one sealed.
+pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) -> bool {
+    let Ok(Some(stored)) = read_file(disk, &dir.join(FILE)) else { return false };
+    render(disk, segments, LastSegment::Sealed).is_ok_and(|text| text.as_bytes() == stored)
+}
+
+/// Writes the manifest. A failure is ignored, because it only means fewer checks at the next start.
+pub(crate) fn write(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>], last: LastSegment) {
     let path = dir.join(FILE);
-    let written = segments.iter().enumerate().map(row).collect::<Result<String, StorageError>>().and_then(|rows| {
-        let text = format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes()));
-        write_unflushed(disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path))
-    });
+    let written = render(disk, segments, last)
+        .and_then(|text| write_unflushed(disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path)));
     if let Err(error) = written {
         debug!(%error, "cannot write the segment manifest");
     }

@@ -483,9 +483,29 @@ impl Segment {
             indexes.time.write_and_sync(disk)?;
             indexes.aborted.write_and_sync(disk)?;
         }
-        let size = self.size();
-        if self.preallocated_bytes.load(Ordering::Acquire) > size || self.torn.load(Ordering::Acquire) {
-            self.truncate_file_at(&*self.file(disk)?, size)?;
+        self.release_excess_space(disk)
+    }
+
+    /// Like `seal`, but the caller must make the index files and their names durable.
+    pub(crate) fn seal_without_sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        {
+            let indexes = &mut *lock(&self.indexes);
+            self.push_time_entry(indexes, disk);
+            indexes.offset.write(disk)?;
+            indexes.time.write(disk)?;
+            indexes.aborted.write(disk)?;
+        }
+        self.release_excess_space(disk)
+    }
+
+    /// Whether preallocated space or a partial batch may follow the published end.
+    pub(crate) fn has_excess_space(&self) -> bool {
+        self.preallocated_bytes.load(Ordering::Acquire) > self.size() || self.torn.load(Ordering::Acquire)
+    }
+
+    fn release_excess_space(&self, disk: &dyn Disk) -> Result<(), StorageError> {
+        if self.has_excess_space() {
+            self.truncate_file_at(&*self.file(disk)?, self.size())?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use protocol::records::{Batch, batches};
 use simdisk::{SimDisk, run_seeds};
-use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError};
+use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, files};
 use test_support::log_fixture::{idempotent_batch, partition, plain_batch, topic_id};
 
 const SEEDS: u64 = 1_800;
@@ -153,6 +153,148 @@ fn first_flush_makes_the_directory_files_and_epochs_durable() {
     }
 }
 
+fn open_three_logs(disk: &SimDisk) -> (LogDir, [PartitionLog; 3]) {
+    let limits = SharedLimits { restart_interval_bytes: 0, ..SharedLimits::default() };
+    let dir = LogDir::open(Arc::new(disk.clone()), Path::new("/data"), limits).unwrap();
+    let config = LogConfig { index_interval_bytes: 0, ..test_support::log_fixture::config() };
+    let logs = [0, 1, 2].map(|index| dir.open_log(&partition(index), topic_id(1), config.clone()).unwrap());
+    (dir, logs)
+}
+
+/// Appends and flushes one record of an idempotent producer, and a later record whose timestamp is the largest.
+fn write_two_records(log: &PartitionLog) {
+    let offset = log.log_end_offset();
+    for batch in [idempotent_batch(PRODUCER, 0, offset as i32 / 2, 1), plain_batch(1, 2_000 + offset, b"v")] {
+        log.append_as_leader(batch, 0, AppendOrigin::Client, 7).unwrap();
+    }
+    log.flush().unwrap();
+}
+
+/// Checks the records, time index and producer state that [`write_two_records`] leaves.
+fn check_records(log: &PartitionLog, end: i64) {
+    assert_eq!(log.log_end_offset(), end);
+    assert_eq!(log.offset_of_max_timestamp().unwrap(), Some((end - 1, 2_000 + end - 2)));
+    let retry = idempotent_batch(PRODUCER, 0, end as i32 / 2 - 1, 1);
+    assert!(log.append_as_leader(retry, 0, AppendOrigin::Client, 7).unwrap().duplicate);
+}
+
+fn shut_down(dir: LogDir, logs: [PartitionLog; 3], fsynced_logs_max: usize) -> Result<(), StorageError> {
+    let closer = dir.log_closer(fsynced_logs_max);
+    logs.iter().try_for_each(|log| closer.close(log))?;
+    closer.finish()?;
+    dir.close_clean(logs.iter())
+}
+
+/// Returns the indexes and snapshots of the three logs, which a start after a clean shutdown trusts.
+fn trusted_files(disk: &SimDisk) -> Vec<Option<Vec<u8>>> {
+    let mut contents = Vec::new();
+    for index in 0..3 {
+        let dir = Path::new("/data").join(partition(index).to_string());
+        for (name, _) in disk.list(&dir).unwrap() {
+            if name.ends_with("index") || name.ends_with(".snapshot") {
+                contents.push(files::read_file(disk, &dir.join(name)).unwrap());
+            }
+        }
+    }
+    contents
+}
+
+/// Fails the power, or one fsync, at each step of a shutdown in which two of three logs rely on a flush of the file
+/// system. Sometimes another process then starts and shuts down before the power fails.
+#[test]
+fn clean_shutdown_marker_is_never_durable_before_the_files_of_any_log() {
+    const STEPS: u64 = 100;
+    const SYNCS: u64 = 10;
+    run_seeds("shutdown", 16 * (STEPS + SYNCS), 1, |seed| {
+        let (disk, mut rng, step) = (SimDisk::default(), Rng::with_seed(seed), seed % (STEPS + SYNCS));
+        if rng.bool() {
+            let (dir, logs) = open_three_logs(&disk);
+            logs.iter().for_each(write_two_records);
+            shut_down(dir, logs, 1).unwrap();
+        }
+        let (dir, logs) = open_three_logs(&disk);
+        logs.iter().for_each(write_two_records);
+        let end = logs[0].log_end_offset();
+        match step.checked_sub(STEPS) {
+            None => disk.fail_power_after(step),
+            Some(syncs) => disk.fail_sync_after(syncs),
+        }
+        let mut is_clean = shut_down(dir, logs, 1).is_ok();
+        assert!(is_clean || ![STEPS - 1, STEPS + SYNCS - 1].contains(&step), "some steps are not covered");
+        assert!(step < STEPS || is_clean == disk.is_sync_failure_pending(), "a failed flush was ignored");
+        disk.fail_sync_after(u64::MAX);
+        if rng.bool() {
+            disk.end_process();
+            let (dir, logs) = open_three_logs(&disk);
+            shut_down(dir, logs, rng.usize(..4)).unwrap();
+            is_clean = true;
+        }
+        let written = trusted_files(&disk);
+        disk.restart(&mut rng);
+        let durable = trusted_files(&disk);
+        let (dir, logs) = open_three_logs(&disk);
+        assert!(dir.was_clean() || !is_clean, "the clean shutdown marker was lost");
+        assert!(!dir.was_clean() || durable == written, "the marker covers files that were not durable");
+        logs.iter().for_each(|log| check_records(log, end));
+        1
+    });
+}
+
+#[test]
+fn logs_that_share_a_flush_are_closed_cleanly_only_after_it() {
+    let disk = SimDisk::default();
+    let (dir, logs) = open_three_logs(&disk);
+    logs.iter().for_each(write_two_records);
+    disk.fail_sync_after(0);
+    let closer = dir.log_closer(0);
+    logs.iter().for_each(|log| closer.close(log).unwrap());
+    assert!(disk.is_sync_failure_pending(), "a log fsynced its own files");
+    disk.fail_sync_after(u64::MAX);
+    drop(closer);
+    dir.close_clean(logs.iter()).unwrap();
+    drop((dir, logs));
+    assert!(!open_three_logs(&disk).0.was_clean());
+}
+
+#[test]
+fn log_that_is_unchanged_since_a_clean_shutdown_closes_without_writing() {
+    for seed in 0..CRASHES {
+        let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(seed));
+        let (dir, logs) = open_three_logs(&disk);
+        logs.iter().for_each(write_two_records);
+        shut_down(dir, logs, 1).unwrap();
+
+        let (dir, logs) = open_three_logs(&disk);
+        logs[0].become_leader(1).unwrap();
+        dir.checkpoint(logs.iter()).unwrap();
+        disk.fail_power_after(0);
+        logs.iter().for_each(|log| log.close().unwrap());
+        disk.fail_power_after(u64::MAX);
+        dir.close_clean(logs.iter()).unwrap();
+        drop((dir, logs));
+        disk.restart(&mut rng);
+
+        let (dir, logs) = open_three_logs(&disk);
+        assert!(dir.was_clean(), "seed {seed}");
+        logs.iter().for_each(|log| check_records(log, 2));
+    }
+}
+
+#[test]
+fn log_that_has_changed_without_an_append_completes_its_files_again() {
+    let disk = SimDisk::default();
+    let (dir, logs) = open_three_logs(&disk);
+    logs.iter().for_each(write_two_records);
+    shut_down(dir, logs, 1).unwrap();
+    disk.remove_file(Path::new("/data/orders-0/00000000000000000002.snapshot")).unwrap();
+
+    let (_dir, logs) = open_three_logs(&disk);
+    logs[1].truncate_to(1).unwrap();
+    logs[2].advance_log_start_offset(2, 7).unwrap();
+    disk.fail_power_after(0);
+    assert!(logs.iter().all(|log| log.close().is_err()), "a log wrote nothing");
+}
+
 struct Scenario {
     rng: Rng,
     disk: SimDisk,
@@ -248,8 +390,11 @@ impl Scenario {
                 }
                 18 => self.epoch += 1,
                 _ => {
-                    log.close()?;
+                    // The log either fsyncs its own files or relies on a flush of the file system.
+                    let closer = dir.log_closer(self.rng.usize(..2));
+                    closer.close(&log)?;
                     self.flushed = log.log_end_offset();
+                    closer.finish()?;
                     dir.close_clean(std::iter::once(&log))?;
                     return Ok(());
                 }

@@ -56,6 +56,23 @@ pub(crate) struct RecoveredLog {
     pub(crate) has_dir: bool,
     /// Bytes that recovery had to read because they follow the last restart point.
     pub(crate) reread_bytes: u64,
+    /// Whether the active segment's indexes and the final snapshot are intact, as a clean shutdown left them.
+    pub(crate) is_sealed: bool,
+}
+
+impl RecoveredLog {
+    fn empty(start: i64, limits: &SharedLimits, has_dir: bool) -> RecoveredLog {
+        RecoveredLog {
+            segments: Vec::new(),
+            log_start_offset: start,
+            log_end_offset: start,
+            epochs: LeaderEpochs::default(),
+            producers: ProducerStates::new(limits.producers_per_log),
+            has_dir,
+            reread_bytes: 0,
+            is_sealed: false,
+        }
+    }
 }
 
 /// Opens the log in `dir`, which may not exist yet.
@@ -68,15 +85,7 @@ pub(crate) fn open(
     now_ms: i64,
 ) -> Result<RecoveredLog, StorageError> {
     let start = checkpointed.log_start_offset.max(0);
-    let empty_log = |has_dir| RecoveredLog {
-        segments: Vec::new(),
-        log_start_offset: start,
-        log_end_offset: start,
-        epochs: LeaderEpochs::default(),
-        producers: ProducerStates::new(limits.producers_per_log),
-        has_dir,
-        reread_bytes: 0,
-    };
+    let empty_log = |has_dir| RecoveredLog::empty(start, limits, has_dir);
     let names = match disk.list(dir) {
         Ok(names) => names,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(empty_log(false)),
@@ -87,6 +96,7 @@ pub(crate) fn open(
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
     }
     let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
+    let last_snapshot = names.iter().filter_map(|(name, _)| parse_file_offset(name, ".snapshot")).max();
     let bases = segment_bases(disk, dir, names)?;
     let manifest = &Manifest::read(disk, dir)?;
     manifest.check_present(dir, &bases)?;
@@ -109,15 +119,16 @@ pub(crate) fn open(
         segments.push(open_closed(&loader, *base, trusted, &mut epochs, &segments)?);
     }
     let trusted = if epochs_known && checkpointed.clean { loader.open_trusted(*active)? } else { None };
-    let (end, mut producers, reread_bytes) = match trusted {
+    let (end, mut producers, reread_bytes, is_sealed) = match trusted {
         Some((segment, end)) => {
             segments.push(segment);
-            (end, producers_after_clean_shutdown(&loader, &segments, end)?, 0)
+            let (producers, has_final_snapshot) = producers_after_clean_shutdown(&loader, &segments, end)?;
+            (end, producers, 0, has_final_snapshot)
         }
         None => {
             let recovered = recover_active(&loader, *active, &segments, &mut epochs)?;
             segments.push(Arc::new(recovered.segment));
-            (recovered.end, recovered.producers, recovered.read_bytes)
+            (recovered.end, recovered.producers, recovered.read_bytes, false)
         }
     };
     if end < start {
@@ -126,7 +137,9 @@ pub(crate) fn open(
     }
     epochs.truncate_from_end(end);
     epochs.save(disk, dir)?;
-    remove_snapshots_beyond(disk, dir, end)?;
+    if last_snapshot > Some(end) {
+        remove_snapshots_beyond(disk, dir, end)?;
+    }
     manifest.rewrite_if_incomplete(disk, dir, &segments);
     producers.expire(now_ms, config.producer_id_expiration_ms);
     Ok(RecoveredLog {
@@ -137,21 +150,26 @@ pub(crate) fn open(
         producers,
         has_dir: true,
         reread_bytes,
+        is_sealed,
     })
 }
 
+/// Also returns whether the snapshot at `end` was intact.
 fn producers_after_clean_shutdown(
     loader: &SegmentLoader<'_>,
     segments: &[Arc<Segment>],
     end: i64,
-) -> Result<ProducerStates, StorageError> {
+) -> Result<(ProducerStates, bool), StorageError> {
     let mut producers = ProducerStates::new(loader.limits.producers_per_log);
+    if producers.load(loader.disk, &snapshot_path(loader.dir, end))? {
+        return Ok((producers, true));
+    }
     // A clean shutdown without a snapshot means that there were no producers. If a manifest exists, however, the
     // snapshot was lost.
     if !loader.manifest.is_empty() || !snapshot_offsets(loader.disk, loader.dir)?.is_empty() {
         load_producers(loader.disk, loader.dir, segments, end, loader.now_ms, &mut producers)?;
     }
-    Ok(producers)
+    Ok((producers, false))
 }
 
 /// Clears the leader epochs of an empty log. Stale entries would apply to future records, which may have older epochs.

@@ -124,6 +124,16 @@ pub(super) const MUTANTS: &[Mutant] = &[
         consequence: "the clean shutdown marker reappears after a power loss",
     },
     Mutant {
+        name: "clean-marker-before-the-shared-flush",
+        file: "storage/src/log/shutdown.rs",
+        find: "            file_system.sync().map_err(StorageError::io(\"flush\", self.path))?;\n",
+        replace: "            let _ = (file_system, self.path);\n",
+        package: "storage",
+        target: "logs",
+        test: "power_loss::clean_shutdown_marker_is_never_durable_before_the_files_of_any_log",
+        consequence: "indexes and snapshots that a power loss damaged are trusted",
+    },
+    Mutant {
         name: "directory-not-flushed-after-kill",
         file: "storage/src/log/recovery/mod.rs",
         find: "        disk.sync_dir(dir).map_err(StorageError::io(\"flush\", dir))?;\n    }\n    let names",
