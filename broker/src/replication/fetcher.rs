@@ -227,9 +227,8 @@ impl ReplicaFetcher {
         if is_full {
             session.next_epoch = 0;
             self.forgotten.clear();
-            let is_backing_off =
-                |key: &&PartitionKey| self.backing_off.iter().any(|(_, backing_off)| backing_off == *key);
-            self.to_send.extend(self.followed.keys().filter(|key| !is_backing_off(key)));
+            let backing_off: HashSet<PartitionKey> = self.backing_off.iter().map(|(_, key)| *key).collect();
+            self.to_send.extend(self.followed.keys().filter(|key| !backing_off.contains(*key)));
         }
         self.flush_before_fetch().await;
         let (incarnation, source, config) = (self.incarnation(), self.source, self.cluster.config());

@@ -1,7 +1,7 @@
 //! Follower fetches. The follower's position is recorded when the request arrives, because commits wait on it. Records
 //! are read only when the response is next to be sent.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use protocol::messages::FetchRequest;
@@ -232,9 +232,11 @@ impl PendingFollowerFetch {
         let image = self.context.broker.image();
         let mut node_endpoints = Vec::new();
         let mut responses: Vec<FetchableTopicResponse> = Vec::new();
+        let mut topic_indexes = BTreeMap::new();
         for (topic_id, mut data) in partition_data {
             add_current_leader(&self.context, &TopicKey::Id(topic_id), &mut data, &mut node_endpoints);
-            match responses.iter_mut().find(|topic| topic.topic_id == topic_id) {
+            let index = *topic_indexes.entry(topic_id).or_insert(responses.len());
+            match responses.get_mut(index) {
                 Some(topic) => topic.partitions.push(data),
                 None => {
                     let topic = image.topic_by_id(topic_id).map_or_else(Arc::default, |topic| Arc::clone(&topic.name));
