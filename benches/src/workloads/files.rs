@@ -5,32 +5,12 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use client::Acks;
-use load::{LoadError, OpenMessagingWorkload, ProducerSettings, RunLength, Values, Workload};
-use protocol::records::Codec;
+use load::{LoadError, OpenMessagingWorkload, RunLength, Workload};
 
 use super::builders::benchmark;
 use super::{Benchmark, Group, Kind};
 
 const EXAMPLE: &str = include_str!("../../workloads/1-topic-16-partitions-1kb.yaml");
-
-/// The benchmark's Kafka producer settings. The file overrides values and counts.
-fn producer_defaults() -> ProducerSettings {
-    ProducerSettings {
-        connections: 1,
-        values: Values::random(1, 1.0),
-        keys: 0,
-        batch_bytes: 1 << 20,
-        linger: Duration::from_millis(1),
-        acks: Acks::All,
-        codec: Codec::None,
-        idempotent: true,
-        rate: None,
-        searches_rate: false,
-        in_flight: 5,
-        pre_encoded: false,
-    }
-}
 
 /// Loads a workload file. If given, `seconds` overrides its duration, with a warm-up of half that time.
 pub(crate) fn from_file(path: &Path, seconds: Option<f64>) -> Result<Benchmark, String> {
@@ -47,7 +27,8 @@ pub(super) fn example(seconds: f64) -> Option<Benchmark> {
 
 fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Benchmark, LoadError> {
     let file = OpenMessagingWorkload::parse(text)?;
-    let mut workload: Workload = file.workload(&producer_defaults(), directory, "benches")?;
+    let mut workload: Workload =
+        file.workload(&OpenMessagingWorkload::kafka_driver_settings(), directory, "benches")?;
     // There is only one broker, and its default replication factor may assume three.
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = 1;

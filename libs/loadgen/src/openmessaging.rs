@@ -6,6 +6,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use client::Acks;
+use protocol::records::Codec;
 use saphyr_parser::{Event, Parser};
 
 use crate::error::LoadError;
@@ -101,6 +103,24 @@ impl OpenMessagingWorkload {
             file.set(&key, &value).map_err(|reason| error_at_line(line, &reason))?;
         }
         Ok(file)
+    }
+
+    /// Returns the producer settings of the benchmark's Kafka driver. A workload file overrides the values and counts.
+    pub fn kafka_driver_settings() -> ProducerSettings {
+        ProducerSettings {
+            connections: 1,
+            values: Values::random(1, 1.0),
+            keys: 0,
+            batch_bytes: 1 << 20,
+            linger: Duration::from_millis(1),
+            acks: Acks::All,
+            codec: Codec::None,
+            idempotent: true,
+            rate: None,
+            searches_rate: false,
+            in_flight: 5,
+            pre_encoded: false,
+        }
     }
 
     /// Builds the workload, taking the client settings from `producer_defaults`. Topic names consist of the workload's name,
@@ -267,9 +287,6 @@ fn flat_map(text: &str) -> Result<Vec<(usize, String, String)>, LoadError> {
 
 #[cfg(test)]
 mod tests {
-    use client::Acks;
-    use protocol::records::Codec;
-
     use super::*;
 
     const FILE: &str = "name: 1 topic / 16 partitions\ntopics: 2\npartitionsPerTopic: 16\nmessageSize: 100\n\
@@ -277,35 +294,19 @@ mod tests {
         consumerPerSubscription: 2\nproducersPerTopic: 4\nproducerRate: 50_000\n\
         consumerBacklogSizeGB: 0\ntestDurationMinutes: 15\nwarmupDurationMinutes: 0.5\n";
 
-    fn producer_defaults() -> ProducerSettings {
-        ProducerSettings {
-            connections: 1,
-            values: Values::random(1, 1.0),
-            keys: 0,
-            batch_bytes: 1 << 20,
-            linger: Duration::from_millis(1),
-            acks: Acks::All,
-            codec: Codec::None,
-            idempotent: true,
-            rate: None,
-            searches_rate: false,
-            in_flight: 5,
-            pre_encoded: false,
-        }
-    }
-
     #[test]
     fn workload_combines_the_file_with_client_settings() {
         let directory = std::env::temp_dir().join(format!("workload-{}", std::process::id()));
         std::fs::create_dir_all(&directory).unwrap();
         let file = OpenMessagingWorkload::parse(FILE).unwrap();
-        let missing = file.workload(&producer_defaults(), &directory, "x").unwrap_err().to_string();
+        let settings = OpenMessagingWorkload::kafka_driver_settings();
+        let missing = file.workload(&settings, &directory, "x").unwrap_err().to_string();
         assert!(missing.contains("useRandomizedPayloads"), "{missing}");
         std::fs::write(directory.join("p.data"), [7; 99]).unwrap();
-        let short = file.workload(&producer_defaults(), &directory, "x").unwrap_err().to_string();
+        let short = file.workload(&settings, &directory, "x").unwrap_err().to_string();
         assert!(short.contains("99 bytes") && short.contains("100"), "{short}");
         std::fs::write(directory.join("p.data"), [7; 100]).unwrap();
-        let workload = file.workload(&producer_defaults(), &directory, "x").unwrap();
+        let workload = file.workload(&settings, &directory, "x").unwrap();
         std::fs::remove_dir_all(&directory).unwrap();
 
         assert_eq!(workload.topics.names, ["1-topic---16-partitions-x-0", "1-topic---16-partitions-x-1"]);
@@ -319,9 +320,8 @@ mod tests {
 
     #[test]
     fn zero_rate_searches_for_maximum_unless_building_a_backlog() {
-        let read = |text| {
-            OpenMessagingWorkload::parse(text).unwrap().workload(&producer_defaults(), Path::new("."), "x").unwrap()
-        };
+        let settings = OpenMessagingWorkload::kafka_driver_settings();
+        let read = |text| OpenMessagingWorkload::parse(text).unwrap().workload(&settings, Path::new("."), "x").unwrap();
         let produce = read("producerRate: 0\n").produce.unwrap();
         assert_eq!((produce.rate, produce.searches_rate), (Some(INITIAL_RATE), true));
         let workload = read("producerRate: 0\nconsumerBacklogSizeGB: 2\n");
