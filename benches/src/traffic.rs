@@ -27,6 +27,7 @@ pub(crate) fn producers(connections: usize, value_bytes: usize, batch_bytes: usi
         searches_rate: false,
         in_flight: 5,
         pre_encoded: true,
+        max_version: None,
     }
 }
 

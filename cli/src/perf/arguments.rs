@@ -373,6 +373,7 @@ impl BatchArgs {
             searches_rate: false,
             in_flight: self.in_flight as usize,
             pre_encoded: self.pre_encoded,
+            max_version: None,
         }
     }
 }
@@ -406,6 +407,7 @@ impl ConsumerArgs {
                 partition_max_bytes: clamp(self.fetch_partition_size),
                 min_bytes: clamp(self.fetch_min_size),
                 max_wait: self.fetch_wait,
+                ..FetchSettings::default()
             },
             backlog_bytes: backlog as u64,
             repeats: false,

@@ -139,6 +139,7 @@ fn fill_settings(args: &PerfConsumeArgs) -> ProducerSettings {
         searches_rate: false,
         in_flight: 5,
         pre_encoded: true,
+        max_version: None,
     }
 }
 

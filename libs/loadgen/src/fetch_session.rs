@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 /// The epoch of a full fetch request that creates a session.
 const INITIAL_EPOCH: i32 = 0;
+/// The epoch of a full fetch request that creates no session.
+const SESSIONLESS_EPOCH: i32 = -1;
 
 /// The read position in a partition.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -33,6 +35,18 @@ pub(crate) struct SessionRequest {
     pub(crate) positions: Vec<FetchPosition>,
     /// The partitions to remove from the session.
     pub(crate) forgotten: Vec<i32>,
+}
+
+impl SessionRequest {
+    /// A full fetch that does not request a session.
+    pub(crate) fn sessionless(positions: &[FetchPosition]) -> SessionRequest {
+        SessionRequest {
+            session_id: 0,
+            session_epoch: SESSIONLESS_EPOCH,
+            positions: positions.to_vec(),
+            forgotten: Vec::new(),
+        }
+    }
 }
 
 impl FetchSession {

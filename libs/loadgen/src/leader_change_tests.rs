@@ -1,5 +1,7 @@
-//! Tests that a leader change during a run loses no records and causes no errors.
+//! Tests that a leader change during a run loses no records and causes no errors, and that a run sends the request
+//! versions of its workload.
 
+use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -25,7 +27,7 @@ use protocol::wire::Decoder;
 use crate::workload::{
     ConsumerSettings, FetchSettings, ProducerSettings, RunLength, StartPosition, Topics, Values, Workload,
 };
-use crate::{Progress, run};
+use crate::{OpenMessagingWorkload, Progress, run};
 
 const PARTITIONS: i32 = 3;
 /// The partition whose leader changes, and the number of requests that the first broker serves before the change.
@@ -40,13 +42,15 @@ const BACKLOG: i64 = 200;
 struct MockCluster {
     addresses: [SocketAddr; 2],
     served: Mutex<[usize; 2]>,
+    /// The API key and version of every Produce and Fetch request.
+    versions_seen: Mutex<BTreeSet<(i16, i16)>>,
 }
 
 impl MockCluster {
     fn start() -> Arc<MockCluster> {
         let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let addresses = [0, 1].map(|broker: usize| listeners[broker].local_addr().unwrap());
-        let cluster = Arc::new(MockCluster { addresses, served: Mutex::default() });
+        let cluster = Arc::new(MockCluster { addresses, served: Mutex::default(), versions_seen: Mutex::default() });
         for (broker, listener) in listeners.into_iter().enumerate() {
             let cluster = Arc::clone(&cluster);
             std::thread::spawn(move || {
@@ -76,6 +80,9 @@ impl MockCluster {
         let mut frame = vec![0; u32::from_be_bytes(size) as usize];
         stream.read_exact(&mut frame).ok()?;
         let (header, body) = RequestHeader::decode(Bytes::from(frame)).unwrap();
+        if [ProduceRequest::KEY, FetchRequest::KEY].contains(&header.api_key) {
+            self.versions_seen.lock().unwrap().insert((header.api_key, header.api_version));
+        }
         let response = match header.api_key {
             ApiVersionsRequest::KEY => encode::<ApiVersionsRequest>(&header, &versions()),
             MetadataRequest::KEY => encode::<MetadataRequest>(&header, &self.metadata()),
@@ -195,6 +202,7 @@ async fn records_rejected_by_old_leader_are_resent_to_new_leader() {
         searches_rate: false,
         in_flight: 5,
         pre_encoded: true,
+        max_version: None,
     };
     let workload = workload(Some(produce), None, RunLength::Records(RECORDS));
     let mut report = |_: &Progress| ();
@@ -232,4 +240,31 @@ async fn consumer_follows_partition_to_new_leader() {
         client_summary.errors
     );
     assert!(cluster.served.lock().unwrap()[1] > 100);
+}
+
+#[tokio::test]
+async fn requests_use_the_highest_version_that_the_workload_and_the_broker_allow() {
+    // The mock brokers support Produce v8 and Fetch v11.
+    for (max_version, produce_version, fetch_version) in [(None, 8, 11), (Some(6), 6, 6), (Some(9), 8, 9)] {
+        let cluster = MockCluster::start();
+        let produce =
+            ProducerSettings { idempotent: false, max_version, ..OpenMessagingWorkload::kafka_driver_settings() };
+        let consume = ConsumerSettings {
+            groups: 1,
+            consumers: 1,
+            start: StartPosition::Earliest,
+            joins_group: false,
+            fetch_settings: FetchSettings { max_version, ..FetchSettings::default() },
+            backlog_bytes: 0,
+            repeats: false,
+        };
+        let producing = workload(Some(produce), None, RunLength::Records(1));
+        let consuming = workload(None, Some(consume), RunLength::Everything);
+        for workload in [producing, consuming] {
+            let mut report = |_: &Progress| ();
+            run(&cluster.addresses[0].to_string(), &workload, &mut report, std::future::pending()).await.unwrap();
+        }
+        let expected = BTreeSet::from([(ProduceRequest::KEY, produce_version), (FetchRequest::KEY, fetch_version)]);
+        assert_eq!(*cluster.versions_seen.lock().unwrap(), expected);
+    }
 }

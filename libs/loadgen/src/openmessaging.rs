@@ -120,6 +120,7 @@ impl OpenMessagingWorkload {
             searches_rate: false,
             in_flight: 5,
             pre_encoded: false,
+            max_version: None,
         }
     }
 

@@ -219,7 +219,10 @@ impl Reader {
     }
 
     fn request(&mut self) -> FetchRequest {
-        let session_request = self.session.next_request(&self.positions);
+        let session_request = match self.fetch_settings.uses_session {
+            true => self.session.next_request(&self.positions),
+            false => SessionRequest::sessionless(&self.positions),
+        };
         let SessionRequest { session_id, session_epoch, positions, forgotten } = session_request;
         let partition = |position: &FetchPosition| FetchPartition {
             partition: position.partition,
@@ -386,5 +389,17 @@ mod tests {
         assert_eq!((records, has_failed, offset, errors.len()), (1, false, 1, 0));
         let (records, has_failed, offset, errors) = process(truncated);
         assert_eq!((records, has_failed, offset, errors[UNREADABLE]), (0, true, 1, 1));
+    }
+
+    #[tokio::test]
+    async fn reader_without_a_session_lists_every_partition_in_every_request() {
+        let position = |partition| FetchPosition { partition, offset: 0, end_offset: None };
+        let (mut reader, _) = reader(vec![position(0), position(1)], Vec::new()).await;
+        assert_eq!(reader.request().session_epoch, 0, "a session is requested by default");
+        reader.fetch_settings.uses_session = false;
+        for _ in 0..2 {
+            let request = reader.request();
+            assert_eq!((request.session_id, request.session_epoch, request.topics[0].partitions.len()), (0, -1, 2));
+        }
     }
 }

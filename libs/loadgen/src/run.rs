@@ -456,6 +456,7 @@ mod tests {
             searches_rate: false,
             in_flight: 1,
             pre_encoded: false,
+            max_version: None,
         };
         let workload = Workload {
             topics: Topics { names: vec!["t".into()], create: None, keep: false },

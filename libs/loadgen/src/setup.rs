@@ -83,7 +83,7 @@ impl RunContext<'_> {
         let first = number % partitions.len();
         let keys = keys.map(|keys| keys.rotated_to(first));
         partitions.rotate_left(first);
-        let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
+        let max_version = version_limit(topic, produce.max_version);
         let settings = ProduceSettings {
             topic: Arc::clone(topic),
             version: self.cluster.broker(leader).await?.version_up_to::<ProduceRequest>(max_version)?,
@@ -157,7 +157,7 @@ impl RunContext<'_> {
         positions: Vec<FetchPosition>,
         number: usize,
     ) -> Result<Reader, LoadError> {
-        let max_version = if topic.id.is_zero() { LAST_NAME_VERSION } else { i16::MAX };
+        let max_version = version_limit(topic, consume.fetch_settings.max_version);
         let version = self.cluster.broker(leader).await?.version_up_to::<FetchRequest>(max_version)?;
         let address = self.address(leader)?;
         let restart_positions = if consume.repeats { positions.clone() } else { Vec::new() };
@@ -229,6 +229,12 @@ impl RunContext<'_> {
             reason: format!("broker {broker} is a partition leader but is missing from the metadata"),
         })
     }
+}
+
+/// Returns the highest Produce or Fetch version to use for `topic`, given the workload's own limit.
+fn version_limit(topic: &TopicMetadata, configured: Option<i16>) -> i16 {
+    let limit = configured.unwrap_or(i16::MAX);
+    if topic.id.is_zero() { limit.min(LAST_NAME_VERSION) } else { limit }
 }
 
 /// Builds each connection's send schedule, with the first record due at `start`. The schedules follow `target_rate`, if

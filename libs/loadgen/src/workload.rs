@@ -103,6 +103,9 @@ pub struct ProducerSettings {
     /// Encodes one batch and resends it, patching only the fields that must change. This minimizes client CPU usage,
     /// so that the results reflect the broker.
     pub pre_encoded: bool,
+    /// The highest Produce version to send, to imitate an older client. `None` selects the newest that the broker
+    /// supports.
+    pub max_version: Option<i16>,
 }
 
 /// The source of record values.
@@ -163,6 +166,11 @@ pub struct FetchSettings {
     pub min_bytes: i32,
     /// The maximum time that the broker waits for `min_bytes`.
     pub max_wait: Duration,
+    /// The highest Fetch version to send, to imitate an older client. `None` selects the newest that the broker
+    /// supports.
+    pub max_version: Option<i16>,
+    /// Whether to request a fetch session (KIP-227). Some clients, such as Sarama, never do.
+    pub uses_session: bool,
 }
 
 impl Default for FetchSettings {
@@ -173,6 +181,8 @@ impl Default for FetchSettings {
             partition_max_bytes: 1 << 20,
             min_bytes: 1,
             max_wait: Duration::from_millis(500),
+            max_version: None,
+            uses_session: true,
         }
     }
 }
@@ -307,6 +317,7 @@ mod tests {
                 searches_rate: false,
                 in_flight: 1,
                 pre_encoded: false,
+                max_version: None,
             }),
             consume: None,
             warmup: Duration::ZERO,
