@@ -65,7 +65,7 @@ async fn measure(workload: &Workload) {
     }
     report(workload.name, "acks=1", cached, "MB/s");
     report(workload.name, "acks=all", durable, "MB/s");
-    report(workload.name, "acks=all of acks=1", ratios, "%");
+    report(workload.name, "acks=all ÷ acks=1", ratios, "%");
 }
 
 fn report(workload: &str, name: &str, mut values: Vec<f64>, unit: &str) {

@@ -21,7 +21,7 @@ pub(crate) fn report(name: &str, mut values: Vec<f64>, unit: &str, target: &str)
     values.sort_by(f64::total_cmp);
     let at = |fraction: f64| values[((values.len() - 1) as f64 * fraction) as usize];
     let (min, median, p99, max) = (at(0.0), at(0.5), at(0.99), at(1.0));
-    println!("{name:<52} {median:>9.2} {unit:<4} (min {min:.2}, p99 {p99:.2}, max {max:.2}; bar {target})");
+    println!("{name:<52} {median:>9.2} {unit:<4} (min {min:.2}, p99 {p99:.2}, max {max:.2}; target {target})");
 }
 
 pub(crate) fn ms(duration: Duration) -> f64 {

@@ -90,7 +90,7 @@ async fn partitions() {
         create_topic(&cluster, &format!("{TOPIC}-{topic}"), 1, &[]).await;
     }
     let growth = (broker.resident_bytes() as f64 - before as f64) / MIB;
-    report("RSS of 1,000 empty partitions, each a topic", vec![growth], "MiB", "8");
+    report("RSS of 1,000 empty single-partition topics", vec![growth], "MiB", "8");
     broker.stop();
     let broker = broker.restart();
     report("start with 1,000 partitions", vec![ms(broker.ready_after)], "ms", "1000");
@@ -124,7 +124,7 @@ async fn scrape() {
     }
     report("scrape of 1,000 partitions with records", times, "ms", "20");
     let growth = (broker.resident_bytes() as f64 - before as f64).max(0.0) / MIB;
-    report("RSS that 101 scrapes left behind", vec![growth], "MiB", "1");
+    report("RSS growth after 101 scrapes", vec![growth], "MiB", "1");
 }
 
 async fn connections() {
@@ -143,7 +143,7 @@ async fn connections() {
         connection.read_exact(&mut vec![0; u32::from_be_bytes(size) as usize]).expect("a response");
     }
     let kib_per_connection = (broker.resident_bytes() as f64 - before as f64) / COUNT as f64 / 1024.0;
-    report("RSS of an idle connection, of 1,000", vec![kib_per_connection], "KiB", "16");
+    report("RSS per idle connection, with 1,000 open", vec![kib_per_connection], "KiB", "16");
 }
 
 async fn topics() {
@@ -203,7 +203,7 @@ async fn groups() {
             task.abort();
         }
     }
-    report("3 members from the first join to stable", times, "ms", "100");
+    report("rebalance of 3 members, first join to Stable", times, "ms", "100");
 }
 
 /// Measures peak RSS while producing 50 MB/s in 64 KiB batches with acks=1 for ten seconds.
@@ -241,5 +241,5 @@ async fn load() {
     }
     let rate = sent as f64 / started.elapsed().as_secs_f64() / 1e6;
     report("peak RSS under 50 MB/s", vec![peak as f64 / MIB], "MiB", "64");
-    report("  rate reached", vec![rate], "MB/s", "50");
+    report("  achieved rate", vec![rate], "MB/s", "50");
 }

@@ -44,7 +44,7 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ta
     let kinds = [
         ("killed", false, false),
         ("killed, idempotent producer", true, false),
-        ("killed, files not in memory", false, true),
+        ("killed, cold page cache", false, true),
     ];
     for (kind, idempotent, cold) in kinds {
         let (mut acknowledged, mut ready, mut resident, mut anonymous) = (vec![], vec![], vec![], vec![]);
@@ -71,8 +71,8 @@ async fn measure(name: &str, partitions: i32, batches: usize, records: usize, ta
         }
         report(&format!("{name}, {kind}: first produce"), acknowledged, "ms", target);
         report(&format!("{name}, {kind}: ready"), ready, "ms", "-");
-        report(&format!("{name}, {kind}: peak RSS, maps included"), resident, "MiB", "-");
-        report(&format!("{name}, {kind}: RSS without maps"), anonymous, "MiB", "-");
+        report(&format!("{name}, {kind}: peak RSS, including mapped files"), resident, "MiB", "-");
+        report(&format!("{name}, {kind}: anonymous RSS"), anonymous, "MiB", "-");
     }
     broker.stop();
     let broker = broker.restart();

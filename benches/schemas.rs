@@ -99,7 +99,7 @@ fn register(name: &str, address: &str, count: usize) -> String {
     }
     // Exclude the first registration, which creates the topic.
     times.remove(0);
-    report(&format!("{name}: a new schema, durable"), times, "ms", "p99 5");
+    report(&format!("{name}: durable schema registration"), times, "ms", "p99 5");
     id
 }
 
@@ -122,7 +122,7 @@ fn requests(name: &str, address: &str, registrations: usize) {
     let clients: Vec<_> = clients.collect();
     let count: f64 = clients.into_iter().map(|client| client.join().expect("the client thread does not panic")).sum();
     let per_second = count / started.elapsed().as_secs_f64();
-    report(&format!("{name}: schemas by their id"), vec![per_second], "/s", "50 times Karapace's");
+    report(&format!("{name}: schema lookups by ID"), vec![per_second], "/s", "50 times Karapace's");
 }
 
 /// Measures the first response after a restart, which requires loading the whole schemas topic.
@@ -137,7 +137,7 @@ fn load() {
     let started = Instant::now();
     let last = STORED_SCHEMAS;
     connection.send(format!("GET /schemas/ids/{last} HTTP/1.1\r\nHost: bench\r\n\r\n").as_bytes());
-    report("first answer with 100,000 schemas", vec![ms(started.elapsed())], "ms", "2000");
+    report("first response with 100,000 schemas", vec![ms(started.elapsed())], "ms", "2000");
     let growth = (broker.resident_bytes() as f64 - before as f64) / MB;
     report("RSS of 100,000 schemas", vec![growth], "MB", "150");
 }
@@ -172,5 +172,5 @@ fn fill(broker: &BrokerProcess) {
 fn idle() {
     let resident = |settings: &[&str]| BrokerProcess::start(settings).resident_bytes() as f64 / MB;
     let growth = (0..ROUNDS).map(|_| resident(&[]) - resident(&["ottla.registry.listener=none"])).collect();
-    report("idle RSS more than without the registry", growth, "MB", "1");
+    report("idle RSS added by the registry", growth, "MB", "1");
 }

@@ -94,7 +94,7 @@ fn report(name: &str, values: Vec<f64>) {
     };
     let (first, last) = (median(&values[..third]), median(&values[values.len() - third..]));
     let (min, max) = values.iter().fold((f64::MAX, 0_f64), |(min, max), v| (min.min(*v), max.max(*v)));
-    println!("{name}: first third {first:.1} MB, last third {last:.1} MB, min {min:.1}, max {max:.1}; bar ± 5 MB");
+    println!("{name}: first third {first:.1} MB, last third {last:.1} MB, min {min:.1}, max {max:.1}; target ± 5 MB");
 }
 
 async fn produce(cluster: Cluster, topic: &str, partition: i32, progress: Arc<Progress>) {

@@ -62,8 +62,8 @@ enum Command {
         /// Seconds to measure each workload, after a warm-up of half as long [default: 2, or the workload file's]
         #[arg(long, value_parser = seconds)]
         seconds: Option<f64>,
-        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, limit (the baseline server)
-        #[arg(long, value_delimiter = ',', value_parser = parse_contender, default_value = "ottla,ottla-kafka-mode,kafka,limit")]
+        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, baseline
+        #[arg(long, value_delimiter = ',', value_parser = parse_contender, default_value = "ottla,ottla-kafka-mode,kafka,baseline")]
         contenders: Vec<Contender>,
         /// Run all workloads, not only the core set
         #[arg(long)]
@@ -83,7 +83,7 @@ enum Command {
         /// Output directory for the report
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
-        /// Select workloads by group (records, scenes, tls, clusters, growth, drivers, files) or by name substring
+        /// Select workloads by group (records, scenarios, tls, clusters, scaling, drivers, files) or by name substring
         words: Vec<String>,
     },
     /// Regression check (about 30 s): fail if the broker is much slower or uses much more CPU than the baseline
@@ -98,7 +98,7 @@ enum Command {
     /// List the workloads; * marks the core set
     List,
     /// Run the baseline server until it is killed
-    Limit {
+    Baseline {
         /// Scratch files
         directory: PathBuf,
         /// Enable TLS with this PEM keystore
@@ -108,6 +108,8 @@ enum Command {
 }
 
 fn parse_contender(name: &str) -> Result<Contender, String> {
+    // Scripts may still use the baseline's former name.
+    let name = if name == "limit" { Contender::Baseline.name() } else { name };
     let found = Contender::ALL.into_iter().find(|contender| contender.name() == name);
     found.ok_or_else(|| format!("expected one of {}", Contender::ALL.map(Contender::name).join(", ")))
 }
@@ -129,11 +131,11 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> BenchResult<()> {
     match command {
-        Command::Limit { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
+        Command::Baseline { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
         Command::List => {
             for benchmark in workloads::benchmarks(1.0) {
                 println!(
-                    "{} {:8} {}",
+                    "{} {:9} {}",
                     if benchmark.is_core { "*" } else { " " },
                     benchmark.group.name(),
                     benchmark.name

@@ -99,7 +99,7 @@ pub(crate) async fn thousand_partitions(cluster: &Cluster) -> BenchResult<Measur
 
 /// Sequentially creates and then deletes topics with three partitions each.
 pub(crate) async fn topic_churn(cluster: &Cluster) -> BenchResult<Measurements> {
-    let names: Vec<String> = (0..CHURN_TOPICS).map(|number| format!("storm-{number}")).collect();
+    let names: Vec<String> = (0..CHURN_TOPICS).map(|number| format!("churn-{number}")).collect();
     let started = Instant::now();
     for name in &names {
         create_topic(cluster, name, 3).await?;

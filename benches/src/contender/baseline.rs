@@ -1,4 +1,4 @@
-//! Starts the baseline server by re-executing this program with the `limit` subcommand.
+//! Starts the baseline server by re-executing this program with the `baseline` subcommand.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -8,7 +8,7 @@ use super::RunningServer;
 pub(super) fn start(directory: &Path, key_store: Option<&Path>) -> Result<RunningServer, String> {
     let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let mut command = Command::new(program);
-    command.arg("limit").arg(directory.join("data"));
+    command.arg("baseline").arg(directory.join("data"));
     if let Some(key_store) = key_store {
         command.arg("--keys").arg(key_store);
     }

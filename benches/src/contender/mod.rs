@@ -73,7 +73,7 @@ impl Contender {
             Contender::Kafka => "kafka",
             Contender::Kafka512m => "kafka-512m",
             Contender::Nisshi => "nisshi",
-            Contender::Baseline => "limit",
+            Contender::Baseline => "baseline",
         }
     }
 

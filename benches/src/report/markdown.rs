@@ -15,9 +15,9 @@ const RATIOS: [(&str, Contender, Contender); 7] = [
     ("kafka mode ÷ kafka", Contender::OttlaKafkaMode, Contender::Kafka),
     ("ottla ÷ kafka 512m", Contender::Ottla, Contender::Kafka512m),
     ("ottla ÷ nisshi", Contender::Ottla, Contender::Nisshi),
-    ("ottla ÷ limit", Contender::Ottla, Contender::Baseline),
-    ("kafka mode ÷ limit", Contender::OttlaKafkaMode, Contender::Baseline),
-    ("limit ÷ kafka", Contender::Baseline, Contender::Kafka),
+    ("ottla ÷ baseline", Contender::Ottla, Contender::Baseline),
+    ("kafka mode ÷ baseline", Contender::OttlaKafkaMode, Contender::Baseline),
+    ("baseline ÷ kafka", Contender::Baseline, Contender::Kafka),
 ];
 
 /// The images that the report links to.
@@ -27,7 +27,7 @@ pub(super) struct Images<'a> {
 }
 
 pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_>) -> String {
-    let mut text = String::from("# Ottla, Apache Kafka and the baseline server (limit)\n\n");
+    let mut text = String::from("# Ottla, Apache Kafka and the baseline server\n\n");
     write_run_info(&mut text, run_info);
     let verdicts = targets::evaluate(table);
     if !verdicts.is_empty() {

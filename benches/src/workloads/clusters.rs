@@ -19,13 +19,13 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let fresh = |name, bench| Benchmark { needs_restart: true, ..on_cluster(name, Kind::Cluster(bench)) };
     let fault = |name, fault| fresh(name, ClusterBench::Fault(fault));
     vec![
-        fresh("nothing to do", ClusterBench::Idle),
+        fresh("idle", ClusterBench::Idle),
         Benchmark { group: Group::Clusters, ..benchmark(CLUSTER_LARGE, replicated(unthrottled, seconds)) },
-        on_cluster("10,000 records a second", replicated(paced, 2.0 * seconds)),
-        fault("a leader is killed", Fault::LeaderKilled),
-        fault("the controller is killed", Fault::ControllerKilled),
-        fault("one stands still", Fault::Paused),
-        fault("restarted one by one", Fault::RollingRestart),
+        on_cluster("produce 10,000 records/s of 1 KB", replicated(paced, 2.0 * seconds)),
+        fault("failover after a leader is killed", Fault::LeaderKilled),
+        fault("failover after the controller is killed", Fault::ControllerKilled),
+        fault("failover after a broker freezes (SIGSTOP)", Fault::Paused),
+        fault("rolling restart", Fault::RollingRestart),
     ]
 }
 

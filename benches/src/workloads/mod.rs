@@ -30,25 +30,25 @@ pub(crate) const DURABLE_16_PRODUCERS: &str = "produce 64 KB batches, acks=all, 
 pub(crate) const SMALL_REQUESTS: &str = "produce single 1 KB records, acks=1";
 pub(crate) const SMALLEST_REQUESTS: &str = "produce single 100 B records, acks=1";
 pub(crate) const BATCHED: &str = "produce 100 B records in 16 KB batches, acks=1";
-pub(crate) const CATCH_UP: &str = "catch up, 1 consumer, 1 partition";
-pub(crate) const CATCH_UP_WIDE: &str = "catch up, 1 consumer, 100 partitions";
-pub(crate) const CATCH_UP_MANY: &str = "catch up, 16 consumers, 1 partition";
-pub(crate) const CATCH_UP_MANY_WIDE: &str = "catch up, 16 consumers, 100 partitions";
-pub(crate) const CATCH_UP_COLD: &str = "catch up, 1 consumer, 1 partition, from the disk";
-pub(crate) const TAIL: &str = "1 producer at 50 MB/s, 3 groups at its heels";
-pub(crate) const PACED: &str = "10,000 records of 1 KB a second, acks=all, end to end";
-pub(crate) const MILLION_RECORDS_PER_SECOND: &str = "1,000,000 records of 100 B a second, produced and consumed";
-pub(crate) const THOUSAND_PARTITIONS: &str = "1,000 partitions, a record each";
+pub(crate) const CATCH_UP: &str = "catch-up read, 1 consumer, 1 partition";
+pub(crate) const CATCH_UP_WIDE: &str = "catch-up read, 1 consumer, 100 partitions";
+pub(crate) const CATCH_UP_MANY: &str = "catch-up read, 16 consumers, 1 partition";
+pub(crate) const CATCH_UP_MANY_WIDE: &str = "catch-up read, 16 consumers, 100 partitions";
+pub(crate) const CATCH_UP_COLD: &str = "catch-up read, 1 consumer, 1 partition, from disk";
+pub(crate) const TAIL: &str = "tail read, 1 producer at 50 MB/s, 3 consumer groups";
+pub(crate) const PACED: &str = "end to end, 10,000 records/s of 1 KB, acks=all";
+pub(crate) const MILLION_RECORDS_PER_SECOND: &str = "end to end, 1,000,000 records/s of 100 B, acks=1";
+pub(crate) const THOUSAND_PARTITIONS: &str = "create 1,000 partitions and produce one record to each";
 pub(crate) const TRANSACTIONS: &str = "transactions of 100 records on 4 partitions, 16 producers";
 pub(crate) const TRANSACTIONS_ONE_PRODUCER: &str = "transactions of 100 records on 4 partitions, 1 producer";
-pub(crate) const TRANSACTIONAL_IDS: &str = "100,000 transactional ids";
-pub(crate) const TLS_LARGE: &str = "over TLS, 64 KB batches, acks=1";
-pub(crate) const TLS_CONSUME: &str = "over TLS, consume 64 KB batches";
-pub(crate) const TLS_SMALL: &str = "over TLS, single 1 KB records, acks=1";
-pub(crate) const TLS_NEW: &str = "over TLS, connect, ApiVersions, close";
-pub(crate) const TLS_RESUMED: &str = "over TLS, the same with the session before";
-pub(crate) const TLS_IDLE: &str = "over TLS, clients that do nothing";
-pub(crate) const CLUSTER_LARGE: &str = "three brokers, 64 KB batches";
+pub(crate) const TRANSACTIONAL_IDS: &str = "100,000 transactional IDs";
+pub(crate) const TLS_LARGE: &str = "TLS, produce 64 KB batches, acks=1";
+pub(crate) const TLS_CONSUME: &str = "TLS, consume 64 KB batches";
+pub(crate) const TLS_SMALL: &str = "TLS, produce single 1 KB records, acks=1";
+pub(crate) const TLS_NEW: &str = "TLS, new connections with a full handshake";
+pub(crate) const TLS_RESUMED: &str = "TLS, new connections with session resumption";
+pub(crate) const TLS_IDLE: &str = "TLS, idle connections";
+pub(crate) const CLUSTER_LARGE: &str = "three brokers, produce 64 KB batches";
 /// The workload that uses the most memory.
 pub(crate) const MOST_MEMORY_INTENSIVE: &str = MILLION_RECORDS_PER_SECOND;
 
@@ -126,20 +126,25 @@ impl Group {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Group::Records => "records",
-            Group::Scenarios => "scenes",
+            Group::Scenarios => "scenarios",
             Group::Tls => "tls",
             Group::Clusters => "clusters",
-            Group::Scaling => "growth",
+            Group::Scaling => "scaling",
             Group::Drivers => "drivers",
             Group::Files => "files",
         }
     }
+
+    /// Whether `word` is the group's name or a former name that scripts may still use.
+    fn is_named(self, word: &str) -> bool {
+        word == self.name() || matches!((self, word), (Group::Scenarios, "scenes") | (Group::Scaling, "growth"))
+    }
 }
 
 impl Benchmark {
-    /// Whether `filter` is this workload's group or a substring of its name.
+    /// Whether `filter` is this workload's group or a substring of its name. Hyphens and spaces are interchangeable.
     pub(crate) fn matches(&self, filter: &str) -> bool {
-        self.group.name() == filter || self.name.contains(filter)
+        self.group.is_named(filter) || self.name.replace('-', " ").contains(&filter.replace('-', " "))
     }
 
     /// Whether the workload applies to the contender.
@@ -259,9 +264,9 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
         core(catch_up(CATCH_UP_MANY, 16, 1, seconds)),
         core(catch_up(CATCH_UP_MANY_WIDE, 16, 100, seconds)),
         core(cold_catch_up(CATCH_UP_COLD, 1, 1)),
-        cold_catch_up("catch up, 1 consumer, 100 partitions, from the disk", 1, 100),
-        cold_catch_up("catch up, 16 consumers, 1 partition, from the disk", 16, 1),
-        cold_catch_up("catch up, 16 consumers, 100 partitions, from the disk", 16, 100),
+        cold_catch_up("catch-up read, 1 consumer, 100 partitions, from disk", 1, 100),
+        cold_catch_up("catch-up read, 16 consumers, 1 partition, from disk", 16, 1),
+        cold_catch_up("catch-up read, 16 consumers, 100 partitions, from disk", 16, 100),
         core(tailing(TAIL, 3)),
         core(end_to_end(PACED, 12, paced, consumers_from(1, StartPosition::Latest), 2.0 * seconds)),
         core(end_to_end(
@@ -272,8 +277,8 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
             2.0 * seconds,
         )),
         core(scenario(THOUSAND_PARTITIONS, Kind::ThousandPartitions)),
-        tailing("1 producer at 50 MB/s, 1 group at its heels", 1),
-        tailing("1 producer at 50 MB/s, 10 groups at its heels", 10),
+        tailing("tail read, 1 producer at 50 MB/s, 1 consumer group", 1),
+        tailing("tail read, 1 producer at 50 MB/s, 10 consumer groups", 10),
         produce("produce 64 KB batches, acks=0, 12 partitions", 12, large(Acks::None), seconds),
         produce("produce 16 KB batches, acks=0, 12 partitions", 12, medium(Acks::None), seconds),
         produce("produce 16 KB batches, acks=1, 12 partitions", 12, medium(Acks::Leader), seconds),
@@ -302,9 +307,9 @@ fn scenarios(seconds: f64) -> [Benchmark; 8] {
         transactions(TRANSACTIONS, 16),
         transactions(TRANSACTIONS_ONE_PRODUCER, 1),
         Benchmark { needs_restart: true, ..scenario(TRANSACTIONAL_IDS, Kind::TransactionalIds) },
-        scenario("200 topics created and deleted", Kind::TopicChurn),
+        scenario("create and delete 200 topics", Kind::TopicChurn),
         scenario("metadata of 5,000 partitions", Kind::WideMetadata),
-        scenario("50 members join a group, 500 partitions", Kind::Rebalance),
+        scenario("rebalance of 50 members, 500 partitions", Kind::Rebalance),
         scenario("1,000 idle connections", Kind::IdleConnections),
     ]
 }
@@ -323,7 +328,7 @@ fn drivers(seconds: f64) -> Vec<Benchmark> {
         benchmarks.extend([
             driver_benchmark("produce 1 KB, acks=all", tool, produce(1024, "all", None)),
             driver_benchmark("produce 100 B, acks=1", tool, produce(100, "1", None)),
-            driver_benchmark("produce 10,000 of 1 KB a second, acks=all", tool, produce(1024, "all", Some(10_000))),
+            driver_benchmark("produce 10,000 records/s of 1 KB, acks=all", tool, produce(1024, "all", Some(10_000))),
             driver_benchmark("consume 1 KB", tool, Task::Consume { bytes: BACKLOG_BYTES }),
         ]);
     }
@@ -363,14 +368,28 @@ mod tests {
         let count_matching = |filter| benchmarks.iter().filter(|benchmark| benchmark.matches(filter)).count();
         assert_eq!(
             (
-                count_matching("growth"),
-                count_matching("scenes"),
+                count_matching("scaling"),
+                count_matching("scenarios"),
                 count_matching("drivers"),
                 count_matching("librdkafka")
             ),
             (15, 9, 8, 4)
         );
         assert_eq!((count_matching("tls"), count_matching(PACED), count_matching("no such thing")), (6, 1, 0));
+    }
+
+    #[test]
+    fn former_and_documented_words_still_select_workloads() {
+        let selected = |filter: &str| -> Vec<String> {
+            let matching = benchmarks(1.0).into_iter().filter(|benchmark| benchmark.matches(filter));
+            matching.map(|benchmark| benchmark.name).collect()
+        };
+        for (former, current) in [("scenes", "scenarios"), ("growth", "scaling"), ("catch up", "catch-up")] {
+            assert_eq!(selected(former), selected(current));
+        }
+        for word in ["scenes", "growth", "catch up", "64 KB", "GB of logs", "transaction", "records", "clusters"] {
+            assert!(!selected(word).is_empty(), "{word}");
+        }
     }
 
     #[test]
@@ -383,14 +402,14 @@ mod tests {
                 .any(|benchmark| benchmark.applies_to(Contender::Baseline))
         };
         assert!(
-            runs_on_baseline("growth")
+            runs_on_baseline("scaling")
                 && runs_on_baseline(CATCH_UP)
                 && runs_on_baseline(MILLION_RECORDS_PER_SECOND)
                 && runs_on_baseline(TLS_NEW)
         );
         assert!(
             !runs_on_baseline(TLS_IDLE)
-                && !runs_on_baseline("scenes")
+                && !runs_on_baseline("scenarios")
                 && !runs_on_baseline("drivers")
                 && !runs_on_baseline("files")
         );

@@ -32,11 +32,11 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
         scaling_step(produce(&name, FEW_PARTITIONS, producers, seconds))
     });
     let over_backlogs = BACKLOG_GIGABYTES.into_iter().map(|gigabytes| {
-        let name = format!("read on and on, {gigabytes} GB of backlog");
+        let name = format!("repeated read, {gigabytes} GB of backlog");
         scaling_step(catch_up_with_backlog(&name, u64::from(gigabytes) * 1_000_000_000, 1, 1, seconds))
     });
     let over_logs = LOGS_GIGABYTES.into_iter().map(|gigabytes| {
-        scaling_step(benchmark(&format!("start after a kill, {gigabytes} GB of logs"), Kind::Restart { gigabytes }))
+        scaling_step(benchmark(&format!("restart after a kill, {gigabytes} GB of logs"), Kind::Restart { gigabytes }))
     });
     over_partitions.chain(over_connections).chain(over_backlogs).chain(over_logs).collect()
 }
