@@ -14,7 +14,7 @@ use crate::metrics::ResultTable;
 use crate::report::{self, Report, RunInfo};
 use crate::round::{ContenderRunner, RunOutput, StartMode};
 use crate::usage::now_seconds;
-use crate::workloads::{self, Benchmark, Kind};
+use crate::workloads::{self, Benchmark, Group, Kind};
 use crate::{BenchResult, fd_limit, flame, targets, workspace};
 
 /// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
@@ -24,6 +24,8 @@ const PREFAULT_BYTES_MAX: u64 = 1 << 30;
 const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
 const DEFAULT_SECONDS: f64 = 2.0;
+/// The same for a run of only the `defaults` group.
+const DEFAULTS_GROUP_SECONDS: f64 = 1.5;
 /// Maximum warm-up time per contender and workload.
 const WARM_UP_MAX: Duration = Duration::from_secs(30);
 const WARM_UP_TYPICAL: Duration = Duration::from_secs(7);
@@ -33,6 +35,7 @@ pub(crate) struct Options {
     pub(crate) rounds: usize,
     /// Measurement time per workload, if specified.
     pub(crate) seconds: Option<f64>,
+    /// Empty selects the default contenders.
     pub(crate) contenders: Vec<Contender>,
     /// Workload groups or name substrings to run. Empty selects the core workloads.
     pub(crate) filters: Vec<String>,
@@ -50,12 +53,35 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    fn seconds(&self) -> f64 {
-        self.seconds.unwrap_or(DEFAULT_SECONDS)
+    /// Whether only the `defaults` group runs. It is meant to be repeated after each change to the broker, so it is
+    /// kept to about eight minutes for three rounds: measurements are shorter, Ottla runs only with its default
+    /// durability, and contenders without a JIT skip the warm-up until steady.
+    fn is_defaults_only(&self) -> bool {
+        self.filters == [Group::Defaults.name()] && self.files.is_empty()
     }
 
-    fn start_mode(&self) -> StartMode {
-        if self.is_cold { StartMode::Cold } else { StartMode::Warm(WARM_UP_MAX) }
+    fn seconds(&self) -> f64 {
+        self.seconds.unwrap_or(if self.is_defaults_only() { DEFAULTS_GROUP_SECONDS } else { DEFAULT_SECONDS })
+    }
+
+    fn contenders(&self) -> Vec<Contender> {
+        if !self.contenders.is_empty() {
+            self.contenders.clone()
+        } else if self.is_defaults_only() {
+            vec![Contender::Ottla, Contender::Kafka, Contender::Baseline]
+        } else {
+            vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Baseline]
+        }
+    }
+
+    fn start_mode(&self, contender: Contender) -> StartMode {
+        if self.is_cold {
+            StartMode::Cold
+        } else if self.is_defaults_only() && !contender.is_kafka() {
+            StartMode::KeptRunning
+        } else {
+            StartMode::Warm(WARM_UP_MAX)
+        }
     }
 
     fn benchmarks(&self) -> BenchResult<Vec<Benchmark>> {
@@ -100,15 +126,15 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
             taken_at_seconds: now_seconds(),
             has_symbols: options.flame,
             is_cold: options.is_cold,
+            warms_only_kafka: options.is_defaults_only(),
         },
         table: ResultTable::default(),
         flames: Vec::new(),
     };
     let started = Instant::now();
-    let runners = options
-        .contenders
-        .iter()
-        .map(|contender| ContenderRunner::new(*contender, options.start_mode(), scratch.path(), &ottla, &benchmarks));
+    let runners = options.contenders().into_iter().map(|contender| {
+        ContenderRunner::new(contender, options.start_mode(contender), scratch.path(), &ottla, &benchmarks)
+    });
     let mut runners: Vec<ContenderRunner<'_>> = runners.collect();
     for round in 0..rounds {
         for runner in &mut runners {
@@ -126,6 +152,9 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
         );
     }
     print!("{}", report::format_verdicts(&targets::evaluate(&report.table)));
+    for (workload, reason) in report.table.not_measured() {
+        println!("NOT MEASURED {workload}: {reason}");
+    }
     match report.table.failures() {
         [] => Ok(()),
         failures => Err(format!("some measurements failed:\n{}", failures.join("\n")).into()),
@@ -140,6 +169,10 @@ impl Report {
                 self.table.add(round, workload, contender, &measurements);
             }
             RunOutput::Flame(FlameGraph { svg }) => self.flames.push((workload.to_owned(), contender, svg)),
+            RunOutput::NotMeasured(reason) => {
+                eprintln!("  NOT MEASURED {workload}: {reason}");
+                self.table.add_not_measured(workload, reason);
+            }
             RunOutput::Failed(error) => {
                 eprintln!("  FAILED {workload}: {error}");
                 self.table.add_failure(round, contender, &format!("{workload}: {error}"));
@@ -155,10 +188,10 @@ fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> 
         eprintln!("{advice}");
     }
     let ottla = options.broker.clone().map_or_else(|| workspace::build(options.flame), Ok)?;
-    if options.contenders.iter().any(|contender| contender.is_kafka()) {
+    if options.contenders().into_iter().any(Contender::is_kafka) {
         workspace::fetch_kafka()?;
     }
-    if options.contenders.contains(&Contender::Nisshi) {
+    if options.contenders().contains(&Contender::Nisshi) {
         contender::prepare_nisshi()?;
     }
     let tools = benchmarks.iter().filter_map(|benchmark| match &benchmark.kind {
@@ -172,16 +205,18 @@ fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> 
 /// Estimates the duration of all rounds.
 fn estimate(options: &Options, benchmarks: &[Benchmark]) -> Duration {
     let (mut once, mut round) = (Duration::ZERO, Duration::ZERO);
-    let contenders: BTreeSet<Contender> = options.contenders.iter().copied().collect();
+    let contenders: BTreeSet<Contender> = options.contenders().into_iter().collect();
     for contender in contenders {
         let benchmarks = benchmarks.iter().filter(|benchmark| benchmark.applies_to(contender));
         let restarts = benchmarks.clone().filter(|benchmark| benchmark.needs_restart).count() as u32;
         round += contender.estimate() * restarts + benchmarks.clone().map(Benchmark::estimate).sum::<Duration>();
-        if options.is_cold {
-            round += contender.estimate();
-        } else {
-            let warmed = benchmarks.filter(|benchmark| !benchmark.needs_restart);
-            once += contender.estimate() + WARM_UP_TYPICAL * warmed.count() as u32;
+        match options.start_mode(contender) {
+            StartMode::Cold => round += contender.estimate(),
+            StartMode::KeptRunning => once += contender.estimate(),
+            StartMode::Warm(_) => {
+                let warmed = benchmarks.filter(|benchmark| !benchmark.needs_restart);
+                once += contender.estimate() + WARM_UP_TYPICAL * warmed.count() as u32;
+            }
         }
     }
     once + round * options.rounds as u32
@@ -219,7 +254,7 @@ mod tests {
         Options {
             rounds: 5,
             seconds: None,
-            contenders: vec![Contender::Ottla, Contender::OttlaKafkaMode, Contender::Kafka, Contender::Baseline],
+            contenders: Vec::new(),
             filters: filters.iter().map(|filter| (*filter).to_owned()).collect(),
             all: false,
             is_cold: false,
@@ -246,6 +281,21 @@ mod tests {
         assert!(benchmarks.iter().all(|benchmark| benchmark.group == workloads::Group::Tls));
         let estimate = estimate(&options, &benchmarks);
         assert!((60..=900).contains(&estimate.as_secs()), "{estimate:?}");
+    }
+
+    #[test]
+    fn defaults_group_takes_about_8_minutes_beside_a_warm_kafka() {
+        let options = Options { rounds: 3, ..options(&["defaults"]) };
+        assert_eq!(options.start_mode(Contender::Kafka), StartMode::Warm(WARM_UP_MAX));
+        let estimate = estimate(&options, &options.benchmarks().unwrap());
+        assert!((420..=510).contains(&estimate.as_secs()), "{estimate:?}");
+    }
+
+    #[test]
+    fn arguments_override_the_presets_of_the_defaults_group() {
+        let contenders = vec![Contender::OttlaKafkaMode];
+        let options = Options { seconds: Some(4.0), contenders, ..options(&["defaults"]) };
+        assert_eq!((options.seconds(), options.contenders()), (4.0, vec![Contender::OttlaKafkaMode]));
     }
 
     #[test]

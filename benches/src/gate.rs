@@ -35,7 +35,9 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
             let contender = runner.contender;
             let mut record = |workload: &str, outcome| match outcome {
                 RunOutput::Measurements(measurements) => table.add(round, workload, contender, &measurements),
-                RunOutput::Failed(error) => table.add_failure(round, contender, &format!("{workload}: {error}")),
+                RunOutput::Failed(error) | RunOutput::NotMeasured(error) => {
+                    table.add_failure(round, contender, &format!("{workload}: {error}"))
+                }
                 RunOutput::Flame(_) => {}
             };
             runner.run_round(false, &mut record).await;

@@ -11,7 +11,7 @@ use load::Workload;
 use security::ClientSecurity;
 use tempfile::TempDir;
 
-use crate::contender::{Certificates, Contender, RunningServer};
+use crate::contender::{Certificates, Cgroup, Contender, RunningServer, start_ottla_in_cgroup};
 use crate::metrics::{Measurements, Metric, memory_metrics};
 use crate::stream::{self, ensure_no_losses};
 use crate::usage::{PeakSampler, is_running, process_age};
@@ -55,6 +55,13 @@ impl Instance {
         Instance::connect(contender, server, certificates.client_security()?, directory).await
     }
 
+    /// Starts Ottla inside `cgroup`, which must outlive the instance.
+    pub(crate) async fn start_in_cgroup(cgroup: &Cgroup, scratch: &Path, ottla: &Path) -> BenchResult<Instance> {
+        let directory = tempfile::tempdir_in(scratch)?;
+        let server = start_ottla_in_cgroup(directory.path(), ottla, cgroup)?;
+        Instance::connect(Contender::Ottla, server, ClientSecurity::plaintext(), directory).await
+    }
+
     async fn connect(
         contender: Contender,
         server: RunningServer,
@@ -84,7 +91,7 @@ impl Instance {
             Kind::Load(workload) if disk::is_disk_bound(workload) && !self.contender.is_broker() => {
                 Ok(disk::measure(self.directory(), workload).await?)
             }
-            Kind::Load(workload) => self.load(workload, warm_up_max).await,
+            Kind::Load(workload) | Kind::InCgroup(workload) => self.load(workload, warm_up_max).await,
             Kind::CatchUp { backlog, read, cold } => {
                 ensure_no_losses(&load::run(&self.target, backlog, &mut |_| (), pending()).await?)?;
                 // Flush now so that writeback does not compete with the reads.
@@ -148,9 +155,12 @@ impl Instance {
             }
             Kind::TransactionalIds => transactions::measure_idle_ids(cluster, &self.server).await,
             Kind::IdleConnections => scenarios::idle_connections(&self.server.bootstrap).await,
-            Kind::Load(_) | Kind::CatchUp { .. } | Kind::Restart { .. } | Kind::Tls(_) | Kind::Cluster(_) => {
-                Err("the workload is not a single-broker scenario".into())
-            }
+            Kind::Load(_)
+            | Kind::InCgroup(_)
+            | Kind::CatchUp { .. }
+            | Kind::Restart { .. }
+            | Kind::Tls(_)
+            | Kind::Cluster(_) => Err("the workload is not a single-broker scenario".into()),
         }
     }
 }

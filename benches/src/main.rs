@@ -59,11 +59,13 @@ enum Command {
         /// Number of rounds; each contender runs once per round
         #[arg(long, default_value_t = 5)]
         rounds: usize,
-        /// Seconds to measure each workload, after a warm-up of half as long [default: 2, or the workload file's]
+        /// Seconds to measure each workload, after a warm-up of half as long [default: 2; 1.5 for `defaults`; or the
+        /// workload file's]
         #[arg(long, value_parser = seconds)]
         seconds: Option<f64>,
-        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, baseline
-        #[arg(long, value_delimiter = ',', value_parser = parse_contender, default_value = "ottla,ottla-kafka-mode,kafka,baseline")]
+        /// Systems to compare: ottla, ottla-kafka-mode, kafka, kafka-512m, nisshi, baseline [default:
+        /// ottla,ottla-kafka-mode,kafka,baseline; ottla,kafka,baseline for `defaults`]
+        #[arg(long, value_delimiter = ',', value_parser = parse_contender)]
         contenders: Vec<Contender>,
         /// Run all workloads, not only the core set
         #[arg(long)]
@@ -83,7 +85,8 @@ enum Command {
         /// Output directory for the report
         #[arg(long, default_value = "target/benches")]
         out: PathBuf,
-        /// Select workloads by group (records, scenarios, tls, clusters, scaling, drivers, files) or by name substring
+        /// Select workloads by group (records, scenarios, tls, clusters, scaling, drivers, defaults, files) or by name
+        /// substring
         words: Vec<String>,
     },
     /// Regression check (about 30 s): fail if the broker is much slower or uses much more CPU than the baseline
@@ -134,12 +137,8 @@ fn run(command: Command) -> BenchResult<()> {
         Command::Baseline { directory, keys } => Ok(baseline::serve(&directory, keys.as_deref())?),
         Command::List => {
             for benchmark in workloads::benchmarks(1.0) {
-                println!(
-                    "{} {:9} {}",
-                    if benchmark.is_core { "*" } else { " " },
-                    benchmark.group.name(),
-                    benchmark.name
-                );
+                let groups: Vec<&str> = benchmark.groups().into_iter().map(workloads::Group::name).collect();
+                println!("{} {:17} {}", if benchmark.is_core { "*" } else { " " }, groups.join(", "), benchmark.name);
             }
             Ok(())
         }

@@ -99,6 +99,8 @@ pub(crate) struct ResultTable {
     /// Values are keyed by round because a failed round has none.
     values: BTreeMap<(String, Metric, Contender), BTreeMap<usize, f64>>,
     failures: Vec<String>,
+    /// The reason for each workload that this machine cannot run.
+    not_measured: BTreeMap<String, String>,
 }
 
 impl ResultTable {
@@ -120,6 +122,16 @@ impl ResultTable {
     /// Descriptions of the failed measurements.
     pub(crate) fn failures(&self) -> &[String] {
         &self.failures
+    }
+
+    /// Records that this machine cannot run a workload. Only the last round's reason is kept.
+    pub(crate) fn add_not_measured(&mut self, workload: &str, reason: String) {
+        self.not_measured.insert(workload.to_owned(), reason);
+    }
+
+    /// The workloads that this machine cannot run, each with the reason.
+    pub(crate) fn not_measured(&self) -> &BTreeMap<String, String> {
+        &self.not_measured
     }
 
     pub(crate) fn workloads(&self) -> &[String] {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::contender::{BrokerCluster, Contender};
+use crate::contender::{BrokerCluster, Cgroup, Contender};
 use crate::flame::{self, FlameGraph};
 use crate::instance::Instance;
 use crate::metrics::Measurements;
@@ -46,6 +46,8 @@ pub(crate) enum RunOutput {
     Measurements(Measurements),
     Flame(FlameGraph),
     Failed(String),
+    /// The machine cannot run the workload, for this reason. This does not fail the run.
+    NotMeasured(String),
 }
 
 impl<'a> ContenderRunner<'a> {
@@ -77,6 +79,13 @@ impl<'a> ContenderRunner<'a> {
             let measured = match &benchmark.kind {
                 Kind::Restart { gigabytes } => restart::measure(contender, *gigabytes, self.scratch, self.ottla).await,
                 Kind::Cluster(bench) => self.run_on_cluster(benchmark, bench).await,
+                Kind::InCgroup(_) => match Cgroup::create() {
+                    Ok(cgroup) => self.run_in_cgroup(benchmark, &cgroup, flame, on_output).await,
+                    Err(reason) => {
+                        on_output(&benchmark.name, RunOutput::NotMeasured(reason));
+                        continue;
+                    }
+                },
                 _ => self.run_on_single_broker(benchmark, flame, on_output).await,
             };
             on_output(
@@ -113,6 +122,18 @@ impl<'a> ContenderRunner<'a> {
             *self.instance_slot(has_tls) = Some(instance);
         }
         measured
+    }
+
+    /// Runs on a new broker in `cgroup`, and stops that broker before returning.
+    async fn run_in_cgroup(
+        &self,
+        benchmark: &Benchmark,
+        cgroup: &Cgroup,
+        flame: bool,
+        on_output: &mut impl FnMut(&str, RunOutput),
+    ) -> BenchResult<Measurements> {
+        let instance = Instance::start_in_cgroup(cgroup, self.scratch, self.ottla).await?;
+        run_benchmark(benchmark, &instance, Duration::ZERO, flame, on_output).await
     }
 
     fn instance_slot(&mut self, has_tls: bool) -> &mut Option<Instance> {

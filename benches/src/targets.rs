@@ -107,6 +107,17 @@ const TARGETS: &[PerfTarget] = &[
     ratio_target(w::START, Seconds, Ottla, Kafka, AtMost(1.0 / 40.0)),
     ratio_target(w::THOUSAND_PARTITIONS, Seconds, Ottla, Kafka, AtMost(0.25)),
     ratio_target(w::THOUSAND_PARTITIONS, AnonymousMb, Ottla, Kafka, AtMost(0.1)),
+    ratio_target(w::JAVA_PRODUCE, MbPerSecond, Ottla, Kafka, AtLeast(0.95)),
+    ratio_target(w::JAVA_PRODUCE_WIDE, MbPerSecond, Ottla, Kafka, AtLeast(0.95)),
+    ratio_target(w::JAVA_PACED, P99Ms, Ottla, Kafka, AtMost(1.0)),
+    ratio_target(w::LIBRDKAFKA_CONSUME, MbPerSecond, Ottla, Kafka, AtLeast(1.0)),
+    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Kafka, AtLeast(1.5)),
+    ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Kafka, AtMost(0.5)),
+    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.9)),
+    ratio_target(w::FETCH_V11_CATCH_UP, MbPerSecond, Ottla, Kafka, AtLeast(1.5)),
+    ratio_target(w::FETCH_V11_CATCH_UP, CpuSecondsPerGb, Ottla, Kafka, AtMost(0.5)),
+    ratio_target(w::FETCH_V11_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.9)),
+    absolute_target(w::CLUSTER_SNAPPY, RecordsPerSecond, Ottla, AtLeast(2_500_000.0)),
 ];
 
 /// Regression thresholds: two thirds of what the test build reaches, to allow for a few short rounds on a busy

@@ -33,8 +33,9 @@ const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
 /// The only supported Produce version. It is parsed in place.
 const PRODUCE_VERSION: i16 = 9;
-/// The last Fetch version that identifies topics by name.
-const FETCH_VERSION: i16 = 12;
+/// The first Fetch version with record batches, and the last that identifies topics by name.
+const FETCH_MIN_VERSION: i16 = 4;
+const FETCH_MAX_VERSION: i16 = 12;
 
 /// Smaller ranges are read into memory; larger ones use `sendfile`.
 const SENDFILE_MIN_BYTES: u64 = 4096;
@@ -100,7 +101,7 @@ fn versions() -> ApiVersionsResponse {
     }
     let api_keys = vec![
         row::<ProduceRequest>(PRODUCE_VERSION, PRODUCE_VERSION),
-        row::<FetchRequest>(FETCH_VERSION, FETCH_VERSION),
+        row::<FetchRequest>(FETCH_MIN_VERSION, FETCH_MAX_VERSION),
         row::<ListOffsetsRequest>(1, 6),
         row::<MetadataRequest>(1, 9),
         row::<ApiVersionsRequest>(0, 3),

@@ -2,6 +2,7 @@
 
 mod baseline;
 mod certificates;
+mod cgroup;
 mod cluster;
 mod kafka;
 mod nisshi;
@@ -19,8 +20,10 @@ use serde::Serialize;
 use crate::usage::ResidentMemory;
 
 pub(crate) use certificates::Certificates;
+pub(crate) use cgroup::Cgroup;
 pub(crate) use cluster::BrokerCluster;
 pub(crate) use nisshi::prepare as prepare_nisshi;
+pub(crate) use ottla::start_in_cgroup as start_ottla_in_cgroup;
 
 /// The broker IDs of a three-broker cluster.
 pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];

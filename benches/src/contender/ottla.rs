@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::RunningServer;
+use super::{Cgroup, RunningServer};
 
 /// The client port and the inter-broker port.
 const PORTS: [u16; 2] = [9092, 9093];
@@ -17,7 +17,13 @@ pub(super) fn start(
     let protocol = if key_store.is_some() { "SSL" } else { "PLAINTEXT" };
     let mut settings = vec![format!("listeners={protocol}://127.0.0.1:0")];
     settings.extend(key_store.into_iter().flat_map(super::tls_settings));
-    launch(&directory.join("data"), binary, durability, &settings)
+    launch(&directory.join("data"), Command::new(binary), durability, &settings)
+}
+
+/// Starts a plaintext broker with the default durability inside `cgroup`.
+pub(crate) fn start_in_cgroup(directory: &Path, binary: &Path, cgroup: &Cgroup) -> Result<RunningServer, String> {
+    let settings = ["listeners=PLAINTEXT://127.0.0.1:0".to_owned()];
+    launch(&directory.join("data"), cgroup.command(binary), "fsync", &settings)
 }
 
 /// Starts one node of a three-node cluster. `id` is also the last octet of its address.
@@ -37,11 +43,10 @@ pub(super) fn start_node(
         format!("controller.quorum.voters={voters}"),
         format!("listeners=PLAINTEXT://{subnet}.{id}:{client_port},CONTROLLER://{subnet}.{id}:{controller_port}"),
     ];
-    launch(data, binary, durability, &settings)
+    launch(data, Command::new(binary), durability, &settings)
 }
 
-fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> Result<RunningServer, String> {
-    let mut command = Command::new(binary);
+fn launch(data: &Path, mut command: Command, durability: &str, settings: &[String]) -> Result<RunningServer, String> {
     command.args(["--set", "ottla.http.listener=none"]);
     command.args(["--set", &format!("log.dirs={}", data.display())]);
     command.args(["--set", &format!("ottla.durability={durability}")]);
@@ -49,7 +54,7 @@ fn launch(data: &Path, binary: &Path, durability: &str, settings: &[String]) -> 
         command.args(["--set", setting]);
     }
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-    let mut process = command.spawn().map_err(|error| format!("{}: {error}", binary.display()))?;
+    let mut process = command.spawn().map_err(|error| format!("{}: {error}", command.get_program().display()))?;
     let log = process.stderr.take().ok_or("the broker's log is not piped")?;
     RunningServer::await_listening(process, log, |line| {
         let (_, address) = line.split_once("listeners=[")?;

@@ -12,17 +12,17 @@ use client::Cluster;
 use crate::contender::RunningServer;
 use crate::metrics::{Measurements, Metric};
 use crate::stream::ensure_no_losses;
-use crate::traffic::{TOPIC_NAME, backlog};
+use crate::traffic::{TOPIC_NAME, backlog_across};
 use crate::usage::Usage;
 use crate::{BenchResult, scenarios, workspace};
-
-const PARTITIONS: i32 = 12;
 
 /// A client and its task.
 #[derive(Clone, Debug)]
 pub(crate) struct DriverJob {
     pub(crate) tool: Tool,
     pub(crate) task: Task,
+    /// The number of partitions in the topic.
+    pub(crate) partitions: i32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,9 +73,10 @@ pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
 pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Cluster) -> BenchResult<Measurements> {
     let topic = [TOPIC_NAME.to_owned()];
     match &job.task {
-        Task::Produce { .. } => scenarios::create_topic(cluster, TOPIC_NAME, PARTITIONS).await?,
+        Task::Produce { .. } => scenarios::create_topic(cluster, TOPIC_NAME, job.partitions).await?,
         Task::Consume { bytes } => {
-            ensure_no_losses(&load::run(&server.bootstrap, &backlog(*bytes), &mut |_| (), pending()).await?)?;
+            let backlog = backlog_across(*bytes, job.partitions);
+            ensure_no_losses(&load::run(&server.bootstrap, &backlog, &mut |_| (), pending()).await?)?;
         }
     }
     let measurements = run_timed(job, server).await;

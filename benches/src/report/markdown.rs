@@ -49,6 +49,9 @@ pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_
     for workload in table.workloads() {
         write_section(&mut text, table, workload);
     }
+    for (workload, reason) in table.not_measured() {
+        let _ = writeln!(text, "\n## {workload}\n\nNot measured: {reason}");
+    }
     if !images.flames.is_empty() {
         text.push_str("\n## Flame graphs\n\nSampled during the first round, including its warm-up.\n");
     }
@@ -64,6 +67,9 @@ fn write_run_info(text: &mut String, run_info: &RunInfo) {
     let memory = &machine.memory;
     let start_mode_note = match run_info.is_cold {
         true => "Contenders\nwere restarted for each round.",
+        false if run_info.warms_only_kafka => {
+            "Contenders\nkept running, and Kafka was warmed up on each workload until its performance was steady."
+        }
         false => "Contenders\nkept running, and were warmed up on each workload until their performance was steady.",
     };
     let _ = writeln!(

@@ -28,6 +28,8 @@ pub(crate) struct RunInfo {
     pub(crate) has_symbols: bool,
     /// Whether the contenders were restarted for each round.
     pub(crate) is_cold: bool,
+    /// Whether only Kafka was warmed up until steady. Has no meaning if `is_cold` is set.
+    pub(crate) warms_only_kafka: bool,
 }
 
 /// The contents of a report.
@@ -119,8 +121,10 @@ fn json(run_info: &RunInfo, table: &ResultTable) -> String {
             })
         })
         .collect();
-    let failures = table.failures();
-    let report = serde_json::json!({ "setting": run_info, "results": results, "bars": verdicts, "failures": failures });
+    let report = serde_json::json!({
+        "setting": run_info, "results": results, "bars": verdicts, "failures": table.failures(),
+        "not_measured": table.not_measured(),
+    });
     format!("{report:#}\n")
 }
 
@@ -140,6 +144,7 @@ mod tests {
             &Measurements::from([(Metric::MbPerSecond, 5.0)]),
         );
         table.add_failure(0, Contender::Kafka, "produce: it broke");
+        table.add_not_measured("in a cgroup", "permission denied".to_owned());
         let report = Report {
             run_info: RunInfo {
                 machine: Machine::describe(directory.path()),
@@ -148,6 +153,7 @@ mod tests {
                 taken_at_seconds: 7,
                 has_symbols: true,
                 is_cold: false,
+                warms_only_kafka: false,
             },
             table,
             flames: vec![("produce 16 KB, 1 partitions".to_owned(), Contender::Ottla, "<svg/>".to_owned())],
@@ -159,10 +165,12 @@ mod tests {
         {
             assert!(text.contains(expected), "{expected} is not in\n{text}");
         }
+        assert!(text.contains("## in a cgroup\n\nNot measured: permission denied"), "{text}");
         let flame = directory.path().join("flame-ottla-produce-16-kb-1-partitions.svg");
         assert_eq!(fs::read_to_string(flame).unwrap(), "<svg/>");
         let json: serde_json::Value =
             serde_json::from_slice(&fs::read(directory.path().join("report.json")).unwrap()).unwrap();
         assert_eq!((&json["results"][0]["rounds"][0], json["failures"].as_array().unwrap().len()), (&5.0.into(), 1));
+        assert_eq!(json["not_measured"]["in a cgroup"], "permission denied");
     }
 }

@@ -20,8 +20,8 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let fault = |name, fault| fresh(name, ClusterBench::Fault(fault));
     vec![
         fresh("idle", ClusterBench::Idle),
-        Benchmark { group: Group::Clusters, ..benchmark(CLUSTER_LARGE, replicated(unthrottled, seconds)) },
-        on_cluster("produce 10,000 records/s of 1 KB", replicated(paced, 2.0 * seconds)),
+        Benchmark { group: Group::Clusters, ..benchmark(CLUSTER_LARGE, replicated(PARTITIONS, unthrottled, seconds)) },
+        on_cluster("produce 10,000 records/s of 1 KB", replicated(PARTITIONS, paced, 2.0 * seconds)),
         fault("failover after a leader is killed", Fault::LeaderKilled),
         fault("failover after the controller is killed", Fault::ControllerKilled),
         fault("failover after a broker freezes (SIGSTOP)", Fault::Paused),
@@ -29,8 +29,8 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     ]
 }
 
-fn replicated(producers: ProducerSettings, seconds: f64) -> Kind {
-    let mut workload = produce_only(PARTITIONS, producers, seconds);
+pub(super) fn replicated(partitions: i32, producers: ProducerSettings, seconds: f64) -> Kind {
+    let mut workload = produce_only(partitions, producers, seconds);
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = BROKER_IDS.len() as i16;
         create.settings = vec![("min.insync.replicas".to_owned(), "2".to_owned())];

@@ -2,6 +2,7 @@
 
 mod builders;
 mod clusters;
+mod defaults;
 mod files;
 mod scaling;
 mod tls;
@@ -49,6 +50,15 @@ pub(crate) const TLS_NEW: &str = "TLS, new connections with a full handshake";
 pub(crate) const TLS_RESUMED: &str = "TLS, new connections with session resumption";
 pub(crate) const TLS_IDLE: &str = "TLS, idle connections";
 pub(crate) const CLUSTER_LARGE: &str = "three brokers, produce 64 KB batches";
+pub(crate) const JAVA_PRODUCE: &str = "Kafka's perf tools: produce 1 KB, acks=all";
+pub(crate) const JAVA_PRODUCE_WIDE: &str = "Kafka's perf tools: produce 1 KB to 200 partitions, acks=all";
+pub(crate) const JAVA_PACED: &str = "Kafka's perf tools: produce 10,000 records/s of 1 KB, acks=all";
+pub(crate) const LIBRDKAFKA_CONSUME: &str = "librdkafka: consume 1 KB";
+pub(crate) const DAPR_CATCH_UP: &str = "catch-up read, Fetch v8 (Dapr), 2 consumers";
+pub(crate) const FETCH_V11_CATCH_UP: &str = "catch-up read, Fetch v11, 2 consumers";
+pub(crate) const DAPR_PRODUCE: &str = "synchronous produce, Produce v6 (Dapr), 1 KB, acks=all";
+pub(crate) const CLUSTER_SNAPPY: &str = "three brokers, produce 100 B records, snappy, 24 partitions";
+pub(crate) const IN_CGROUP: &str = "cgroup with 64 MiB and 0.1 CPU, produce 16 KB batches, acks=all";
 /// The workload that uses the most memory.
 pub(crate) const MOST_MEMORY_INTENSIVE: &str = MILLION_RECORDS_PER_SECOND;
 
@@ -85,6 +95,8 @@ pub(crate) enum Group {
     Drivers,
     /// Workload files.
     Files,
+    /// Common clients with their default settings. It also includes some workloads of other groups.
+    Defaults,
 }
 
 /// How a workload is measured.
@@ -92,6 +104,8 @@ pub(crate) enum Group {
 pub(crate) enum Kind {
     /// Produce and consume.
     Load(Box<Workload>),
+    /// Like `Load`, on a separate broker in a cgroup with little memory and CPU.
+    InCgroup(Box<Workload>),
     /// Time from broker start to the first acknowledged record.
     Start,
     /// Time from restart after a kill until all partitions accept records.
@@ -132,6 +146,7 @@ impl Group {
             Group::Scaling => "scaling",
             Group::Drivers => "drivers",
             Group::Files => "files",
+            Group::Defaults => "defaults",
         }
     }
 
@@ -142,9 +157,16 @@ impl Group {
 }
 
 impl Benchmark {
-    /// Whether `filter` is this workload's group or a substring of its name. Hyphens and spaces are interchangeable.
+    /// The groups that include this workload.
+    pub(crate) fn groups(&self) -> Vec<Group> {
+        let is_shared = defaults::SHARED.contains(&self.name.as_str());
+        if is_shared { vec![self.group, Group::Defaults] } else { vec![self.group] }
+    }
+
+    /// Whether `filter` is one of this workload's groups or a substring of its name, with hyphens read as spaces.
     pub(crate) fn matches(&self, filter: &str) -> bool {
-        self.group.is_named(filter) || self.name.replace('-', " ").contains(&filter.replace('-', " "))
+        self.groups().into_iter().any(|group| group.is_named(filter))
+            || self.name.replace('-', " ").contains(&filter.replace('-', " "))
     }
 
     /// Whether the workload applies to the contender.
@@ -164,6 +186,8 @@ impl Benchmark {
         match (contender, &self.kind) {
             // This benchmark writes Ottla's data files directly.
             (_, Kind::Restart { .. }) => contender == Contender::Ottla,
+            // Kafka's heap alone exceeds the memory limit.
+            (_, Kind::InCgroup(_)) => contender == Contender::Ottla,
             (Contender::OttlaKafkaMode, _) => self.waits_for_disk(),
             (Contender::Nisshi, Kind::Start) => true,
             (Contender::Nisshi, _) => is_plain && self.group == Group::Records,
@@ -185,7 +209,7 @@ impl Benchmark {
     /// Estimated duration, including setup.
     pub(crate) fn estimate(&self) -> Duration {
         let seconds = match &self.kind {
-            Kind::Load(workload) => match workload.length {
+            Kind::Load(workload) | Kind::InCgroup(workload) => match workload.length {
                 RunLength::Time(length) => (workload.warmup + length).as_secs_f64() + 0.5,
                 RunLength::Records(_) | RunLength::Everything => 5.0,
             },
@@ -218,6 +242,7 @@ impl Benchmark {
                 let topics = workload.topics.names.len() as u64;
                 BASE_FDS + topics * (u64::from(partitions) + writers as u64)
             }
+            Kind::Driver(job) => BASE_FDS + u64::from(job.partitions.unsigned_abs()),
             Kind::IdleConnections => BASE_FDS + crate::scenarios::IDLE_CONNECTIONS as u64,
             Kind::Tls(TlsBench::Idle) => BASE_FDS + crate::tls::CONNECTIONS as u64,
             Kind::WideMetadata | Kind::ThousandPartitions => BASE_FDS + 5000,
@@ -234,6 +259,7 @@ pub(crate) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     benchmarks.extend(clusters::benchmarks(seconds));
     benchmarks.extend(scaling::benchmarks(seconds));
     benchmarks.extend(drivers(seconds));
+    benchmarks.extend(defaults::benchmarks(seconds));
     benchmarks.extend(files::example(seconds));
     benchmarks
 }
@@ -320,7 +346,7 @@ fn drivers(seconds: f64) -> Vec<Benchmark> {
             Tool::Librdkafka => format!("librdkafka: {name}"),
             Tool::JavaTools => format!("Kafka's perf tools: {name}"),
         };
-        Benchmark { group: Group::Drivers, ..benchmark(&name, Kind::Driver(DriverJob { tool, task })) }
+        Benchmark { group: Group::Drivers, ..benchmark(&name, Kind::Driver(DriverJob { tool, task, partitions: 12 })) }
     };
     let mut benchmarks = Vec::new();
     for tool in [Tool::Librdkafka, Tool::JavaTools] {
@@ -349,7 +375,9 @@ mod tests {
         for benchmark in &benchmarks {
             assert!(benchmark.applies_to(Contender::Ottla) && benchmark.estimate() > Duration::ZERO);
             match &benchmark.kind {
-                Kind::Load(workload) => workload.check().unwrap_or_else(|error| panic!("{}: {error}", benchmark.name)),
+                Kind::Load(workload) | Kind::InCgroup(workload) => {
+                    workload.check().unwrap_or_else(|error| panic!("{}: {error}", benchmark.name))
+                }
                 Kind::CatchUp { backlog, read, .. } => {
                     backlog.check().unwrap();
                     read.check().unwrap();
