@@ -1,22 +1,47 @@
-//! Performance regression check: half a minute of rounds that alternate between the broker and the baseline server.
+//! Performance regression check: about 40 seconds of rounds that alternate between the broker and the baseline server.
 //!
-//! Only ratios within a round count, and the thresholds are a third below typical results, so that a slow or busy
-//! machine passes. Allocations per request are checked in `broker/tests/allocations.rs`.
+//! Only ratios within a round count, and the thresholds are at least a third below typical results, so that a slow
+//! or busy machine passes. Allocations per request are checked in `broker/tests/allocations.rs`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use load::RunLength;
+
 use crate::contender::Contender;
 use crate::metrics::ResultTable;
 use crate::round::{ContenderRunner, RunOutput, StartMode};
+use crate::traffic::KIB;
 use crate::workloads::{self, Benchmark, Kind};
 use crate::{BenchResult, report, targets, workspace};
 
-/// Odd, so that the median is the result of one round.
-const ROUNDS: usize = 5;
-/// Measurement time per workload and contender.
-const SECONDS: f64 = 1.2;
+/// Workloads that are measured together, on newly started contenders.
+struct Stage {
+    workloads: &'static [&'static str],
+    /// Odd, so that the median is the result of one round.
+    rounds: usize,
+    /// Measurement time per workload and contender.
+    seconds: f64,
+    /// Replaces the size of a catch-up workload's backlog, which is written and flushed before every measurement.
+    backlog_bytes: Option<usize>,
+}
+
+const STAGES: [Stage; 2] = [
+    Stage {
+        workloads: &[workloads::LARGE_BATCHES, workloads::SMALL_REQUESTS, workloads::CATCH_UP],
+        rounds: 5,
+        seconds: 1.2,
+        backlog_bytes: None,
+    },
+    // Default client settings. This stage has a budget of 10 s, including setup.
+    Stage {
+        workloads: &[workloads::DURABLE_DEFAULT_BATCHES, workloads::DAPR_CATCH_UP],
+        rounds: 3,
+        seconds: 0.4,
+        backlog_bytes: Some(64 << 20),
+    },
+];
 
 /// Runs the rounds and prints the results. Builds the broker if `broker` is `None`.
 ///
@@ -26,23 +51,9 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
     let ottla = broker.map_or_else(workspace::build_with_same_profile, Ok)?;
     fs::create_dir_all(out)?;
     let scratch = tempfile::tempdir_in(out)?;
-    let benchmarks = benchmarks();
     let mut table = ResultTable::default();
-    let mut runners = [Contender::Ottla, Contender::Baseline]
-        .map(|contender| ContenderRunner::new(contender, StartMode::KeptRunning, scratch.path(), &ottla, &benchmarks));
-    for round in 0..ROUNDS {
-        for runner in &mut runners {
-            let contender = runner.contender;
-            let mut record = |workload: &str, outcome| match outcome {
-                RunOutput::Measurements(measurements) => table.add(round, workload, contender, &measurements),
-                RunOutput::Failed(error) | RunOutput::NotMeasured(error) => {
-                    table.add_failure(round, contender, &format!("{workload}: {error}"))
-                }
-                RunOutput::Flame(_) => {}
-            };
-            runner.run_round(false, &mut record).await;
-        }
-        runners.reverse();
+    for stage in &STAGES {
+        stage.run(scratch.path(), &ottla, &mut table).await;
     }
     let verdicts = targets::evaluate_gate(&table);
     print!("{}", report::format_verdicts(&verdicts));
@@ -59,16 +70,54 @@ pub(crate) async fn gate(broker: Option<PathBuf>, out: &Path) -> BenchResult<()>
     }
 }
 
-/// Large batches, small requests and catch-up reads. There is no warm-up because neither contender has a JIT.
-fn benchmarks() -> Vec<Benchmark> {
-    let mut benchmarks = workloads::benchmarks(SECONDS);
-    benchmarks.retain(|benchmark| {
-        [workloads::LARGE_BATCHES, workloads::SMALL_REQUESTS, workloads::CATCH_UP].contains(&benchmark.name.as_str())
-    });
-    for benchmark in &mut benchmarks {
-        if let Kind::Load(workload) | Kind::CatchUp { read: workload, .. } = &mut benchmark.kind {
-            workload.warmup = Duration::ZERO;
+impl Stage {
+    async fn run(&self, scratch: &Path, ottla: &Path, table: &mut ResultTable) {
+        let benchmarks = self.benchmarks();
+        let mut runners = [Contender::Ottla, Contender::Baseline]
+            .map(|contender| ContenderRunner::new(contender, StartMode::KeptRunning, scratch, ottla, &benchmarks));
+        for round in 0..self.rounds {
+            for runner in &mut runners {
+                let contender = runner.contender;
+                let mut record = |workload: &str, outcome| match outcome {
+                    RunOutput::Measurements(measurements) => table.add(round, workload, contender, &measurements),
+                    RunOutput::Failed(error) | RunOutput::NotMeasured(error) => {
+                        table.add_failure(round, contender, &format!("{workload}: {error}"))
+                    }
+                    RunOutput::Flame(_) => {}
+                };
+                runner.run_round(false, &mut record).await;
+            }
+            runners.reverse();
         }
     }
-    benchmarks
+
+    /// There is no warm-up because neither contender has a JIT.
+    fn benchmarks(&self) -> Vec<Benchmark> {
+        let mut benchmarks = workloads::benchmarks(self.seconds);
+        benchmarks.retain(|benchmark| self.workloads.contains(&benchmark.name.as_str()));
+        for benchmark in &mut benchmarks {
+            if let Kind::Load(workload) | Kind::CatchUp { read: workload, .. } = &mut benchmark.kind {
+                workload.warmup = Duration::ZERO;
+            }
+            if let (Kind::CatchUp { backlog, .. }, Some(bytes)) = (&mut benchmark.kind, self.backlog_bytes) {
+                backlog.length = RunLength::Records((bytes / KIB) as u64);
+            }
+        }
+        benchmarks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A threshold without a baseline result is skipped, so a missing workload would pass unnoticed.
+    #[test]
+    fn every_gate_workload_exists_and_runs_on_the_baseline() {
+        for stage in &STAGES {
+            let benchmarks = stage.benchmarks();
+            assert_eq!(benchmarks.len(), stage.workloads.len());
+            assert!(benchmarks.iter().all(|benchmark| benchmark.applies_to(Contender::Baseline)));
+        }
+    }
 }

@@ -89,7 +89,7 @@ enum Command {
         /// substring
         words: Vec<String>,
     },
-    /// Regression check (about 30 s): fail if the broker is much slower or uses much more CPU than the baseline
+    /// Regression check (about 40 s): fail if the broker is much slower or uses much more CPU than the baseline
     Gate {
         /// The Ottla binary to use instead of building one
         #[arg(long, value_name = "FILE")]

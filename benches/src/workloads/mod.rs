@@ -28,6 +28,7 @@ pub(crate) const LARGEST_BATCHES: &str = "produce 1 MB batches, acks=1";
 pub(crate) const DURABLE_1_PRODUCER: &str = "produce 64 KB batches, acks=all, 1 producer";
 pub(crate) const DURABLE_4_PRODUCERS: &str = "produce 64 KB batches, acks=all, 4 producers";
 pub(crate) const DURABLE_16_PRODUCERS: &str = "produce 64 KB batches, acks=all, 16 producers";
+pub(crate) const DURABLE_DEFAULT_BATCHES: &str = "produce 16 KB batches, acks=all, 12 partitions";
 pub(crate) const SMALL_REQUESTS: &str = "produce single 1 KB records, acks=1";
 pub(crate) const SMALLEST_REQUESTS: &str = "produce single 100 B records, acks=1";
 pub(crate) const BATCHED: &str = "produce 100 B records in 16 KB batches, acks=1";
@@ -308,7 +309,7 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
         produce("produce 64 KB batches, acks=0, 12 partitions", 12, large(Acks::None), seconds),
         produce("produce 16 KB batches, acks=0, 12 partitions", 12, medium(Acks::None), seconds),
         produce("produce 16 KB batches, acks=1, 12 partitions", 12, medium(Acks::Leader), seconds),
-        produce("produce 16 KB batches, acks=all, 12 partitions", 12, medium(Acks::All), seconds),
+        produce(DURABLE_DEFAULT_BATCHES, 12, medium(Acks::All), seconds),
         produce(
             "produce 100 B records in 64 KB batches, acks=1",
             12,
