@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft::{FORMAT_FILE, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
+use raft::{METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
 use security::Secret;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
@@ -31,7 +31,7 @@ use crate::health::{Health, Phase};
 use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
 use crate::metrics;
 use crate::partition::{
-    Cleaner, Flusher, Partitions, run_checkpointer, run_disk_watchdog, run_housekeeping, run_scrubber,
+    Cleaner, Flusher, Partitions, run_checkpointer, run_disk_watchdog, run_housekeeping, run_journal, run_scrubber,
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
@@ -225,6 +225,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     tokio::spawn(metrics::rotate_windows(stopped.clone()));
     tokio::spawn(run_housekeeping(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_checkpointer(Arc::clone(partitions), stopped.clone()));
+    tokio::spawn(run_journal(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_disk_watchdog(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
@@ -380,7 +381,9 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
 fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
     // A member of a cluster fetches lost metadata from its peers. Apache Kafka does not write the format file.
-    if path.join(METADATA_DIR).exists() || config.membership.is_some() && path.join(FORMAT_FILE).exists() {
+    if path.join(METADATA_DIR).exists()
+        || config.membership.is_some() && path.join(storage::format_version::FILE_NAME).exists()
+    {
         return Ok(());
     }
     match LogDir::any_partition(&OsDisk, path)? {

@@ -200,7 +200,7 @@ impl Directory {
             found => {
                 // A directory in the current format always has this file, so a missing one was lost.
                 let is_lost =
-                    found.is_some() || format_version::check(disk, &config.dir)? == Some(format_version::VERSION);
+                    found.is_some() || format_version::check(disk, &config.dir)? >= Some(format_version::VERSION);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
                 state.write(disk, &config.dir)?;
                 state

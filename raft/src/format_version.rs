@@ -1,27 +1,14 @@
-//! The `ottla-format` file: the on-disk format version of a data directory, covering both partitions and metadata.
-//!
-//! A release opens its own version and all earlier ones, and rejects a newer one before modifying anything. A
-//! directory without the file is in version 1, because the first release did not write it. That release and Apache
-//! Kafka ignore the file. The version is not kept in `meta.properties`, so that upgrades need not rewrite the
-//! directory's identity.
-//!
-//! Version 2 adds metadata version 2 to the log, and the files `node.state`, `wal.checkpoint` and `peer-positions`. A
-//! version 1 directory is upgraded when it is first opened.
-//!
-//! A release must raise [`VERSION`] if the previous release would misread its data. If the first release would misread
-//! it, the `version` in `meta.properties` must change too, because that is the only version the first release checks.
+//! Checks and upgrades the format version of a data directory. [`storage::format_version`] describes the versions.
 
 use std::path::Path;
 
+use storage::format_version::{self, FILE_NAME, WITH_JOURNAL as NEWEST, parse};
 use storage::{Disk, files};
 
 use crate::error::RaftError;
 
-/// The name of the format version file in the data directory.
-pub const FILE_NAME: &str = "ottla-format";
-const KEY: &str = "version=";
-/// The version that this release writes, and the newest that it reads.
-pub(crate) const VERSION: u32 = 2;
+/// The version that introduced the current metadata files.
+pub(crate) const VERSION: u32 = format_version::WITHOUT_JOURNAL;
 
 /// Returns the directory's format version, or `None` if there is no file.
 ///
@@ -31,22 +18,18 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
     let path = dir.join(FILE_NAME);
     let Some(content) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
     let reason = match parse(&content) {
-        Some(version @ 1..=VERSION) => return Ok(Some(version)),
+        Some(version @ 1..=NEWEST) => return Ok(Some(version)),
         Some(version) => format!(
-            "the data directory is in format {version}, but this release supports formats up to {VERSION}. The \
+            "the data directory is in format {version}, but this release supports formats up to {NEWEST}. The \
              directory is unchanged. Start the release that wrote it or a later one, or restore a backup from before \
              the upgrade"
         ),
         None => format!(
-            "the file has no valid format version; this release supports formats up to {VERSION}. The directory is \
+            "the file has no valid format version; this release supports formats up to {NEWEST}. The directory is \
              unchanged. Restore the file from a backup"
         ),
     };
     Err(RaftError::Mismatch { path, reason })
-}
-
-fn parse(content: &[u8]) -> Option<u32> {
-    String::from_utf8_lossy(content).lines().find_map(|line| line.strip_prefix(KEY)?.trim().parse().ok())
 }
 
 /// Rewrites the file if it has no valid version. The caller must know from another file that the directory is in the
@@ -67,15 +50,14 @@ pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
 /// # Errors
 /// See [`check`].
 pub(crate) fn upgrade(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    if check(disk, dir)? == Some(VERSION) {
+    if check(disk, dir)? >= Some(VERSION) {
         return Ok(());
     }
     write(disk, dir)
 }
 
 fn write(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    let path = dir.join(FILE_NAME);
-    files::write_file(disk, &path, format!("{KEY}{VERSION}\n").as_bytes()).map_err(RaftError::io("write", &path))
+    format_version::write(disk, dir, VERSION).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
 }
 
 #[cfg(test)]
@@ -100,11 +82,19 @@ mod tests {
     }
 
     #[test]
+    fn directory_with_a_journal_keeps_its_format_version() {
+        let dir = tempfile::tempdir().unwrap();
+        format_version::write(&OsDisk, dir.path(), NEWEST).unwrap();
+        upgrade(&OsDisk, dir.path()).unwrap();
+        assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(NEWEST));
+    }
+
+    #[test]
     fn unknown_version_is_rejected_and_left_unchanged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         for (text, expected) in [
-            ("version=3\n", "is in format 3, but this release supports formats up to 2."),
+            ("version=4\n", "is in format 4, but this release supports formats up to 3."),
             ("version=0\n", "is in format 0"),
             ("", "no valid format version"),
             ("version=two\n", "no valid format version"),

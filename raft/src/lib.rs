@@ -53,7 +53,6 @@ mod power_loss;
 pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, PeerAuthn, QuorumConfig};
 pub use directory::{format, format_as};
 pub use error::{ProposeError, RaftError};
-pub use format_version::FILE_NAME as FORMAT_FILE;
 pub use initial_users::{InitialUser, write_initial_users};
 pub use membership::stored_members::{StoredMembers, stored_members};
 pub use metrics::QuorumMetrics;

@@ -29,6 +29,15 @@ pub enum StorageError {
         /// A description of the damage.
         reason: String,
     },
+    /// The journal cannot be replayed completely.
+    #[error("the journal {journal} is damaged ({reason}), so acknowledged records may be missing from any partition; restore \
+         the file, or create the empty file {journal}.accept-loss to start without them", journal = path.display())]
+    JournalDamaged {
+        /// The journal file.
+        path: PathBuf,
+        /// A description of the damage.
+        reason: String,
+    },
     /// An earlier fsync in the log directory failed, so the on-disk state is unknown until a restart recovers it.
     #[error("the log directory rejects writes because flushing {} failed ({error}); check the disk and restart the \
          broker", path.display())]

@@ -9,16 +9,20 @@
 //! - `salvage/`: offline repair of a data directory.
 //! - `log_dir/`: a log directory, which opens, checkpoints and deletes logs.
 //! - `log/`: the log of one partition. Start here. `log/recovery/` describes crash recovery.
+//! - `journal/`: the write-ahead journal that the logs of a directory share.
 //! - `producers/` and `metadata_files/`: the state that is kept beside a log's segments.
 //! - `segment/`: one data file and its indexes.
 //! - `files.rs`: whole-file helpers.
 //! - `disk/`: the only interface to the file system.
 
 mod clock;
+mod concurrent;
 mod config;
 mod disk;
 mod error;
 pub mod files;
+pub mod format_version;
+mod journal;
 mod log;
 mod log_dir;
 mod metadata_files;
@@ -37,6 +41,7 @@ pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
 pub use disk::zero_copy::{FileLocation, file_location};
 pub use disk::{Disk, DiskFile, OsDisk};
 pub use error::{AppendError, ReadError, RecordError, StorageError};
+pub use journal::{CheckpointScope, Journal};
 pub use log::cleaner::{CompactionBacklog, CompactionStats, Throttler};
 pub use log::follower_append::FollowerAppendInfo;
 pub use log::retention::ClosedSegment;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use client::{Cluster, TopicPartition, fetch_committed};
 use test_support::broker_process::BrokerProcess;
 use test_support::command::ottla_path;
+use test_support::journal::erase_journaled_records;
 use test_support::partition_reader::read_partition;
 use test_support::topics::create_topic;
 
@@ -92,6 +93,7 @@ impl SeedRun {
             "group.initial.rebalance.delay.ms=0".into(),
             "log.cleaner.backoff.ms=10".into(),
             "log.retention.check.interval.ms=50".into(),
+            format!("ottla.log.journal.bytes={}", seed % 2 * (1 << 20)),
         ];
         let broker = BrokerProcess::start(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         let cluster = Cluster::connect(&broker.address, "crash").await.unwrap();
@@ -174,6 +176,7 @@ impl SeedRun {
                 self.damage(&broker);
             }
         }
+        erase_journaled_records(&broker.data_dir());
         self.broker = Some(broker.restart());
     }
 

@@ -17,6 +17,7 @@ mod group_convergence;
 mod group_migration;
 mod http_guards;
 mod http_health;
+mod journal;
 mod kafka_metric_names;
 mod large_fetches;
 mod listeners;

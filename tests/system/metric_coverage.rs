@@ -66,6 +66,7 @@ const COVERED_BY_OTHER_TESTS: &[(&str, &str)] = &[
         "broker: idle_session_is_evicted_and_counted",
     ),
     ("kafka_controller_kafkacontroller_metadataerrorcount", "broker: invalid_client_metrics_config_is_counted"),
+    ("ottla_journal_written_bytes_total", "journal: journal_restores_records_that_a_power_loss_dropped"),
     ("ottla_connections_throttled_total", "quotas: connection_creation_rate_quota_limits_an_ip"),
     ("ottla_transaction_marker_retries_total", "state: transaction_completes_when_all_markers_are_written"),
     ("ottla_transactional_ids_expired_total", "state: idle_transactional_id_expires"),

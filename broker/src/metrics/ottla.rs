@@ -23,7 +23,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     write_connections(view, out);
     write_certificates(view, out);
     write_disk(view, out);
-    write_flushes(out);
+    write_flushes(view, out);
     write_cleaner(out);
     write_scrubber(view, out);
     let name = "ottla_request_seconds";
@@ -168,9 +168,11 @@ fn write_disk(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.single("ottla_replicas_repaired_total", Counter, help, crate::instruments::REPAIRED_REPLICAS.get());
 }
 
-fn write_flushes(out: &mut Exposition<'_>) {
+fn write_flushes(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    let written_bytes = view.broker.partitions().log_dir().journal().written_bytes();
+    out.single("ottla_journal_written_bytes_total", Counter, "Bytes written to the journal.", written_bytes);
     let name = "ottla_flush_seconds";
-    out.family(name, Histogram, "Time to flush one partition's log, in seconds.");
+    out.family(name, Histogram, "Time to flush one log or the journal, in seconds.");
     out.histogram_seconds(name, &[], &FLUSH_STATS.latency);
     let name = "ottla_flush_batch_partitions";
     out.family(name, Histogram, "Partitions flushed per flush round.");

@@ -55,6 +55,11 @@ impl DiskSpace {
         })
     }
 
+    /// Whether less than `margin_bytes` is free beyond the reserve. Queries the file system.
+    pub(crate) fn is_near_reserve(&self, margin_bytes: u64) -> bool {
+        volume(&self.path).is_some_and(|volume| volume.available_bytes < self.reserve().0.saturating_add(margin_bytes))
+    }
+
     /// Whether there is space to append `wanted_bytes`. May query the file system, which takes microseconds.
     pub(crate) fn admit(&self, wanted_bytes: usize) -> bool {
         let bytes = i64::try_from(wanted_bytes).unwrap_or(i64::MAX);

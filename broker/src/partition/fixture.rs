@@ -147,7 +147,7 @@ impl Fixture {
         // The thread exits when the fixture is dropped.
         let (flusher, _thread) = Flusher::start().unwrap();
         let space = DiskSpace::new(path.path().to_owned(), Some(reserve_bytes));
-        let shared = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0)));
+        let shared = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0), 0));
         let partition = open(&log_dir, 0, shared);
         Fixture { disk, partition, flusher, log_dir, path }
     }

@@ -1,7 +1,8 @@
 //! Group commit: each log directory runs one round of fdatasync calls at a time for all waiting appends.
 //!
-//! Appends accumulate while a round runs, so a slower disk gets larger groups. A round flushes its files concurrently,
-//! so the file system journal commits once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
+//! Appends accumulate while a round runs, so a slower disk gets larger groups. If the directory has a journal, all
+//! partitions with little to write share one journal commit. The others flush their segments concurrently, so that the
+//! file system commits its own metadata once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
 //!
 //! Unawaited appends (acks=0 and acks=1) are flushed within [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate
 //! threads write them a few megabytes at a time and yield to awaited flushes. In a shared round, commits would wait
@@ -12,7 +13,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use storage::StorageError;
+use storage::{Journal, PartitionLog, StorageError};
 use tracing::{error, warn};
 
 use super::Partition;
@@ -25,7 +26,7 @@ pub(super) const BACKGROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// How much unawaited data one partition may leave unflushed.
 pub(super) const BACKGROUND_MAX_BYTES: u64 = 16 << 20;
 
-/// Concurrent flushes per round. More gain little, because the journal, or else the disk, is the bottleneck.
+/// Concurrent flushes per round. More gain little, because the file system, or else the disk, is the bottleneck.
 ///
 /// Flushing continuously instead of in rounds gives 10% more throughput for large batches, but forms smaller groups:
 /// small records are 10% slower and tail latency doubles.
@@ -39,7 +40,7 @@ const STACK_BYTES: usize = 256 * 1024;
 
 /// Flush metrics.
 pub(crate) struct FlushStats {
-    /// The time to flush one partition.
+    /// The time to flush one partition, or to commit to the journal.
     pub(crate) latency: Histogram,
     /// Partitions per round.
     pub(crate) batch: Histogram,
@@ -255,15 +256,27 @@ impl FlushPool {
 
     /// Flushes all tasks. The calling thread takes part, so a single task wakes no other thread.
     fn flush(&mut self, tasks: Vec<Task>) {
-        let helpers = tasks.len().saturating_sub(1).min(CONCURRENT_FLUSHES - 1);
-        while self.threads.len() < helpers && self.spawn_helper() {}
-        lock(&self.state.round).remaining = tasks;
-        for _ in 0..helpers {
-            self.state.work_available.notify_one();
+        let (journaled, mut remaining): (Vec<_>, Vec<_>) = tasks.into_iter().partition(route_to_journal);
+        if !journaled.is_empty() {
+            let helpers = remaining.len();
+            self.share(remaining, helpers);
+            remaining = commit_to_journal(journaled);
         }
+        let helpers = remaining.len().saturating_sub(1);
+        self.share(remaining, helpers);
         self.state.drain_round(lock(&self.state.round));
         let round = lock(&self.state.round);
         drop(self.state.done.wait_while(round, |round| round.busy > 0).unwrap_or_else(PoisonError::into_inner));
+    }
+
+    /// Adds tasks to the round, and wakes up to `helpers` threads for them.
+    fn share(&mut self, tasks: Vec<Task>, helpers: usize) {
+        let helpers = helpers.min(CONCURRENT_FLUSHES - 1);
+        while self.threads.len() < helpers && self.spawn_helper() {}
+        lock(&self.state.round).remaining.extend(tasks);
+        for _ in 0..helpers {
+            self.state.work_available.notify_one();
+        }
     }
 
     /// Spawns a helper thread. On failure returns false, and the existing threads share the work.
@@ -322,6 +335,38 @@ impl PoolState {
             self.done.notify_one();
         }
     }
+}
+
+/// Whether the task should go to the journal. If it could but there is none, this counts as demand for one.
+fn route_to_journal((partition, reason): &Task) -> bool {
+    if *reason != FlushReason::Awaited || partition.log.undurable_bytes() > Journal::ENTRY_MAX_BYTES {
+        return false;
+    }
+    let is_active = partition.log.journal().is_active();
+    if !is_active {
+        partition.disk.journal_signals.record_small_flush();
+    }
+    is_active
+}
+
+/// Makes the partitions durable with one journal commit, and returns those that must flush their segments instead.
+fn commit_to_journal(mut tasks: Vec<Task>) -> Vec<Task> {
+    // Clear the flags before the commit, so that later appends request another one.
+    tasks.iter().for_each(|(partition, reason)| partition.queued_flushes.clear(*reason));
+    let started = Instant::now();
+    let logs: Vec<&PartitionLog> = tasks.iter().map(|(partition, _)| &partition.log).collect();
+    let mut durable_offsets = PartitionLog::commit_to_journal(&logs).into_iter();
+    FLUSH_STATS.latency.record_time(started.elapsed());
+    if let Some((partition, _)) = tasks.first() {
+        partition.disk.journal_signals.record_commit(partition.log.journal());
+    }
+    tasks.retain(|(partition, _)| {
+        let Some(durable_offset) = durable_offsets.next().flatten() else { return true };
+        partition.on_durable(durable_offset);
+        partition.request_periodic_flush();
+        false
+    });
+    tasks
 }
 
 fn flush(partition: &Arc<Partition>) {

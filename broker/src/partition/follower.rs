@@ -99,7 +99,7 @@ impl Partition {
 
     /// Whether all local records meet the topic's durability setting, so that the leader may count them as replicated.
     pub(crate) fn meets_durability(&self) -> bool {
-        !self.fsync.load(Ordering::Acquire) || self.log.flushed_offset() >= self.log_end_offset()
+        !self.fsync.load(Ordering::Acquire) || self.log.durable_offset() >= self.log_end_offset()
     }
 
     /// The number of offsets between the log end and the leader's last reported high watermark.

@@ -119,11 +119,11 @@ impl LeaderState {
     }
 
     /// Removes and returns the waiters whose outcome is now known.
-    pub(super) fn take_completed(&mut self, flushed_offset: i64) -> Vec<CompletedWaiter> {
+    pub(super) fn take_completed(&mut self, durable_offset: i64) -> Vec<CompletedWaiter> {
         let leader = &self.leader;
         let outcome = |waiter: &CommitWaiter| {
             let outcome = leader.acks_all_result(waiter.leader_epoch, waiter.end_offset);
-            outcome.filter(|outcome| outcome.is_err() || !waiter.needs_flush || flushed_offset >= waiter.end_offset)
+            outcome.filter(|outcome| outcome.is_err() || !waiter.needs_flush || durable_offset >= waiter.end_offset)
         };
         let completed = self.waiters.extract_if(.., |waiter| outcome(waiter).is_some());
         completed.filter_map(|waiter| outcome(&waiter).map(|outcome| (waiter.sender, outcome))).collect()

@@ -14,6 +14,7 @@ mod flush_schedule;
 mod flusher;
 mod follower;
 mod housekeeping;
+mod journal;
 mod leader_state;
 mod leadership_transfer;
 mod log_repair;
@@ -52,6 +53,7 @@ pub(crate) use disk_stall::run_disk_watchdog;
 pub(crate) use flusher::{FLUSH_STATS, Flusher};
 pub(crate) use follower::{FetchPosition, FetchedPartition, apply_responses, flush_all};
 pub(crate) use housekeeping::run_housekeeping;
+pub(crate) use journal::run_journal;
 pub(crate) use leadership_transfer::LeadershipTransfer;
 pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
@@ -67,6 +69,7 @@ pub(crate) use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, Fetch
 
 use change_feed::ChangeFeeds;
 use flusher::FlushReason;
+use journal::JournalSignals;
 use role::Role;
 
 /// State shared by the partitions of one log directory.
@@ -76,6 +79,7 @@ pub(crate) struct SharedDisk {
     pub(crate) total_retention: TotalRetention,
     /// Notified when enough has been flushed since the last checkpoint.
     pub(crate) checkpoint_due: Notify,
+    journal_signals: JournalSignals,
     pub(crate) replication_queues: ReplicationQueues,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
@@ -85,7 +89,12 @@ pub(crate) struct SharedDisk {
 }
 
 impl SharedDisk {
-    pub(crate) fn new(flusher: Flusher, space: DiskSpace, replication_queues: ReplicationQueues) -> SharedDisk {
+    pub(crate) fn new(
+        flusher: Flusher,
+        space: DiskSpace,
+        replication_queues: ReplicationQueues,
+        journal_bytes: u64,
+    ) -> SharedDisk {
         let (total_retention, checkpoint_due) = (TotalRetention::default(), Notify::new());
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
         SharedDisk {
@@ -93,6 +102,7 @@ impl SharedDisk {
             space,
             total_retention,
             checkpoint_due,
+            journal_signals: JournalSignals::new(journal_bytes),
             replication_queues,
             stall,
             is_image_stale,
@@ -264,10 +274,7 @@ impl Partition {
     pub(crate) fn flush(self: &Arc<Self>) -> Result<(), StorageError> {
         match self.log.flush() {
             Ok(durable_offset) => {
-                self.durability_waiters.resolve(durable_offset);
-                if self.is_replicated() {
-                    self.advance_high_watermark();
-                }
+                self.on_durable(durable_offset);
                 if self.log.uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
                     self.disk.checkpoint_due.notify_one();
                 }
@@ -282,6 +289,14 @@ impl Partition {
                 self.fail_waiters(ErrorCode::KAFKA_STORAGE_ERROR);
                 Err(error)
             }
+        }
+    }
+
+    /// Completes the requests that waited for the records below `durable_offset`.
+    fn on_durable(self: &Arc<Self>, durable_offset: i64) {
+        self.durability_waiters.resolve(durable_offset);
+        if self.is_replicated() {
+            self.advance_high_watermark();
         }
     }
 
@@ -317,7 +332,7 @@ impl Partition {
 
     /// Whether `flush.messages` requires a flush before the latest append is acknowledged.
     fn is_flush_due(&self) -> bool {
-        let unflushed = self.log.log_end_offset() - self.log.flushed_offset();
+        let unflushed = self.log.log_end_offset() - self.log.durable_offset();
         unflushed >= self.flush_messages.load(Ordering::Acquire)
     }
 

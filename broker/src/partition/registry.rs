@@ -65,6 +65,7 @@ impl Partitions {
     ) -> Partitions {
         let space = DiskSpace::new(log_dir.path().to_owned(), config.disk.reserve_bytes);
         let replication_queues = ReplicationQueues::new(node_id, config.replica_lag_time_max_ms);
+        let disk = Arc::new(SharedDisk::new(flusher, space, replication_queues, config.disk.journal_bytes));
         Partitions {
             node_id,
             log_dir,
@@ -73,7 +74,7 @@ impl Partitions {
             repairs: Repairs::default(),
             image: ArcSwap::new(image),
             config: ArcSwap::new(config),
-            disk: Arc::new(SharedDisk::new(flusher, space, replication_queues)),
+            disk,
             broker_epoch: AtomicI64::new(ANY_BROKER_EPOCH),
             lease_until_ms: AtomicU64::new(u64::MAX),
             last_applied: Mutex::default(),
@@ -98,9 +99,10 @@ impl Partitions {
     /// Opens every log that has data, and sets aside those of deleted topics. Blocks on the disk.
     ///
     /// # Errors
-    /// Fails if the directory cannot be read. A damaged log only takes its own partition offline.
+    /// Fails if the directory cannot be read, or its journal is damaged. A damaged log only takes its own partition offline.
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
         let mut applied = lock(&self.last_applied);
+        self.resolve_journal_damage()?;
         let image = self.image.load_full();
         let (mut existing, mut present) = (Vec::new(), BTreeSet::new());
         for found in self.log_dir.partitions()? {

@@ -215,7 +215,7 @@ impl Partition {
             self.set_high_watermark(high_watermark);
         }
         let readable = leader_state.newly_readable(before, high_watermark);
-        let completed = leader_state.take_completed(self.log.flushed_offset());
+        let completed = leader_state.take_completed(self.log.durable_offset());
         let has_uncommitted_records = leader_state.has_uncommitted_records();
         drop(role);
         complete_waiters(completed);
@@ -241,7 +241,7 @@ impl Partition {
     /// The log range that this replica reports for replication.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
-        let durable_end = if self.fsync.load(Ordering::Acquire) { self.log.flushed_offset().min(end) } else { end };
+        let durable_end = if self.fsync.load(Ordering::Acquire) { self.log.durable_offset().min(end) } else { end };
         LogRange { start, end, acked_end: durable_end, last_epoch }
     }
 

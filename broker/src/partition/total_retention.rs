@@ -210,7 +210,7 @@ mod tests {
             let dir = LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default()).unwrap();
             let (flusher, _thread) = Flusher::start().unwrap();
             let space = DiskSpace::new(path.path().to_owned(), Some(0));
-            let disk = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0)));
+            let disk = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0), 0));
             Fixture { path, dir, flusher, disk, partitions: Vec::new() }
         }
 

@@ -4,6 +4,7 @@
 //! file or directory therefore stops the whole log directory until a restart recovers it: nothing more is flushed or
 //! acknowledged. Data that was already durable remains readable.
 
+use std::fmt::Display;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
@@ -59,17 +60,22 @@ impl LogDirState {
         if let Err(error) = &flushed
             && !failed_before_fsync(error)
         {
-            let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
-            // Only the first of several concurrent failures is logged.
-            if self.offline.set(reason).is_ok() {
-                error!(
-                    path = %path.display(), %error,
-                    "flush failed; the log directory is read-only until the broker restarts; check the disk (dmesg), \
-                     then restart"
-                );
-            }
+            self.set_offline(path, error);
         }
         flushed
+    }
+
+    /// Takes the directory offline because `path` could not be made durable.
+    pub(crate) fn set_offline(&self, path: &Path, error: &dyn Display) {
+        let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
+        // Only the first of several concurrent failures is logged.
+        if self.offline.set(reason).is_ok() {
+            error!(
+                path = %path.display(), %error,
+                "flush failed; the log directory is read-only until the broker restarts; check the disk (dmesg), then \
+                 restart"
+            );
+        }
     }
 }
 
@@ -117,6 +123,13 @@ impl Disk for FailStopDisk {
     fn open(&self, path: &Path, create: bool) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.disk.open(path, create)?;
         Ok(Arc::new(FailStopFile { file, path: path.into(), state: Arc::clone(&self.state) }))
+    }
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.disk.open_uncached(path)?;
+        Ok(Arc::new(FailStopFile { file, path: path.into(), state: Arc::clone(&self.state) }))
+    }
+    fn benefits_from_journal(&self, dir: &Path) -> bool {
+        self.disk.benefits_from_journal(dir)
     }
     fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.disk.read_uncached(path, buffer, position)

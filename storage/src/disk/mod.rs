@@ -33,6 +33,10 @@ use file_system::FileSystem;
 use in_flight::IN_FLIGHT;
 use writeback::write_back;
 
+/// The `statfs` types of tmpfs and ramfs, where a flush is free, and of the copy-on-write file systems Btrfs, ZFS and
+/// bcachefs, where an overwrite allocates.
+const NO_JOURNAL_FILE_SYSTEMS: [u32; 5] = [0x0102_1994, 0x8584_58F6, 0x9123_683E, 0x2FC1_2FC1, 0xCA45_1A4E];
+
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
     /// Creates a directory and its parents.
@@ -44,6 +48,15 @@ pub trait Disk: Send + Sync + fmt::Debug {
     /// Reads like [`DiskFile::read_at`], but from the device where that is possible, and without filling the page cache.
     fn read_uncached(&self, path: &Path, buffer: &mut [u8], position: u64) -> io::Result<usize> {
         self.open(path, false)?.read_at(buffer, position)
+    }
+    /// Creates or opens a file whose writes bypass the page cache where that is possible. Their position, length and
+    /// memory must be aligned to 4 KiB.
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        self.open(path, true)
+    }
+    /// Whether overwriting a file and flushing it is cheaper than appending and flushing, and needs no free space.
+    fn benefits_from_journal(&self, _dir: &Path) -> bool {
+        true
     }
     /// Renames a file or directory, replacing a file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
@@ -152,6 +165,19 @@ impl Disk for OsDisk {
             Some(count) => Ok(count),
             None => self.open(path, false)?.read_at(buffer, position),
         }
+    }
+
+    fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
+        let file = self.open(path, true)?;
+        if let Some(os_file) = file.os_file() {
+            // Buffered writes work on a file system without direct I/O.
+            let _ = fcntl_setfl(&os_file, OFlags::DIRECT);
+        }
+        Ok(file)
+    }
+
+    fn benefits_from_journal(&self, dir: &Path) -> bool {
+        rustix::fs::statfs(dir).is_ok_and(|found| !NO_JOURNAL_FILE_SYSTEMS.contains(&(found.f_type as u32)))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {

@@ -27,12 +27,16 @@ pub(crate) const DIRECTORY: u8 = 2;
 
 /// The fsyncs that a log's next flush must perform for new names.
 #[derive(Debug, Default)]
-pub(crate) struct UnsyncedNames(AtomicU8);
+pub(crate) struct UnsyncedNames {
+    level: AtomicU8,
+    /// Incremented before and after each sync. While it is odd, `level` omits the names that are being synced.
+    sync_sequence: AtomicU64,
+}
 
 impl UnsyncedNames {
     /// Must be called after the names are created, and before publishing anything that depends on them.
     pub(crate) fn mark(&self, level: u8) {
-        self.0.fetch_max(level, Ordering::AcqRel);
+        self.level.fetch_max(level, Ordering::AcqRel);
     }
 }
 
@@ -64,11 +68,31 @@ impl UnsyncedDirs {
 }
 
 impl PartitionLog {
+    /// Whether any file name or leader epoch is not durable yet. Does not wait for a flush.
+    pub(super) fn has_unsynced_names(&self) -> bool {
+        let names = &self.unsynced_names;
+        let sequence = names.sync_sequence.load(Ordering::SeqCst);
+        sequence % 2 == 1
+            || lock(&self.epochs).is_unsaved()
+            || names.level.load(Ordering::SeqCst) > 0
+            || names.sync_sequence.load(Ordering::SeqCst) != sequence
+    }
+
     /// Makes the log's file names and leader epochs durable. The caller must hold `flush_lock` and must already
     /// have read the end offset that it will flush.
     pub(crate) fn sync_names_and_epochs(&self) -> Result<(), StorageError> {
+        if !self.has_unsynced_names() {
+            return Ok(());
+        }
+        self.unsynced_names.sync_sequence.fetch_add(1, Ordering::SeqCst);
+        let synced = self.save_epochs_and_sync_names();
+        self.unsynced_names.sync_sequence.fetch_add(1, Ordering::SeqCst);
+        synced
+    }
+
+    fn save_epochs_and_sync_names(&self) -> Result<(), StorageError> {
         let saved_checksum = self.save_epochs()?;
-        let level = self.unsynced_names.0.swap(0, Ordering::AcqRel);
+        let level = self.unsynced_names.level.swap(0, Ordering::SeqCst);
         let synced = self.sync_names(level);
         if synced.is_err() {
             self.unsynced_names.mark(level);

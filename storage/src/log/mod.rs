@@ -12,6 +12,7 @@ pub(crate) mod deferred_sync;
 mod file_checks;
 pub(crate) mod follower_append;
 mod idle_files;
+mod journaling;
 pub(crate) mod pending_deletes;
 mod read;
 mod read_committed;
@@ -40,6 +41,7 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::disk::fail_stop::LogDirState;
 use crate::error::StorageError;
+use crate::journal::Journal;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::inventory::Inventory;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
@@ -70,6 +72,7 @@ pub(crate) struct LogDirShared {
     pub(crate) limits: SharedLimits,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) inventory: Inventory,
+    pub(crate) journal: Journal,
     pub(crate) state: Arc<LogDirState>,
     pub(crate) unsynced_dirs: UnsyncedDirs,
     pub(crate) pending_deletes: PendingDeletes,
@@ -116,6 +119,10 @@ pub struct PartitionLog {
     log_start_offset: AtomicI64,
     log_end_offset: AtomicI64,
     flushed_offset: AtomicI64,
+    /// The log end offset at the last journal commit.
+    journaled_offset: AtomicI64,
+    /// A journal position after the start of the last frame with an entry of this log. Lock order: after `flush_lock`.
+    journal_entries_end: Mutex<u64>,
     /// Bytes that were appended since the log was opened, and those that recovery had to read.
     appended_bytes: AtomicU64,
     /// The flushed part of `appended_bytes`.
@@ -168,7 +175,12 @@ impl PartitionLog {
         recovered: RecoveredLog,
     ) -> PartitionLog {
         let cleaned = shared.checkpoints.cleaned_offset(&partition);
+        // Recovery has flushed everything.
+        recovered.segments.iter().for_each(|segment| segment.mark_synced());
         PartitionLog {
+            journaled_offset: AtomicI64::new(0),
+            // The journal may have entries from an earlier opening of this log.
+            journal_entries_end: Mutex::new(if recovered.has_dir { shared.journal.written_bytes() } else { 0 }),
             cleaner: CleanerState::new(cleaned),
             segment_seqlock: SegmentSeqlock::default(),
             shared,
@@ -223,7 +235,7 @@ impl PartitionLog {
         self.log_end_offset.load(Ordering::Acquire)
     }
 
-    /// Returns the offset below which all records are durable.
+    /// Returns the offset below which all records are durable in the segments.
     pub fn flushed_offset(&self) -> i64 {
         self.flushed_offset.load(Ordering::Acquire)
     }
@@ -531,7 +543,7 @@ impl PartitionLog {
         self.deleted.load(Ordering::Acquire)
     }
 
-    /// Closes the log for deletion, without flushing. Returns whether it has a directory.
+    /// Closes the log for deletion. It is flushed only if it has journal entries. Returns whether it has a directory.
     pub(crate) fn close_without_flush(&self) -> bool {
         // A running compaction sees this flag and aborts. A later compaction would write into the directory of the
         // next topic with this name.
@@ -540,6 +552,8 @@ impl PartitionLog {
         let writer = lock(&self.writer);
         // Wait for a running flush, which still needs the files.
         let _flushing = lock(&self.flush_lock);
+        // After a failure the log directory is offline, so no new log can take this one's name.
+        drop(self.suspend_journaling());
         lock(&self.restart_points).discard_pending();
         self.deleted.store(true, Ordering::Release);
         self.tail.clear();

@@ -1,8 +1,8 @@
 //! Log truncation, by which a follower drops records that its leader does not have.
 //!
 //! After a power failure at any point, recovery finds the old log, the new log, or a log that ends in between. No
-//! metadata may claim more than what remains, so recovery points, restart points and their snapshots are durably
-//! invalidated first. Segments are then removed newest first, and finally the last retained segment is truncated.
+//! metadata may claim more than what remains, so journal entries, recovery points, restart points and their snapshots
+//! are durably invalidated first. Segments are then removed newest first, and finally the last retained segment is truncated.
 //! Nothing is appended until all of that is durable; otherwise old batches could reappear after new batches.
 //!
 //! A running compaction is aborted first. Retention, flushes and appends wait for the truncation.
@@ -50,6 +50,7 @@ impl PartitionLog {
             return self.reset_locked(&mut writer, start);
         }
         let _flushing = lock(&self.flush_lock);
+        let _suspended = self.suspend_journaling()?;
         self.cap_metadata_at(plan.end_offset)?;
         self.apply_truncation(&mut writer, retained, removed, &plan).inspect_err(|_| self.poison())
     }
@@ -132,6 +133,7 @@ impl PartitionLog {
     /// Removes all segments and durably sets the log start offset. The next append creates a segment.
     pub(crate) fn remove_all_segments(&self, writer: &mut WriterState, start: i64) -> Result<(), StorageError> {
         let _flushing = lock(&self.flush_lock);
+        let _suspended = self.suspend_journaling()?;
         let (disk, segments) = (&*self.shared.disk, self.segments());
         // Report no offset as flushed or compacted while the log is partly removed.
         self.flushed_offset.store(0, Ordering::Release);

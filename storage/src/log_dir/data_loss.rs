@@ -22,9 +22,6 @@ use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
 
-/// A topic id that differs from the recorded one in at most this many bytes is damaged, not another topic's.
-const DAMAGED_ID_BYTES_MAX: usize = 4;
-
 /// The readable records at the end of a damaged log.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadableTail {
@@ -50,10 +47,7 @@ impl LogDir {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         let found = partition_metadata::read(disk, &dir)?;
         let Some(recorded) = self.shared.inventory.get(partition).map(|entry| entry.topic_id) else { return Ok(found) };
-        let different_bytes = |id: Uuid| id.0.iter().zip(recorded.0).filter(|(one, other)| **one != *other).count();
-        if found.is_some_and(|id| id == recorded || different_bytes(id) > DAMAGED_ID_BYTES_MAX)
-            || !self.has_dir(partition)
-        {
+        if found.is_some_and(|id| !partition_metadata::is_damaged_copy(id, recorded)) || !self.has_dir(partition) {
             return Ok(found);
         }
         match partition_metadata::write(disk, &dir, recorded).and_then(|()| partition_metadata::sync(disk, &dir)) {

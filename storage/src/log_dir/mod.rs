@@ -3,6 +3,7 @@
 mod boot_id;
 mod data_loss;
 mod incarnations;
+mod journal_damage;
 mod set_aside_logs;
 
 use std::collections::BTreeSet;
@@ -21,6 +22,8 @@ use crate::disk::Disk;
 use crate::disk::fail_stop::{FailStopDisk, LogDirState};
 use crate::error::StorageError;
 use crate::files::{self, read_file, remove_file, write_file};
+use crate::journal::Journal;
+use crate::journal::replay::{self, JournalState};
 use crate::log::deferred_sync::UnsyncedDirs;
 use crate::log::pending_deletes::PendingDeletes;
 use crate::log::recovery::{self, Checkpointed};
@@ -62,6 +65,8 @@ pub struct LogDir {
     shared: Arc<LogDirShared>,
     clean: bool,
     lost_page_cache: AtomicBool,
+    /// Why the journal could not be replayed completely.
+    journal_damage: Mutex<Option<String>>,
     /// Logs that still need recovery: they were not opened since an unclean shutdown, or failed to open.
     needs_recovery: Mutex<BTreeSet<TopicPartition>>,
     /// Held while deleted directories are removed.
@@ -104,10 +109,16 @@ impl LogDir {
         // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
         // later.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
+        let journal_damage = match replay::replay(&*disk, path, &checkpoints)? {
+            JournalState::Absent => None,
+            JournalState::Replayed => replay::discard(&*disk, path).map(|()| None)?,
+            JournalState::Damaged(reason) => Some(reason),
+        };
         let (cache, map_budget) = (TailCache::new(limits.tail_cache_bytes), MapBudget::new(limits.mapped_bytes));
         let uncheckpointed_bytes = AtomicU64::new(0);
         let (unsynced_dirs, pending_deletes) = (UnsyncedDirs::default(), PendingDeletes::default());
         let shared = LogDirShared {
+            journal: Journal::new(Arc::clone(&disk), path, Arc::clone(&state)),
             disk,
             cache,
             map_budget,
@@ -124,7 +135,9 @@ impl LogDir {
             path: path.to_owned(),
             shared,
             clean,
-            lost_page_cache: AtomicBool::new(false),
+            // As after a reboot, the logs may be shorter than what this broker acknowledged.
+            lost_page_cache: AtomicBool::new(journal_damage.is_some()),
+            journal_damage: Mutex::new(journal_damage),
             needs_recovery: Mutex::default(),
             removing: Mutex::new(()),
             _lock: LockGuard(lock),
@@ -134,7 +147,7 @@ impl LogDir {
         if !clean {
             let found = dir.partitions()?;
             let has_rebooted = boot_id::has_rebooted(&*dir.shared.disk, path, !found.is_empty())?;
-            dir.lost_page_cache.store(has_rebooted, Ordering::Release);
+            dir.lost_page_cache.fetch_or(has_rebooted, Ordering::AcqRel);
             dir.needs_recovery().extend(found.into_iter().map(|found| found.partition));
         }
         Ok(dir)
@@ -193,6 +206,11 @@ impl LogDir {
         &self.shared.state
     }
 
+    /// Returns the directory's journal.
+    pub fn journal(&self) -> &Journal {
+        &self.shared.journal
+    }
+
     /// Whether anything was flushed since [`LogDir::checkpoint`].
     pub fn needs_checkpoint(&self) -> bool {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
@@ -222,6 +240,7 @@ impl LogDir {
         topic_id: Uuid,
         config: LogConfig,
     ) -> Result<PartitionLog, StorageError> {
+        self.check_journal()?;
         let opened = self.open_and_recover(partition, topic_id, config);
         let mut needs_recovery = self.needs_recovery();
         match &opened {
@@ -424,11 +443,12 @@ impl LogDir {
         LogCloser::new(&*self.shared.disk, &self.path, fsynced_logs_max)
     }
 
-    /// Writes the checkpoints and the clean shutdown marker. The marker is omitted if any log is not closed or failed
-    /// to open, so that the next start recovers it.
+    /// Removes the journal, and writes the checkpoints and the clean shutdown marker. The marker is omitted if any log is
+    /// not closed or failed to open, so that the next start recovers it.
     pub fn close_clean<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
+        self.shared.journal.shut_down()?;
         self.write_checkpoints(logs.iter().copied())?;
         let open = logs.iter().filter(|log| !log.is_closed_cleanly()).count();
         let needs_recovery = self.needs_recovery().len();

@@ -162,6 +162,12 @@ impl Checkpoints {
         tables.write(disk)
     }
 
+    /// Records that a log must reach `offset`. [`Checkpoints::save`] writes the file.
+    pub(crate) fn raise_recovery_point(&self, partition: &TopicPartition, offset: i64) {
+        let recovery_points = &mut lock(&self.tables).recovery_points;
+        recovery_points.set(partition, recovery_points.get(partition).max(offset));
+    }
+
     /// Durably caps a log's recovery point, cleaner offset and high watermark at `end`, for a truncation.
     pub(crate) fn truncate(&self, disk: &dyn Disk, partition: &TopicPartition, end: i64) -> Result<(), StorageError> {
         let mut tables = lock(&self.tables);

@@ -52,6 +52,11 @@ impl LeaderEpochs {
         Some(self.clone())
     }
 
+    /// Whether there are changes that are not in the file.
+    pub(crate) fn is_unsaved(&self) -> bool {
+        self.unsaved
+    }
+
     /// Marks the entries as unsaved again after a failed write.
     pub(crate) fn mark_unsaved(&mut self) {
         self.unsaved = true;

@@ -9,6 +9,13 @@ use crate::disk::Disk;
 use crate::files::{read_file, rewrite_and_sync};
 
 const FILE: &str = "partition.metadata";
+const DAMAGED_ID_BYTES_MAX: usize = 4;
+
+/// Whether `found` differs from `expected` so little that it is a damaged copy, not another topic's ID.
+pub(crate) fn is_damaged_copy(found: Uuid, expected: Uuid) -> bool {
+    let different_bytes = found.0.iter().zip(expected.0).filter(|(one, other)| **one != *other).count();
+    (1..=DAMAGED_ID_BYTES_MAX).contains(&different_bytes)
+}
 
 /// Writes the file without an fsync. Until [`sync`] is called, a power failure may leave it missing or unparsable.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, topic_id: Uuid) -> Result<(), StorageError> {

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::{PartitionPlan, SetAside};
 use crate::disk::Disk;
 use crate::error::StorageError;
+use crate::journal::{Destination, replay};
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::partition_metadata;
 use crate::segment::parse_file_offset;
@@ -84,6 +85,23 @@ impl PartitionAnalysis {
             set_aside_dir: None,
         };
         Ok(PartitionAnalysis { plan, names, kept })
+    }
+
+    /// Updates the plan as if a journal entry had been replayed.
+    pub(super) fn include_journal_entry(&mut self, destination: &Destination<'_>, batches: &[u8]) {
+        if self.plan.topic_id != Some(destination.topic_id) {
+            return;
+        }
+        let (end_offset, end) = (replay::end_offset(batches), destination.segment_position + batches.len() as u64);
+        self.plan.claimed_offset = self.plan.claimed_offset.max(end_offset);
+        let is_extended = |last: &&mut SegmentFile| {
+            last.base_offset == destination.segment_base
+                && (destination.segment_position..end).contains(&last.intact_bytes)
+        };
+        let Some(last) = self.kept.last_mut().filter(is_extended) else { return };
+        (last.intact_bytes, self.plan.end_offset) = (end, end_offset);
+        self.plan.set_aside.retain(|part| part.file != last.name);
+        self.plan.set_aside.extend((end < last.bytes).then(|| last.set_aside_tail()).flatten());
     }
 }
 

@@ -9,7 +9,7 @@
 
 mod analysis;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -18,6 +18,7 @@ use protocol::Uuid;
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::files::{self, FileReader, remove_file};
+use crate::journal::replay::{self, JournalState};
 use crate::log_dir::{CLEAN_SHUTDOWN_FILE, aside_name, parse_dir_name};
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::inventory::Inventory;
@@ -65,8 +66,18 @@ pub struct SetAside {
 /// Reports what [`apply`] would do to each partition of `data_dir`. Reads every segment and changes nothing.
 pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
     let checkpoints = Checkpoints::open(disk, data_dir)?;
-    let plan_one = |partition| Ok(PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?.plan);
-    partitions(disk, data_dir, &checkpoints)?.into_iter().map(plan_one).collect()
+    let analyze = |partition: TopicPartition| {
+        Ok((partition.clone(), PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?))
+    };
+    let analyses = partitions(disk, data_dir, &checkpoints)?.into_iter().map(analyze);
+    let mut analyses = analyses.collect::<Result<BTreeMap<_, _>, StorageError>>()?;
+    replay::visit_entries(disk, data_dir, |destination, batches| {
+        let partition = TopicPartition { topic: destination.topic.into(), index: destination.partition };
+        if let Some(analysis) = analyses.get_mut(&partition) {
+            analysis.include_journal_entry(destination, batches);
+        }
+    })?;
+    Ok(analyses.into_values().map(|analysis| analysis.plan).collect())
 }
 
 /// Makes every partition of `data_dir` open with its longest intact run of records, and lowers the checkpoints to
@@ -76,6 +87,10 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     remove_file(disk, &data_dir.join(CLEAN_SHUTDOWN_FILE))?;
     sync_dir(disk, data_dir)?;
     let checkpoints = Checkpoints::open(disk, data_dir)?;
+    // Salvaging accepts the loss of any records that a damaged journal held.
+    if replay::replay(disk, data_dir, &checkpoints)? != JournalState::Absent {
+        replay::discard(disk, data_dir)?;
+    }
     let mut plans = Vec::new();
     for partition in partitions(disk, data_dir, &checkpoints)? {
         let mut analysis = PartitionAnalysis::read(disk, data_dir, partition, &checkpoints)?;

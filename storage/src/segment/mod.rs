@@ -67,9 +67,13 @@ pub(crate) struct Segment {
     /// The position of the last batch.
     last_position: AtomicU64,
     preallocated_bytes: AtomicU64,
-    /// The size at the last flush. `last_flush_bytes` is how much that flush covered.
-    flushed_size: AtomicU64,
+    /// The size at the last successful flush. `last_flush_bytes` is how much that flush covered.
+    synced_size: AtomicU64,
     last_flush_bytes: AtomicU64,
+    /// The end of the last journal entry, or 0 if there was none.
+    journaled_size: AtomicU64,
+    /// Serializes fsyncs and writebacks. The kernel reports an error only once, so a concurrent call could miss it.
+    sync_lock: Mutex<()>,
     max_timestamp: AtomicI64,
     /// The last offset of the batch with the maximum timestamp.
     offset_of_max_timestamp: AtomicI64,
@@ -185,7 +189,9 @@ impl Segment {
             size: AtomicU64::new(size),
             last_position: AtomicU64::new(NO_BATCH),
             preallocated_bytes: AtomicU64::new(size),
-            flushed_size: AtomicU64::new(size),
+            synced_size: AtomicU64::new(size),
+            journaled_size: AtomicU64::new(0),
+            sync_lock: Mutex::new(()),
             last_flush_bytes: AtomicU64::new(0),
             max_timestamp: AtomicI64::new(-1),
             offset_of_max_timestamp: AtomicI64::new(base_offset),
@@ -448,12 +454,13 @@ impl Segment {
 
     /// Estimates the size of the next flush: the unflushed bytes, or the size of the last flush if that is larger.
     fn estimated_flush_bytes(&self) -> u64 {
-        let unflushed = self.size().saturating_sub(self.flushed_size.load(Ordering::Relaxed));
+        let unflushed = self.size().saturating_sub(self.synced_size());
         unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
     }
 
     /// Writes back one chunk of published data from `position`. Returns the start of the next chunk.
     pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
+        let _syncing = lock(&self.sync_lock);
         let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
         self.file(disk)?.write_back(position..end).map_err(StorageError::io("flush", &self.path))?;
         Ok(end)
@@ -461,16 +468,47 @@ impl Segment {
 
     /// Makes all data that was published before the call durable.
     pub(crate) fn flush(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if !self.dirty.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        // Open the file before clearing `dirty`, so that a failed open leaves the segment dirty.
-        let file = self.file(disk)?;
+        let _syncing = lock(&self.sync_lock);
         let size = self.size();
-        let before = self.flushed_size.swap(size, Ordering::Relaxed);
-        self.last_flush_bytes.store(size.saturating_sub(before), Ordering::Relaxed);
-        self.dirty.store(false, Ordering::Release);
-        file.sync().map_err(StorageError::io("flush", &self.path))
+        if self.dirty.load(Ordering::Acquire) {
+            // Open the file before clearing `dirty`, so that a failed open leaves the segment dirty.
+            let file = self.file(disk)?;
+            self.last_flush_bytes.store(size.saturating_sub(self.synced_size()), Ordering::Relaxed);
+            self.dirty.swap(false, Ordering::AcqRel);
+            let synced = file.sync().map_err(StorageError::io("flush", &self.path));
+            // The next caller must not take the segment for flushed.
+            synced.inspect_err(|_| self.dirty.store(true, Ordering::Release))?;
+        }
+        self.synced_size.store(size, Ordering::Release);
+        Ok(())
+    }
+
+    /// Flushes the segment unless its first `end` bytes are already flushed.
+    pub(crate) fn flush_until(&self, disk: &dyn Disk, end: u64) -> Result<(), StorageError> {
+        if self.synced_size() >= end { Ok(()) } else { self.flush(disk) }
+    }
+
+    /// Records that the whole segment is flushed and has no journal entries, after a recovery or a truncation.
+    pub(crate) fn mark_synced(&self) {
+        self.synced_size.store(self.size(), Ordering::Release);
+        self.set_journaled_size(0);
+    }
+
+    pub(crate) fn synced_size(&self) -> u64 {
+        self.synced_size.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn journaled_size(&self) -> u64 {
+        self.journaled_size.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_journaled_size(&self, size: u64) {
+        self.journaled_size.store(size, Ordering::Release);
+    }
+
+    /// Returns how many bytes are flushed or in the journal.
+    pub(crate) fn durable_size(&self) -> u64 {
+        self.synced_size().max(self.journaled_size())
     }
 
     /// Ends appends: completes and fsyncs the indexes, and releases preallocated space. The data file stays open until

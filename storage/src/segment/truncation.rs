@@ -156,6 +156,7 @@ impl Segment {
         }
         self.truncate_to_size(disk)?;
         self.dirty.store(false, Ordering::Release);
+        self.mark_synced();
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.truncate_file(disk)?;
         indexes.time.truncate_file(disk)?;

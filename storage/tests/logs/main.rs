@@ -12,6 +12,8 @@ mod failed_fsync;
 mod follower_append;
 mod follower_power_loss;
 mod idle_files;
+mod journal;
+mod journal_power_loss;
 mod kafka_tools;
 mod lifecycle;
 mod log_model;

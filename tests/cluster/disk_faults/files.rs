@@ -7,6 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
+use test_support::journal::erase_journaled_records;
 
 use super::plan::{Damage, DataDirPart, FileGroup, RestoreMode};
 use crate::workload::segments::segment_paths;
@@ -112,11 +113,13 @@ pub(super) fn segment_sizes(data_dir: &Path) -> BTreeMap<PathBuf, u64> {
     segments.filter_map(|path| Some((path.clone(), fs::metadata(path).ok()?.len()))).collect()
 }
 
-/// Leaves the directory as after a reboot: a random part of what was appended beyond `durable` sizes is gone.
+/// Leaves the directory as after a reboot: a random part of what was appended beyond `durable` sizes is gone, and so is
+/// what only the journal made durable.
 pub(super) fn lose_power(data_dir: &Path, durable: &BTreeMap<PathBuf, u64>, mut rng: Rng) {
     for (path, size) in segment_sizes(data_dir) {
         let kept = rng.u64(durable.get(&path).map_or(0, |durable| size.min(*durable))..=size);
         OpenOptions::new().write(true).open(path).unwrap().set_len(kept).unwrap();
     }
+    erase_journaled_records(data_dir);
     fs::write(data_dir.join(BOOT_ID_FILE), "an earlier boot\n").unwrap();
 }

@@ -147,7 +147,7 @@ impl FaultInjector<'_> {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;
         };
-        if found > original {
+        if found > storage::format_version::WITH_JOURNAL {
             let rejection = format!("is in format {found}");
             let has_rejected = async |nodes: &Supervisor| {
                 nodes.nodes[&id].log().contains(&rejection).then_some(()).ok_or("its log has no refusal".to_owned())

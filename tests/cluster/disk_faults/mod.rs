@@ -35,8 +35,9 @@ const SNAPSHOT_SEED_INTERVAL: u64 = 8;
 /// A node takes a snapshot after 10,000 entries.
 const SNAPSHOT_CHANGES: u64 = 10_240;
 const SNAPSHOT_CLIENTS: u64 = 32;
-/// The scrubber finds damage that no client reads. By default it would take at least 10 s for that.
-const SCRUBBER_SETTINGS: &[&str] = &["ottla.log.scrub.interval.ms=2000"];
+/// The scrubber finds damage that no client reads; by default it would take at least 10 s for that. A small journal is
+/// created soon after each restart.
+const DISK_SETTINGS: &[&str] = &["ottla.log.scrub.interval.ms=2000", "ottla.log.journal.bytes=2097152"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_cluster_heals_from_disk_and_operator_faults() {
@@ -52,7 +53,7 @@ async fn the_cluster_heals_from_disk_and_operator_faults() {
 
 async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
     let mut rng = Rng::with_seed(seed);
-    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[&workload::SETTINGS[..], SCRUBBER_SETTINGS].concat());
+    let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &[&workload::SETTINGS[..], DISK_SETTINGS].concat());
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, rng.fork()).await;
     if seed.is_multiple_of(SNAPSHOT_SEED_INTERVAL) {

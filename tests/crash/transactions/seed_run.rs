@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use client::{Consumer, Isolation, StartOffset, TopicPartition};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::journal::erase_journaled_records;
 use test_support::topics::create_topic;
 use test_support::transactional_producer::TransactionProtocol;
 use tokio::task::{JoinHandle, JoinSet};
@@ -63,6 +64,7 @@ impl SeedRun {
             "offsets.topic.num.partitions=1",
             "transaction.state.log.num.partitions=2",
             "transaction.abort.timed.out.transaction.cleanup.interval.ms=20",
+            ["ottla.log.journal.bytes=0", "ottla.log.journal.bytes=1048576"][seed as usize % 2],
         ];
         let broker = BrokerProcess::start(&settings);
         let context = ClientContext::new(&broker.address).await;
@@ -130,6 +132,7 @@ impl SeedRun {
             self.events.push(format!("{damage:?} at {partition}"));
             damage.apply(&broker.data_dir(), partition, &mut self.random);
         }
+        erase_journaled_records(&broker.data_dir());
         self.broker = Some(broker.restart());
     }
 

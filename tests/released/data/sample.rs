@@ -9,6 +9,7 @@ use std::sync::Arc;
 use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 use test_support::broker_process::BrokerProcess;
+use test_support::journal::erase_journaled_records;
 
 use super::state_listing::{self, list_state};
 use super::{
@@ -18,9 +19,13 @@ use super::{
 /// The highest zstd level that is reasonably fast.
 const ZSTD_LEVEL: i32 = 19;
 const SAMPLE_BYTES_MAX: usize = 1 << 30;
-/// Keeps the internal topics small.
-const SETTINGS: [&str; 3] =
-    ["offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "log.cleaner.backoff.ms=20"];
+/// Keeps the internal topics and the journal small.
+const SETTINGS: [&str; 4] = [
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=2",
+    "log.cleaner.backoff.ms=20",
+    "ottla.log.journal.bytes=1048576",
+];
 
 /// A preload library that moves the clock 75 years ahead. Otherwise a sample's offsets, transactions and producers
 /// would expire.
@@ -72,6 +77,7 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
         let batches = state_listing::read_batches(&cluster.any().await.unwrap(), &topic_partition, 0).await;
         broker.crash();
         append_torn_batch(&broker.data_dir().join(topic_partition.to_string()), &batches[0]);
+        assert!(erase_journaled_records(&broker.data_dir()) > 0, "the sample must depend on its journal; try again");
     }
     pack(&broker.data_dir(), &sample);
     fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();

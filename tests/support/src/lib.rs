@@ -21,6 +21,8 @@ pub mod fuzz;
 pub mod golden;
 #[cfg(feature = "process")]
 pub mod http_client;
+#[cfg(feature = "process")]
+pub mod journal;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
 #[cfg(feature = "process")]

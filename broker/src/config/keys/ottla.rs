@@ -107,6 +107,15 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          of the volume if the volume is smaller than 1 GiB.",
     )
     .at_least(0),
+    Key::broker(
+        "ottla.log.journal.bytes",
+        Long,
+        "67108864",
+        "The size of the write-ahead journal, through which all partitions share one flush. The broker creates it \
+         under sustained `acks=all` load. It takes at least 1 MiB, and at most a sixteenth of the free disk space. 0 \
+         disables it.",
+    )
+    .at_least(0),
     Key::unset(
         "ottla.log.retention.total.bytes",
         String,

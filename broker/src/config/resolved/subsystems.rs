@@ -19,6 +19,8 @@ pub(crate) struct CleanerConfig {
 pub(crate) struct DiskConfig {
     /// `ottla.log.reserve.bytes`; `None` derives it from the size of the volume.
     pub(crate) reserve_bytes: Option<u64>,
+    /// `ottla.log.journal.bytes`; 0 disables the journal.
+    pub(crate) journal_bytes: u64,
     /// `ottla.disk.stall.timeout.ms`.
     pub(crate) stall_timeout: Duration,
     /// `ottla.log.scrub.bytes.per.second`; 0 disables scrubbing.

@@ -115,6 +115,7 @@ impl TypedReader<'_> {
     pub(super) fn disk(&self) -> DiskConfig {
         DiskConfig {
             reserve_bytes: self.unsigned_if_set("ottla.log.reserve.bytes"),
+            journal_bytes: self.unsigned("ottla.log.journal.bytes"),
             stall_timeout: Duration::from_millis(self.unsigned("ottla.disk.stall.timeout.ms")),
             scrub_bytes_per_second: self.unsigned("ottla.log.scrub.bytes.per.second"),
             scrub_interval: Duration::from_millis(self.unsigned("ottla.log.scrub.interval.ms")),

@@ -1,0 +1,154 @@
+//! Decides when the log directory has a journal, and runs its checkpoints.
+//!
+//! An idle or lightly used broker has no journal. It is created once small awaited flushes have cost about as much as
+//! writing the file, and kept until shutdown or until disk space runs low.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use storage::{CheckpointScope, Journal, StorageError};
+use tokio::sync::{Notify, watch};
+use tokio::time::sleep;
+use tracing::{error, info, warn};
+
+use super::Partitions;
+use super::flusher::BACKGROUND_INTERVAL;
+
+/// One flush costs about as much as writing this many bytes.
+const BYTES_PER_FLUSH: u64 = 32 << 10;
+/// The flushes that justify a journal must happen within this time.
+const DEMAND_WINDOW: Duration = Duration::from_secs(10);
+/// How long to wait before trying again to create a journal.
+const CREATE_BACKOFF: Duration = Duration::from_secs(60);
+/// The journal takes at most this share of the free space.
+const FREE_SPACE_DIVISOR: u64 = 16;
+/// A smaller journal would be full most of the time.
+const SIZE_MIN_BYTES: u64 = 1 << 20;
+
+/// How the flusher wakes the journal task.
+pub(super) struct JournalSignals {
+    /// Awaited flushes that a journal could have replaced, since the task last looked.
+    small_flushes: AtomicU64,
+    /// The number of such flushes that justifies a journal.
+    demand_flushes: u64,
+    wake: Notify,
+}
+
+impl JournalSignals {
+    /// `size_bytes` is `ottla.log.journal.bytes`.
+    pub(super) fn new(size_bytes: u64) -> JournalSignals {
+        let demand_flushes = if size_bytes == 0 { 0 } else { size_bytes.max(SIZE_MIN_BYTES) / BYTES_PER_FLUSH };
+        JournalSignals { small_flushes: AtomicU64::new(0), demand_flushes, wake: Notify::new() }
+    }
+
+    /// Counts an awaited flush that a journal could have replaced.
+    pub(super) fn record_small_flush(&self) {
+        if self.small_flushes.fetch_add(1, Ordering::Relaxed) + 1 == self.demand_flushes {
+            self.wake.notify_one();
+        }
+    }
+
+    /// Requests a checkpoint if the ring is filling up.
+    pub(super) fn record_commit(&self, journal: &Journal) {
+        if is_half_full(journal) {
+            self.wake.notify_one();
+        }
+    }
+}
+
+fn is_half_full(journal: &Journal) -> bool {
+    journal.used_bytes() > journal.capacity_bytes() / 2
+}
+
+/// Runs until `stop` changes.
+pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+    let (journal, signals) = (partitions.log_dir().journal(), &partitions.disk.journal_signals);
+    let mut window_start = Instant::now();
+    while partitions.log_dir().state().offline().is_none() {
+        let is_woken = tokio::select! {
+            () = signals.wake.notified() => true,
+            // By then, the background flush has made the entries before the last checkpoint obsolete.
+            () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
+            _ = stop.changed() => return,
+        };
+        let worker = Arc::clone(&partitions);
+        if journal.is_active() {
+            // A wake-up may date from before the last checkpoint.
+            if !is_woken || is_half_full(journal) {
+                // A failure has taken the log directory offline, and was logged.
+                drop(tokio::task::spawn_blocking(move || worker.maintain_journal()).await);
+            }
+        } else if window_start.elapsed() <= DEMAND_WINDOW {
+            let is_created = tokio::task::spawn_blocking(move || worker.create_journal()).await.unwrap_or(false);
+            tokio::select! {
+                () = sleep(CREATE_BACKOFF), if !is_created => {}
+                () = std::future::ready(()), if is_created => {}
+                _ = stop.changed() => return,
+            }
+        }
+        window_start = Instant::now();
+        signals.small_flushes.store(0, Ordering::Relaxed);
+    }
+}
+
+impl Partitions {
+    /// Creates the journal if the volume suits it, and returns whether it did. Blocks on the disk.
+    fn create_journal(&self) -> bool {
+        let journal = self.log_dir().journal();
+        let limit_bytes = self.volume_space().map_or(0, |(free_bytes, _)| free_bytes / FREE_SPACE_DIVISOR);
+        let size_bytes = self.config().disk.journal_bytes.max(SIZE_MIN_BYTES).min(limit_bytes);
+        if size_bytes < SIZE_MIN_BYTES || self.disk.space.is_scarce() || !journal.is_supported() {
+            return false;
+        }
+        let created = journal.create(size_bytes);
+        match &created {
+            Ok(()) => {
+                let path = journal.path();
+                info!(journal = %path.display(), size_bytes, "journal created; partitions now share their flushes");
+            }
+            Err(StorageError::Closed | StorageError::Offline { .. }) => {}
+            Err(error) => warn!(%error, "failed to create the journal; partitions are flushed separately"),
+        }
+        created.is_ok()
+    }
+
+    /// Runs a checkpoint, or removes a journal that should no longer be used. Blocks on the disk.
+    fn maintain_journal(&self) -> Result<(), StorageError> {
+        let journal = self.log_dir().journal();
+        if self.disk.space.is_near_reserve(journal.capacity_bytes()) {
+            info!("removing the journal to free disk space; partitions are flushed separately");
+            return journal.remove();
+        }
+        if !journal.is_file_present() {
+            let path = journal.path();
+            warn!(journal = %path.display(), "the journal was deleted while in use; flushing its records");
+            return journal.remove();
+        }
+        journal.checkpoint(if is_half_full(journal) { CheckpointScope::All } else { CheckpointScope::Older })
+    }
+
+    /// Discards a damaged journal if the other replicas have its records, or the operator has accepted their loss.
+    ///
+    /// # Errors
+    /// The damage, if this broker holds the only replica of any partition.
+    pub(super) fn resolve_journal_damage(&self) -> Result<(), StorageError> {
+        let Err(damage) = self.log_dir().check_journal() else { return Ok(()) };
+        let StorageError::JournalDamaged { path, reason } = &damage else { return Err(damage) };
+        let image = self.image();
+        let has_sole_replica = image
+            .topics()
+            .any(|topic| topic.partitions.iter().any(|partition| partition.replicas[..] == [self.node_id]));
+        if !has_sole_replica {
+            error!(
+                journal = %path.display(), reason,
+                "the journal is damaged; fetching any missing records from the other replicas; check the disk"
+            );
+        } else if self.log_dir().is_journal_loss_accepted() {
+            warn!(journal = %path.display(), reason, "discarding a damaged journal: the operator accepted the loss");
+        } else {
+            return Err(damage);
+        }
+        self.log_dir().discard_damaged_journal()
+    }
+}

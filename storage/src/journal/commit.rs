@@ -1,0 +1,94 @@
+//! A journal commit: copies the undurable ends of segments into frames, and flushes them once.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
+
+use super::frame::{Destination, FRAME_MAX_BYTES, FrameId};
+use super::{Journal, Ring};
+use crate::error::StorageError;
+use crate::files::read_exact;
+use crate::mutex::lock;
+use crate::segment::Segment;
+
+/// A commit in progress. It must end with [`Commit::finish`].
+pub(crate) struct Commit<'a> {
+    journal: &'a Journal,
+    ring: MutexGuard<'a, Option<Ring>>,
+    /// The position of the first frame.
+    start: u64,
+}
+
+impl Journal {
+    /// Starts a commit, or returns `None` if the journal is not active.
+    pub(crate) fn begin_commit(&self) -> Option<Commit<'_>> {
+        let ring = lock(&self.ring);
+        (self.is_active() && self.state.check().is_ok()).then(|| Commit {
+            journal: self,
+            ring,
+            start: self.written_bytes(),
+        })
+    }
+}
+
+impl Commit<'_> {
+    /// Adds the bytes of `segment` from the destination's position up to `end`. Returns false if the ring is full or
+    /// the bytes cannot be read.
+    ///
+    /// `entries_end` is a ring position after the start of the log's last frame, and is updated.
+    pub(crate) fn add(
+        &mut self,
+        segment: &Arc<Segment>,
+        destination: &Destination<'_>,
+        end: u64,
+        entries_end: &mut u64,
+    ) -> bool {
+        let (journal, length) = (self.journal, (end - destination.segment_position) as usize);
+        let Some(ring) = self.ring.as_mut() else { return false };
+        let entry_bytes = destination.entry_bytes(length);
+        if ring.frame.size_with(entry_bytes) > FRAME_MAX_BYTES && write_frame(journal, ring, self.start).is_err() {
+            return false;
+        }
+        if journal.used_bytes() + ring.frame.size_with(entry_bytes) as u64 > ring.file.header.capacity {
+            return false;
+        }
+        let Ok(file) = segment.file(&*journal.disk) else { return false };
+        let read = |batches: &mut [u8]| read_exact(&*file, batches, destination.segment_position);
+        if ring.frame.push(destination, length, read).is_err() {
+            return false;
+        }
+        let is_listed = *entries_end > ring.recent_start && segment.journaled_size() > 0;
+        if !is_listed {
+            ring.recent.push(Arc::clone(segment));
+        }
+        segment.set_journaled_size(end);
+        *entries_end = journal.written_bytes() + 1;
+        true
+    }
+
+    /// Makes all added bytes durable.
+    ///
+    /// # Errors
+    /// The log directory is offline after any error.
+    pub(crate) fn finish(mut self) -> Result<(), StorageError> {
+        let journal = self.journal;
+        let Some(ring) = self.ring.as_mut() else { return Err(StorageError::Closed) };
+        write_frame(journal, ring, self.start)?;
+        // An earlier frame of this commit may have failed.
+        journal.state.check()?;
+        if journal.written_bytes() == self.start {
+            return Ok(());
+        }
+        ring.file.sync().map_err(|error| journal.fail(StorageError::io("flush", &journal.path())(error)))
+    }
+}
+
+/// Writes the current frame, if it has entries.
+fn write_frame(journal: &Journal, ring: &mut Ring, commit_start: u64) -> Result<(), StorageError> {
+    if ring.frame.is_empty() {
+        return Ok(());
+    }
+    let position = journal.written_bytes();
+    let frame = ring.frame.finish(FrameId { salt: ring.file.header.salt, position }, commit_start);
+    journal.head.store(position + frame.len() as u64, Ordering::Release);
+    ring.file.write(frame, position).map_err(|error| journal.fail(StorageError::io("write", &journal.path())(error)))
+}

@@ -1,0 +1,166 @@
+//! The journal file: two copies of a header, followed by a ring of frames.
+//!
+//! ```text
+//! header: crc32c u32, magic [u8; 8], salt u64, capacity u64, tail u64, boot_id_length u8, boot_id
+//! ```
+//!
+//! Each copy has its own block, and the tail has moved only when both are durable. Either copy is therefore safe to
+//! use if the other is torn or corrupt. A stale tail is not: it could replay records that were truncated since.
+
+use std::hash::{BuildHasher, RandomState};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut};
+
+use super::frame::{AlignedBuffer, BLOCK_BYTES, FRAME_MAX_BYTES};
+use crate::disk::{Disk, DiskFile};
+use crate::files::read_exact;
+
+const MAGIC: &[u8; 8] = b"OTTLAJNL";
+const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
+/// The part of a header block that the checksum covers. It is one sector, which disks write atomically.
+const HEADER_BYTES: usize = 512;
+const RING_START: u64 = 2 * BLOCK_BYTES as u64;
+
+/// The journal's parameters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Header {
+    pub(super) salt: u64,
+    /// The size of the ring in bytes. It is 0 once all entries are obsolete.
+    pub(super) capacity: u64,
+    /// The position of the first frame that may be needed.
+    pub(super) tail: u64,
+    /// The machine's boot ID when the journal was created; empty if unknown.
+    pub(super) boot_id: Vec<u8>,
+}
+
+impl Header {
+    fn encode(&self, block: &mut [u8]) {
+        let (checksum, covered) = block[..HEADER_BYTES].split_at_mut(size_of::<u32>());
+        let (mut out, boot_id) = (&mut covered[..], &self.boot_id[..self.boot_id.len().min(u8::MAX.into())]);
+        out.put_slice(MAGIC);
+        out.put_u64(self.salt);
+        out.put_u64(self.capacity);
+        out.put_u64(self.tail);
+        out.put_u8(boot_id.len() as u8);
+        out.put_slice(boot_id);
+        checksum.copy_from_slice(&crc32c::crc32c(covered).to_be_bytes());
+    }
+
+    fn decode(sector: &[u8; HEADER_BYTES]) -> Option<Header> {
+        let (checksum, covered) = sector.split_first_chunk()?;
+        let mut rest = covered.strip_prefix(MAGIC)?;
+        let (salt, capacity, tail) = (rest.get_u64(), rest.get_u64(), rest.get_u64());
+        let boot_id_length = rest.get_u8().into();
+        let is_plausible = |number: u64| number.is_multiple_of(BLOCK_BYTES as u64) && number < 1 << 62;
+        (u32::from_be_bytes(*checksum) == crc32c::crc32c(covered) && is_plausible(capacity) && is_plausible(tail))
+            .then(|| Header { salt, capacity, tail, boot_id: rest[..boot_id_length].to_vec() })
+    }
+}
+
+/// An open journal file.
+#[derive(Debug)]
+pub(super) struct JournalFile {
+    file: Arc<dyn DiskFile>,
+    /// The header as it was created or read. The tail may have moved since.
+    pub(super) header: Header,
+}
+
+impl JournalFile {
+    /// Creates an empty journal of about `size_bytes` whose first frame will be at `tail`. The caller must fsync the
+    /// directory.
+    ///
+    /// The ring is filled with zeros. Preallocation is not enough, because the first write to a preallocated block
+    /// changes file system metadata, which a flush then has to write too.
+    pub(super) fn create(
+        disk: &dyn Disk,
+        path: &Path,
+        size_bytes: u64,
+        tail: u64,
+        is_cancelled: impl Fn() -> bool,
+    ) -> io::Result<JournalFile> {
+        let capacity = size_bytes.saturating_sub(RING_START).max(1).next_multiple_of(BLOCK_BYTES as u64);
+        let (file, end) = (disk.open_uncached(path)?, RING_START + capacity);
+        file.truncate(0)?;
+        file.reserve(0, end)?;
+        let mut zeros = AlignedBuffer::new(FRAME_MAX_BYTES);
+        for position in (0..end).step_by(FRAME_MAX_BYTES) {
+            if is_cancelled() {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+            file.write_at(&zeros.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
+        }
+        file.sync()?;
+        // The keys of a `RandomState` come from the operating system's random source.
+        let (salt, boot_id) = (RandomState::new().hash_one(tail), disk.boot_id().unwrap_or_default().into_bytes());
+        let journal = JournalFile { file, header: Header { salt, capacity, tail, boot_id } };
+        journal.move_tail(tail)?;
+        Ok(journal)
+    }
+
+    /// Reads the header of an existing journal. Returns `None` if neither copy is valid.
+    pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Option<JournalFile>> {
+        let mut copies = Vec::new();
+        for position in HEADER_POSITIONS {
+            let mut sector = [0; HEADER_BYTES];
+            file.read_at(&mut sector, position)?;
+            copies.extend(Header::decode(&sector));
+        }
+        // The first copy is written first, so it is never the older one.
+        Ok(copies.into_iter().next().map(|header| JournalFile { file, header }))
+    }
+
+    /// Whether the file is too short for its ring.
+    pub(super) fn is_truncated(&self) -> io::Result<bool> {
+        Ok(self.header.capacity > 0 && self.file.len()? < RING_START + self.header.capacity)
+    }
+
+    /// Durably discards the frames before `tail`.
+    pub(super) fn move_tail(&self, tail: u64) -> io::Result<()> {
+        self.write_header(&Header { tail, ..self.header.clone() })
+    }
+
+    /// Durably discards all frames, and releases the ring's disk space.
+    pub(super) fn clear(&self) -> io::Result<()> {
+        self.write_header(&Header { capacity: 0, ..self.header.clone() })?;
+        self.file.truncate(RING_START)
+    }
+
+    fn write_header(&self, header: &Header) -> io::Result<()> {
+        let mut block = AlignedBuffer::new(BLOCK_BYTES);
+        header.encode(block.bytes());
+        HEADER_POSITIONS.into_iter().try_for_each(|position| {
+            self.file.write_at(block.bytes(), position)?;
+            self.file.sync()
+        })
+    }
+
+    /// Writes whole blocks at a ring position.
+    pub(super) fn write(&self, blocks: &[u8], position: u64) -> io::Result<()> {
+        let (file_position, until_wrap) = self.locate(position, blocks.len());
+        let (first, wrapped) = blocks.split_at(until_wrap);
+        self.file.write_at(first, file_position)?;
+        if wrapped.is_empty() { Ok(()) } else { self.file.write_at(wrapped, RING_START) }
+    }
+
+    /// Fills `buffer` from a ring position.
+    pub(super) fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
+        let (file_position, until_wrap) = self.locate(position, buffer.len());
+        let (first, wrapped) = buffer.split_at_mut(until_wrap);
+        read_exact(&*self.file, first, file_position)?;
+        read_exact(&*self.file, wrapped, RING_START)
+    }
+
+    /// Returns the file position of a ring position, and how many of `length` bytes precede the end of the file.
+    fn locate(&self, position: u64, length: usize) -> (u64, usize) {
+        let offset = position % self.header.capacity;
+        (RING_START + offset, (self.header.capacity - offset).min(length as u64) as usize)
+    }
+
+    /// Makes the written frames durable.
+    pub(super) fn sync(&self) -> io::Result<()> {
+        self.file.sync()
+    }
+}

@@ -1,0 +1,252 @@
+//! The write-ahead journal of a log directory, which makes appends to many partitions durable with one flush.
+//!
+//! The segments remain the log. A *commit* copies their unflushed ends into a ring file and flushes only that file. A
+//! *checkpoint* flushes the segments of old entries and then moves the ring's tail past them. The journal is read only
+//! after a crash (`replay.rs`), and a clean shutdown removes it.
+//!
+//! Invariants:
+//! - An entry starts where the durable part of its segment ends, so replay leaves no hole.
+//! - The tail passes an entry only after its segment is flushed, and space is reused only after the tail is durable.
+//! - A log is truncated or removed only while it has no entry after the tail (`log/journaling.rs`).
+//! - The directory is in format 3 whenever the journal may have entries, so earlier releases reject it.
+//! - Any failure to write the journal takes the log directory offline.
+//!
+//! Lock order: `maintenance`, `ring`. A checkpoint takes no lock of a log, so a log may wait for one.
+
+mod commit;
+mod file;
+mod frame;
+pub(crate) mod replay;
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use crate::disk::Disk;
+use crate::disk::fail_stop::LogDirState;
+use crate::error::StorageError;
+use crate::files::remove_file;
+use crate::mutex::lock;
+use crate::segment::Segment;
+use crate::{concurrent, format_version};
+use file::JournalFile;
+use frame::FrameBuilder;
+
+pub(crate) use frame::Destination;
+
+/// The name of the journal in the log directory.
+pub(crate) const FILE_NAME: &str = "ottla-journal";
+
+/// A log directory's journal. It has no file and accepts no commits until [`Journal::create`] is called.
+pub struct Journal {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    state: Arc<LogDirState>,
+    /// Serializes creation, checkpoints and removal.
+    maintenance: Mutex<()>,
+    /// Held throughout a commit.
+    ring: Mutex<Option<Ring>>,
+    /// The size of the ring while it accepts commits, and otherwise 0.
+    capacity: AtomicU64,
+    /// The ring positions of the next frame and of the oldest needed one. They keep growing across journal files.
+    head: AtomicU64,
+    tail: AtomicU64,
+    is_shut_down: AtomicBool,
+}
+
+/// The file, and the segments that have entries in it.
+struct Ring {
+    file: Arc<JournalFile>,
+    frame: FrameBuilder,
+    /// The ring position at the last checkpoint.
+    recent_start: u64,
+    /// The segments with entries from `recent_start` on.
+    recent: Vec<Arc<Segment>>,
+    /// The segments with entries before `recent_start`, and where those entries end in each segment.
+    older: Vec<(Arc<Segment>, u64)>,
+}
+
+/// Which entries a checkpoint discards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CheckpointScope {
+    /// Those from before the previous checkpoint. This is cheap if the caller has flushed the logs in between.
+    Older,
+    /// All entries.
+    All,
+}
+
+impl fmt::Debug for Journal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Journal").field("head", &self.head).field("tail", &self.tail).finish_non_exhaustive()
+    }
+}
+
+impl Journal {
+    /// A log with more undurable bytes than this flushes its segment instead. Writing them twice would cost more than
+    /// the flush.
+    pub const ENTRY_MAX_BYTES: u64 = 256 << 10;
+
+    pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, state: Arc<LogDirState>) -> Journal {
+        Journal {
+            disk,
+            dir: dir.to_owned(),
+            state,
+            maintenance: Mutex::new(()),
+            ring: Mutex::new(None),
+            capacity: AtomicU64::new(0),
+            head: AtomicU64::new(0),
+            tail: AtomicU64::new(0),
+            is_shut_down: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the path of the journal file.
+    pub fn path(&self) -> PathBuf {
+        self.dir.join(FILE_NAME)
+    }
+
+    /// Whether a journal makes flushes cheaper on this file system.
+    pub fn is_supported(&self) -> bool {
+        self.disk.benefits_from_journal(&self.dir)
+    }
+
+    /// Whether the journal accepts commits.
+    pub fn is_active(&self) -> bool {
+        self.capacity_bytes() > 0
+    }
+
+    /// Returns the size of the ring, or 0 if the journal is not active.
+    pub fn capacity_bytes(&self) -> u64 {
+        self.capacity.load(Ordering::Acquire)
+    }
+
+    /// Returns the size of the frames that no checkpoint has discarded yet.
+    pub fn used_bytes(&self) -> u64 {
+        let tail = self.tail.load(Ordering::Acquire);
+        self.written_bytes() - tail
+    }
+
+    /// Returns the size of all frames written since the log directory was opened.
+    pub fn written_bytes(&self) -> u64 {
+        self.head.load(Ordering::Acquire)
+    }
+
+    /// Whether the file still exists under its name. Commits to a removed file succeed, but cannot be replayed.
+    pub fn is_file_present(&self) -> bool {
+        !self.disk.open(&self.path(), false).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    }
+
+    /// Creates a journal file of about `size_bytes`, unless there is one. Blocks until the whole file is written.
+    ///
+    /// # Errors
+    /// [`StorageError::Closed`] after a shutdown has begun, or an I/O error. The journal then stays inactive.
+    pub fn create(&self, size_bytes: u64) -> Result<(), StorageError> {
+        let _maintenance = lock(&self.maintenance);
+        self.state.check()?;
+        let is_shut_down = || self.is_shut_down.load(Ordering::Acquire);
+        if is_shut_down() {
+            return Err(StorageError::Closed);
+        }
+        if lock(&self.ring).is_some() {
+            return Ok(());
+        }
+        let (disk, path, start) = (&*self.disk, self.path(), self.written_bytes());
+        let created = JournalFile::create(disk, &path, size_bytes, start, is_shut_down).and_then(|file| {
+            disk.sync_dir(&self.dir)?;
+            format_version::write(disk, &self.dir, format_version::WITH_JOURNAL)?;
+            Ok(Arc::new(file))
+        });
+        let file = created.map_err(|error| {
+            // If this fails too, the next start removes the file.
+            let _ = remove_files(disk, &self.dir);
+            if is_shut_down() { StorageError::Closed } else { StorageError::io("create", &path)(error) }
+        })?;
+        let capacity = file.header.capacity;
+        let (recent, older) = (Vec::new(), Vec::new());
+        *lock(&self.ring) = Some(Ring { file, frame: FrameBuilder::new(), recent_start: start, recent, older });
+        self.capacity.store(capacity, Ordering::Release);
+        Ok(())
+    }
+
+    /// Frees space in the ring, after flushing the segments that need it. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// The log directory is offline after any error.
+    pub fn checkpoint(&self, scope: CheckpointScope) -> Result<(), StorageError> {
+        let _maintenance = lock(&self.maintenance);
+        self.checkpoint_locked(scope)
+    }
+
+    /// Makes sure that no frame before the ring position `end` can be replayed.
+    pub(crate) fn discard_until(&self, end: u64) -> Result<(), StorageError> {
+        let is_discarded = || self.tail.load(Ordering::Acquire) >= end;
+        if is_discarded() {
+            return Ok(());
+        }
+        let _maintenance = lock(&self.maintenance);
+        // Logs that wait here together share one checkpoint.
+        if is_discarded() { Ok(()) } else { self.checkpoint_locked(CheckpointScope::All) }
+    }
+
+    fn checkpoint_locked(&self, scope: CheckpointScope) -> Result<(), StorageError> {
+        let mut guard = lock(&self.ring);
+        self.state.check()?;
+        let Some(ring) = guard.as_mut() else { return Ok(()) };
+        let recent = ring.recent.drain(..).map(|segment| (Arc::clone(&segment), segment.journaled_size())).collect();
+        let mut segments = std::mem::replace(&mut ring.older, recent);
+        let mut tail = std::mem::replace(&mut ring.recent_start, self.written_bytes());
+        if scope == CheckpointScope::All {
+            segments.append(&mut ring.older);
+            tail = ring.recent_start;
+        }
+        let file = Arc::clone(&ring.file);
+        drop(guard);
+        if tail == self.tail.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        segments.retain(|(segment, end)| segment.synced_size() < *end);
+        let flush = |(segment, end): &(Arc<Segment>, u64)| segment.flush_until(&*self.disk, *end);
+        concurrent::try_for_each(&segments, flush).map_err(|error| self.fail(error))?;
+        file.move_tail(tail).map_err(|error| self.fail(StorageError::io("write", &self.path())(error)))?;
+        self.tail.store(tail, Ordering::Release);
+        Ok(())
+    }
+
+    /// Flushes the segments that have entries, and removes the journal file. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// After an I/O error, the next start replays and removes the journal.
+    pub fn remove(&self) -> Result<(), StorageError> {
+        let _maintenance = lock(&self.maintenance);
+        self.capacity.store(0, Ordering::Release);
+        self.checkpoint_locked(CheckpointScope::All)?;
+        let Some(ring) = lock(&self.ring).take() else { return Ok(()) };
+        // Release the space first, because changing the format version needs some. A failure leaves a file that
+        // `create` must not overwrite while the directory is in format 3.
+        let cleared = ring.file.clear().map_err(StorageError::io("write", &self.path()));
+        cleared.and_then(|()| remove_files(&*self.disk, &self.dir)).map_err(|error| self.fail(error))
+    }
+
+    /// Like [`Journal::remove`], but also cancels and prevents [`Journal::create`].
+    pub(crate) fn shut_down(&self) -> Result<(), StorageError> {
+        self.is_shut_down.store(true, Ordering::Release);
+        self.remove()
+    }
+
+    /// Takes the log directory offline, because the journal's contents on disk are unknown.
+    fn fail(&self, error: StorageError) -> StorageError {
+        self.state.set_offline(&self.path(), &error);
+        error
+    }
+}
+
+/// Removes a journal that has no entries. The format version changes first, because in format 3 a missing journal
+/// means that it was lost.
+fn remove_files(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    format_version::write(disk, dir, format_version::WITHOUT_JOURNAL)
+        .map_err(StorageError::io("write", &dir.join(format_version::FILE_NAME)))?;
+    remove_file(disk, &dir.join(FILE_NAME))?;
+    disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
+}

@@ -1,0 +1,298 @@
+//! Replays the journal into the segments after a crash, before any log is opened.
+//!
+//! Replay writes each entry to its place, flushes the segments and raises their recovery points. Log recovery then
+//! reports anything that is still missing as corruption. Replay can be repeated until the journal is discarded.
+//!
+//! An invalid frame is normally the end of the journal. If a later commit follows it, however, it had been flushed, so
+//! the journal is damaged and any log may lack acknowledged records.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use protocol::Uuid;
+use protocol::records::{Batch, batches};
+use tracing::{info, warn};
+
+use super::file::JournalFile;
+use super::frame::{self, BLOCK_BYTES, Destination, FRAME_MAX_BYTES, FrameId};
+use super::{FILE_NAME, remove_files};
+use crate::disk::{Disk, DiskFile};
+use crate::error::StorageError;
+use crate::files::read_file;
+use crate::metadata_files::checkpoint::Checkpoints;
+use crate::metadata_files::partition_metadata;
+use crate::segment::file_name;
+use crate::segment::intact_batches::segment_bases;
+use crate::topic_partition::TopicPartition;
+use crate::{concurrent, format_version};
+
+/// How far replay searches for a valid frame after an invalid one.
+const SEARCH_BYTES: u64 = 4 * FRAME_MAX_BYTES as u64;
+
+/// The state in which replay found the journal.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum JournalState {
+    /// The directory has no journal, and needs none.
+    Absent,
+    /// The segments now have all acknowledged records.
+    Replayed,
+    /// Acknowledged records may be missing from any log, for the given reason.
+    Damaged(String),
+}
+
+/// Replays the journal of the log directory `dir`. Call [`discard`] before any log is opened.
+pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> Result<JournalState, StorageError> {
+    let path = dir.join(FILE_NAME);
+    let (exists, journal) = open(disk, &path)?;
+    let Some(journal) = journal else {
+        let format_path = dir.join(format_version::FILE_NAME);
+        let format = read_file(disk, &format_path).map_err(StorageError::io("read", &format_path))?;
+        let is_needed = format.and_then(|text| format_version::parse(&text)) == Some(format_version::WITH_JOURNAL);
+        return Ok(match (is_needed, exists) {
+            (true, true) => JournalState::Damaged("its header is corrupt".to_owned()),
+            (true, false) => JournalState::Damaged("the file is missing".to_owned()),
+            // Its creation was interrupted.
+            (false, true) => JournalState::Replayed,
+            (false, false) => JournalState::Absent,
+        });
+    };
+    let mut replay = Replay { disk, dir, checkpoints, logs: BTreeMap::new(), conflict: None };
+    let mut damage = read_entries(&journal, &path, |destination, batches| replay.apply(destination, batches))?;
+    let is_same_boot = disk.boot_id().is_some_and(|boot_id| boot_id.as_bytes() == journal.header.boot_id);
+    let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
+    concurrent::try_for_each(&logs, |(_, log)| log.sync())?;
+    if let Some(reason) = damage.take_if(|_| is_same_boot) {
+        // The recovery points stay, so that log recovery flushes the records of the damaged frames.
+        warn!(
+            journal = %path.display(), reason,
+            "the journal is damaged, but the page cache still has its records; check the disk"
+        );
+    } else {
+        logs.iter().for_each(|(partition, log)| checkpoints.raise_recovery_point(partition, log.end_offset));
+        match checkpoints.save(disk) {
+            // Discarding the journal frees space, and the next checkpoint writes the recovery points.
+            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {}
+            saved => saved?,
+        }
+    }
+    let bytes: u64 = logs.iter().map(|(_, log)| log.written_bytes).sum();
+    if bytes > 0 {
+        info!(journal = %path.display(), bytes, "journal replayed after an unclean shutdown");
+    }
+    Ok(damage.or(replay.conflict).map_or(JournalState::Replayed, JournalState::Damaged))
+}
+
+/// Removes a journal that was replayed.
+pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    let path = dir.join(FILE_NAME);
+    // If only the format version changed before a crash, an earlier release could truncate logs that have entries.
+    if let (_, Some(journal)) = open(disk, &path)? {
+        journal.clear().map_err(StorageError::io("write", &path))?;
+    }
+    remove_files(disk, dir)
+}
+
+/// Calls `visit` with each entry that replay would consider, and changes nothing.
+pub(crate) fn visit_entries(
+    disk: &dyn Disk,
+    dir: &Path,
+    mut visit: impl FnMut(&Destination<'_>, &[u8]),
+) -> Result<(), StorageError> {
+    let path = dir.join(FILE_NAME);
+    let (_, Some(journal)) = open(disk, &path)? else { return Ok(()) };
+    let visit = |destination: &Destination<'_>, batches: &[u8]| {
+        visit(destination, batches);
+        Ok(())
+    };
+    read_entries(&journal, &path, visit).map(drop)
+}
+
+/// Returns the offset after the last of an entry's batches.
+pub(crate) fn end_offset(entry: &[u8]) -> i64 {
+    batches(entry).map_while(Result::ok).last().map_or(0, |last| last.next_offset())
+}
+
+/// Returns whether the file exists, and the journal if its header is valid.
+fn open(disk: &dyn Disk, path: &Path) -> Result<(bool, Option<JournalFile>), StorageError> {
+    match disk.open(path, false) {
+        Ok(file) => Ok((true, JournalFile::open(file).map_err(StorageError::io("read", path))?)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok((false, None)),
+        Err(error) => Err(StorageError::io("open", path)(error)),
+    }
+}
+
+/// Calls `visit` with the entries of all valid frames, in order. Returns a description of any damage.
+fn read_entries(
+    journal: &JournalFile,
+    path: &Path,
+    mut visit: impl FnMut(&Destination<'_>, &[u8]) -> Result<(), StorageError>,
+) -> Result<Option<String>, StorageError> {
+    let is_truncated = journal.is_truncated().map_err(StorageError::io("read", path))?;
+    let mut damage = is_truncated.then(|| "the file was truncated".to_owned());
+    let (mut position, end) = (journal.header.tail, journal.header.tail + journal.header.capacity);
+    let (mut valid_end, mut first_invalid, mut buffer) = (position, None, Vec::new());
+    while position < end.min(valid_end + SEARCH_BYTES) {
+        let id = FrameId { salt: journal.header.salt, position };
+        let is_read = read_frame(journal, id, &mut buffer).map_err(StorageError::io("read", path))?;
+        let Some(frame) = is_read.then(|| frame::parse(&buffer)).flatten() else {
+            first_invalid.get_or_insert(position);
+            position += BLOCK_BYTES as u64;
+            continue;
+        };
+        if first_invalid.is_some_and(|invalid| invalid < frame.commit_start) {
+            damage.get_or_insert_with(|| "a flushed frame is corrupt".to_owned());
+        }
+        frame.entries.iter().try_for_each(|(destination, batches)| visit(destination, batches))?;
+        position += buffer.len().next_multiple_of(BLOCK_BYTES) as u64;
+        valid_end = position;
+    }
+    Ok(damage)
+}
+
+/// Reads the frame `id` into `buffer`. Returns false if no such frame starts at its position.
+fn read_frame(journal: &JournalFile, id: FrameId, buffer: &mut Vec<u8>) -> io::Result<bool> {
+    let mut read = || {
+        buffer.resize(BLOCK_BYTES, 0);
+        journal.read(buffer, id.position)?;
+        let Some(length) = frame::frame_length(buffer, id) else { return Ok(false) };
+        buffer.resize(length, 0);
+        journal.read(&mut buffer[length.min(BLOCK_BYTES)..], id.position + BLOCK_BYTES as u64)?;
+        Ok(true)
+    };
+    read().or_else(|error: io::Error| if error.kind() == ErrorKind::UnexpectedEof { Ok(false) } else { Err(error) })
+}
+
+struct Replay<'a> {
+    disk: &'a dyn Disk,
+    dir: &'a Path,
+    checkpoints: &'a Checkpoints,
+    /// `None` if the partition's entries must not be replayed.
+    logs: BTreeMap<TopicPartition, Option<ReplayedLog>>,
+    conflict: Option<String>,
+}
+
+struct ReplayedLog {
+    dir: PathBuf,
+    /// `None` if `partition.metadata` is damaged. The log directory restores it later.
+    topic_id: Option<Uuid>,
+    /// The records below this offset are flushed. Their segments may have been compacted or deleted since.
+    flushed_offset: i64,
+    /// The offset after the last entry.
+    end_offset: i64,
+    segment: Option<ReplayedSegment>,
+    written_bytes: u64,
+}
+
+struct ReplayedSegment {
+    base_offset: i64,
+    path: PathBuf,
+    file: Arc<dyn DiskFile>,
+    length: u64,
+}
+
+impl Replay<'_> {
+    fn apply(&mut self, destination: &Destination<'_>, entry: &[u8]) -> Result<(), StorageError> {
+        let partition = TopicPartition { topic: destination.topic.into(), index: destination.partition };
+        let slot = match self.logs.entry(partition) {
+            Entry::Occupied(occupied) => occupied.into_mut(),
+            Entry::Vacant(vacant) => {
+                let log = ReplayedLog::open(self.disk, self.dir, vacant.key(), self.checkpoints)?;
+                vacant.insert(log)
+            }
+        };
+        let end_offset = end_offset(entry);
+        let is_wanted = |log: &&mut ReplayedLog| {
+            end_offset > log.flushed_offset && log.topic_id.is_none_or(|id| is_same_topic(id, destination.topic_id))
+        };
+        let Some(log) = slot.as_mut().filter(is_wanted) else { return Ok(()) };
+        log.end_offset = log.end_offset.max(end_offset);
+        // If the segment is missing or too short, the raised recovery point reports the loss.
+        let segment = log.segment(self.disk, destination.segment_base)?;
+        let Some(segment) = segment.filter(|segment| destination.segment_position <= segment.length) else {
+            return Ok(());
+        };
+        let failed = |error| StorageError::io("write", &segment.path)(error);
+        if has_other_history(&*segment.file, destination.segment_position, entry).map_err(failed)? {
+            self.conflict = Some(format!("{} has other records at the same offsets", segment.path.display()));
+            *slot = None;
+            return Ok(());
+        }
+        // Equal bytes are written too, because a failed fsync may have marked their pages clean.
+        segment.file.write_at(entry, destination.segment_position).map_err(failed)?;
+        segment.length = segment.length.max(destination.segment_position + entry.len() as u64);
+        log.written_bytes += entry.len() as u64;
+        Ok(())
+    }
+}
+
+/// The log directory restores a topic ID that is only slightly damaged, so such a log must be replayed too.
+fn is_same_topic(stored: Uuid, journaled: Uuid) -> bool {
+    stored == journaled || partition_metadata::is_damaged_copy(stored, journaled)
+}
+
+impl ReplayedLog {
+    /// Returns `None` if the partition has no directory. The inventory reports that loss.
+    fn open(
+        disk: &dyn Disk,
+        log_dir: &Path,
+        partition: &TopicPartition,
+        checkpoints: &Checkpoints,
+    ) -> Result<Option<ReplayedLog>, StorageError> {
+        let dir = log_dir.join(partition.to_string());
+        let last_base = match segment_bases(disk, &dir) {
+            Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => return Ok(None),
+            // A segment is flushed before the next one is created.
+            bases => bases?.last().copied().unwrap_or(0),
+        };
+        Ok(Some(ReplayedLog {
+            topic_id: partition_metadata::read(disk, &dir)?,
+            flushed_offset: checkpoints.recovery_point_and_log_start(partition).0.max(last_base),
+            dir,
+            end_offset: 0,
+            segment: None,
+            written_bytes: 0,
+        }))
+    }
+
+    /// Returns the segment, or `None` if its file is missing.
+    fn segment(&mut self, disk: &dyn Disk, base_offset: i64) -> Result<Option<&mut ReplayedSegment>, StorageError> {
+        if self.segment.as_ref().is_none_or(|segment| segment.base_offset != base_offset) {
+            self.sync()?;
+            let path = self.dir.join(file_name(base_offset, ".log"));
+            self.segment = match disk.open(&path, false).and_then(|file| Ok((file.len()?, file))) {
+                Ok((length, file)) => Some(ReplayedSegment { base_offset, path, file, length }),
+                Err(error) if error.kind() == ErrorKind::NotFound => None,
+                Err(error) => return Err(StorageError::io("open", &path)(error)),
+            };
+        }
+        Ok(self.segment.as_mut())
+    }
+
+    fn sync(&self) -> Result<(), StorageError> {
+        let Some(segment) = &self.segment else { return Ok(()) };
+        segment.file.sync().map_err(StorageError::io("flush", &segment.path))
+    }
+}
+
+/// Whether the file has a batch of another leader epoch where `entry` has one. The journal and the segment are then
+/// from different sides of a truncation, as in a copy of a running broker, and replay would mix two histories.
+fn has_other_history(file: &dyn DiskFile, position: u64, entry: &[u8]) -> io::Result<bool> {
+    let mut stored = vec![0; entry.len()];
+    let count = file.read_at(&mut stored, position)?;
+    let mut rest = &stored[..count];
+    for journaled in batches(entry).map_while(Result::ok) {
+        let is_other = |stored: Batch<'_>| {
+            stored.base_offset() == journaled.base_offset()
+                && stored.partition_leader_epoch() != journaled.partition_leader_epoch()
+                && stored.is_crc_valid()
+        };
+        if batches(rest).next().is_some_and(|stored| stored.is_ok_and(is_other)) {
+            return Ok(true);
+        }
+        rest = rest.get(journaled.size_bytes()..).unwrap_or_default();
+    }
+    Ok(false)
+}

@@ -1,0 +1,77 @@
+//! The log's side of the journal: committing its undurable end, and keeping replay away from truncated records.
+
+use std::sync::MutexGuard;
+use std::sync::atomic::Ordering;
+
+use super::PartitionLog;
+use crate::error::StorageError;
+use crate::journal::{Destination, Journal};
+use crate::mutex::lock;
+
+impl PartitionLog {
+    /// Returns the journal of the log's directory.
+    pub fn journal(&self) -> &Journal {
+        &self.shared.journal
+    }
+
+    /// Returns the offset below which all records survive a power failure, in the segments or in the journal.
+    pub fn durable_offset(&self) -> i64 {
+        self.flushed_offset().max(self.journaled_offset.load(Ordering::Acquire))
+    }
+
+    /// Returns how many bytes a journal commit would have to write.
+    pub fn undurable_bytes(&self) -> u64 {
+        self.segments().last().map_or(0, |active| active.size().saturating_sub(active.durable_size()))
+    }
+
+    /// Makes the appended data of `logs`, which must share a log directory, durable with one flush of the journal.
+    /// Blocks on disk I/O.
+    ///
+    /// Returns each log's durable offset, or `None` if the log needs [`PartitionLog::flush`] instead. That call also
+    /// reports any error.
+    pub fn commit_to_journal(logs: &[&PartitionLog]) -> Vec<Option<i64>> {
+        let Some(mut commit) = logs.first().and_then(|log| log.journal().begin_commit()) else {
+            return vec![None; logs.len()];
+        };
+        let mut added = Vec::with_capacity(logs.len());
+        for log in logs {
+            // The lock is held until the offset is published, so that no truncation can come in between.
+            let locked = log.journal_entries_end.try_lock().ok();
+            added.push(locked.and_then(|mut entries_end| {
+                // Everything below this offset is in the segment that is read next, or in a flushed one before it.
+                let end_offset = log.log_end_offset();
+                let segments = log.segments();
+                let active = segments.last()?;
+                let (start, end) = (active.durable_size(), active.size());
+                if end - start > Journal::ENTRY_MAX_BYTES || log.check_open().is_err() || log.has_unsynced_names() {
+                    return None;
+                }
+                let destination = Destination {
+                    topic: &log.partition.topic,
+                    topic_id: log.topic_id,
+                    partition: log.partition.index,
+                    segment_base: active.base_offset(),
+                    segment_position: start,
+                };
+                let is_added = start == end || commit.add(active, &destination, end, &mut entries_end);
+                is_added.then_some((end_offset, entries_end))
+            }));
+        }
+        let is_durable = commit.finish().is_ok();
+        let publish = |(log, added): (&&PartitionLog, Option<(i64, MutexGuard<'_, u64>)>)| {
+            let (end_offset, _entries_end) = added.filter(|_| is_durable)?;
+            log.journaled_offset.store(end_offset, Ordering::Release);
+            Some(end_offset)
+        };
+        logs.iter().zip(added).map(publish).collect()
+    }
+
+    /// Removes the log's entries from the journal, and prevents new ones until the guard is dropped. Call this before
+    /// removing records from the end of the log; otherwise replay would restore them.
+    pub(super) fn suspend_journaling(&self) -> Result<MutexGuard<'_, u64>, StorageError> {
+        let entries_end = lock(&self.journal_entries_end);
+        self.journal().discard_until(*entries_end)?;
+        self.journaled_offset.store(0, Ordering::Release);
+        Ok(entries_end)
+    }
+}
