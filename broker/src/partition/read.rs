@@ -236,6 +236,10 @@ fn read_partition(
         _ => slice.high_watermark,
     };
     let (log, offset) = (&partition.log, target.fetch_offset);
+    // As in Kafka, only the topic's configuration counts. Inspecting the batches would rule out zero-copy sends.
+    if !limits.allow_zstd && matches!(log.config().compression, Some((Codec::Zstd, _))) {
+        return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
+    }
     let read = if cached_only {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
         let Some(read) = read(log, offset, max_bytes, upper_bound, at_least_one) else { return Ok(None) };
@@ -249,11 +253,6 @@ fn read_partition(
         }
     };
     let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
-    // A zstd batch later in a zero-copy range is sent unchanged, as Kafka sends any zstd batch of a topic whose
-    // `compression.type` is not `zstd`. A consumer that cannot decompress it reports its own error.
-    if !limits.allow_zstd && read.is_known_to_use(Codec::Zstd) {
-        return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
-    }
     slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
     (slice.records, slice.held_bytes, slice.aborted) = (read.records, read.held_bytes, aborted);
     Ok(Some(slice))

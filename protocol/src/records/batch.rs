@@ -56,7 +56,7 @@ impl<'a> Batch<'a> {
     /// header accessors may be called on the result.
     ///
     /// # Errors
-    /// As for [`Batch::parse`], but [`BatchError::Truncated`] only if the header is incomplete, and none for the codec.
+    /// As for [`Batch::parse`], but [`BatchError::Truncated`] only if the header is incomplete.
     pub fn parse_header(bytes: &'a [u8]) -> Result<(Batch<'a>, usize), BatchError> {
         let size_bytes = batch_size(bytes)?;
         let header = bytes.get(..HEADER_LEN).ok_or(BatchError::Truncated { needed: HEADER_LEN })?;
@@ -120,12 +120,7 @@ impl<'a> Batch<'a> {
 
     /// How the records are compressed.
     pub fn codec(&self) -> Codec {
-        self.try_codec().expect("parsing rejects unknown codecs")
-    }
-
-    /// The codec, or `None` if it is unknown. Use this after [`Batch::parse_header`], which does not check the codec.
-    pub fn try_codec(&self) -> Option<Codec> {
-        Codec::from_id((self.attributes() & CODEC_MASK) as u8)
+        Codec::from_id((self.attributes() & CODEC_MASK) as u8).expect("parsing rejects unknown codecs")
     }
 
     /// Whether the producer or the broker set the timestamps.

@@ -33,7 +33,6 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 use protocol::Uuid;
-use protocol::records::Codec;
 use protocol::wire::Records;
 use tracing::warn;
 
@@ -104,8 +103,6 @@ pub struct ReadBatches {
     pub hit_size_limit: bool,
     /// The offset after the last batch, or `None` if there are no batches.
     pub(crate) next_offset: Option<i64>,
-    /// The first batch's codec, if the records are a zero-copy file range.
-    pub(crate) zero_copy_codec: Option<Codec>,
 }
 
 /// A partition's log. It has no files until the first append.

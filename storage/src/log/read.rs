@@ -2,28 +2,17 @@
 
 use std::cell::Cell;
 use std::io;
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use protocol::records::{Codec, batches};
+use protocol::records::batches;
 
 use super::{PartitionLog, ReadBatches};
 use crate::error::{ReadError, StorageError};
 use crate::files::read_exact;
+use crate::segment::ReadParams;
 use crate::segment::map_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
-use crate::segment::{LocatedRange, ReadParams};
-
-impl ReadBatches {
-    /// Whether a batch is known to use `codec`. Of a zero-copy file range only the first batch is checked, because
-    /// each further header would cost a system call or a page fault.
-    pub fn is_known_to_use(&self, codec: Codec) -> bool {
-        if let Some(first_codec) = self.zero_copy_codec {
-            return first_codec == codec;
-        }
-        let mut all = self.records.chunks().iter().flat_map(|chunk| batches(chunk));
-        all.any(|batch| batch.is_ok_and(|batch| batch.codec() == codec))
-    }
-}
 
 impl PartitionLog {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most
@@ -84,13 +73,13 @@ impl PartitionLog {
         let segment = &segments[index.checked_sub(1)?];
         let _truncation_guard = segment.try_block_truncation().filter(|_| !segment.is_damaged())?;
         let mapping = segment.try_mapping()?;
-        let located = segment.try_locate(&mapping, request)?;
-        let range = located.range.clone();
+        let (range, next_offset) = segment.try_locate(&mapping, request)?;
         if range.end - range.start < SEND_MIN_BYTES {
-            return copy_range(located, request, |buffer, position| mapping.read_nowait(buffer, position)).ok()?;
+            return copy_range(range, next_offset, request, |buffer, position| mapping.read_nowait(buffer, position))
+                .ok()?;
         }
         segment.record_mapped(range.end);
-        Some(zero_copy_result(mapping.resident_window(range)?, &located, request))
+        Some(zero_copy_result(mapping.resident_window(range)?, next_offset, request))
     }
 
     fn read_with(
@@ -116,13 +105,7 @@ impl PartitionLog {
         if let Some((records, next_offset)) = self.tail.read(offset, max_bytes, upper_bound, at_least_one) {
             let (hit_size_limit, next_offset) =
                 (next_offset < upper_bound, (next_offset > offset).then_some(next_offset));
-            return Ok(ReadBatches {
-                held_bytes: records.len(),
-                records,
-                hit_size_limit,
-                next_offset,
-                zero_copy_codec: None,
-            });
+            return Ok(ReadBatches { held_bytes: records.len(), records, hit_size_limit, next_offset });
         }
         let read = read_files(self, ReadParams { upper_bound, ..request });
         // During the read, the files may have been deleted or replaced by those of a new topic with the same name.
@@ -154,15 +137,14 @@ impl PartitionLog {
         let disk = &*self.shared.disk;
         let _truncation_guard = segment.block_truncation();
         let Some(mapping) = segment.mapping(disk)? else { return Ok(None) };
-        let Some(located) = segment.locate(disk, &mapping, request)? else { return Ok(None) };
-        let range = located.range.clone();
+        let Some((range, next_offset)) = segment.locate(disk, &mapping, request)? else { return Ok(None) };
         let read = if range.end - range.start < SEND_MIN_BYTES {
             let read = |buffer: &mut [u8], position| read_exact(mapping.disk_file(), buffer, position);
-            copy_range(located, request, read)
+            copy_range(range, next_offset, request, read)
         } else {
             segment.record_mapped(range.end);
             let window = mapping.window(range, segment.size());
-            window.map(|window| window.map(|window| zero_copy_result(window, &located, request)))
+            window.map(|window| window.map(|window| zero_copy_result(window, next_offset, request)))
         };
         read.map_err(StorageError::io("read", segment.path()))
     }
@@ -181,37 +163,26 @@ impl PartitionLog {
                 let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
                 let next_offset = batches(&bytes).filter_map(Result::ok).last().map(|batch| batch.next_offset());
                 let hit_size_limit = next_offset.unwrap_or(request.offset) < request.upper_bound;
-                return Ok(ReadBatches {
-                    records: bytes.into(),
-                    held_bytes,
-                    hit_size_limit,
-                    next_offset,
-                    zero_copy_codec: None,
-                });
+                return Ok(ReadBatches { records: bytes.into(), held_bytes, hit_size_limit, next_offset });
             }
         }
         Ok(ReadBatches::default())
     }
 }
 
-fn zero_copy_result(window: Bytes, located: &LocatedRange, request: ReadParams) -> ReadBatches {
-    ReadBatches {
-        records: window.into(),
-        held_bytes: 0,
-        hit_size_limit: located.next_offset < request.upper_bound,
-        next_offset: Some(located.next_offset),
-        zero_copy_codec: located.first_codec,
-    }
+fn zero_copy_result(window: Bytes, next_offset: i64, request: ReadParams) -> ReadBatches {
+    let hit_size_limit = next_offset < request.upper_bound;
+    ReadBatches { records: window.into(), held_bytes: 0, hit_size_limit, next_offset: Some(next_offset) }
 }
 
 /// Copies a file range that is too short for a zero-copy send. Returns `None` unless all its batches are intact; the
 /// slower read path then locates the damage.
 fn copy_range(
-    located: LocatedRange,
+    range: Range<u64>,
+    next_offset: i64,
     request: ReadParams,
     read: impl FnOnce(&mut [u8], u64) -> io::Result<()>,
 ) -> io::Result<Option<ReadBatches>> {
-    let LocatedRange { range, next_offset, .. } = located;
     let hit_size_limit = next_offset < request.upper_bound;
     if range.is_empty() {
         return Ok(Some(ReadBatches { hit_size_limit, ..ReadBatches::default() }));
@@ -227,6 +198,5 @@ fn copy_range(
         held_bytes,
         hit_size_limit,
         next_offset: Some(next_offset),
-        zero_copy_codec: None,
     }))
 }

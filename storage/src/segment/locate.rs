@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use protocol::records::{Batch, Codec, HEADER_LEN};
+use protocol::records::{Batch, HEADER_LEN};
 
 use super::index::{OFFSET_ENTRY_BYTES, parse_offset_entry};
 use super::{ReadParams, Segment};
@@ -54,29 +54,12 @@ impl ReadEnds {
     }
 }
 
-/// The file range of the requested batches.
-pub(crate) struct LocatedRange {
-    /// Empty if the first batch exceeds the size limit.
-    pub(crate) range: Range<u64>,
-    /// The offset after the batches.
-    pub(crate) next_offset: i64,
-    /// The first batch's codec. `None` if the range is empty or the header is corrupt.
-    pub(crate) first_codec: Option<Codec>,
-}
-
-impl LocatedRange {
-    fn empty(position: u64, next_offset: i64) -> LocatedRange {
-        LocatedRange { range: position..position, next_offset, first_codec: None }
-    }
-}
-
-/// A batch's position, size, offsets and codec.
+/// A batch's position, size and offsets.
 struct BatchLocation {
     position: u64,
     size_bytes: u64,
     base_offset: i64,
     last_offset: i64,
-    codec: Option<Codec>,
 }
 
 impl BatchLocation {
@@ -97,19 +80,20 @@ impl Segment {
         self.send_mapping.try_get(self.size())
     }
 
-    /// Returns the file range of the batches that [`Segment::read`] would return, or `None` if a full read is needed.
+    /// Returns the file range of the batches that [`Segment::read`] would return, and the offset after them. The range
+    /// is empty if the first batch exceeds the size limit. Returns `None` if a full read is needed.
     pub(crate) fn locate(
         &self,
         disk: &dyn Disk,
         mapping: &SendMapping,
         request: ReadParams,
-    ) -> Result<Option<LocatedRange>, StorageError> {
+    ) -> Result<Option<(Range<u64>, i64)>, StorageError> {
         mapping.cache_index_file(|| lock(&self.indexes).offset.os_file(disk));
         let read = |block: &mut [u8], position| read_exact(mapping.disk_file(), block, position);
         let mut headers = HeaderReader::new(&read, &self.path, self.size());
         let Some(first) = self.find_first_batch(disk, &mut headers, request.offset)? else { return Ok(None) };
         if first.exceeds_limit(request) {
-            return Ok(Some(LocatedRange::empty(first.position, request.offset)));
+            return Ok(Some((first.position..first.position, request.offset)));
         }
         if first.base_offset >= request.upper_bound || first.size_bytes > request.max_bytes as u64 {
             return Ok(None);
@@ -121,12 +105,12 @@ impl Segment {
             return Ok(None);
         };
         lock(&self.read_ends).record(next_offset, end);
-        Ok(Some(LocatedRange { range: first.position..end, next_offset, first_codec: first.codec }))
+        Ok(Some((first.position..end, next_offset)))
     }
 
     /// A non-blocking `locate` for a reader that starts at the segment's beginning or continues a recent read. Returns
     /// `None` if the data is not all in the page cache, a lock is contended, or the case is unusual.
-    pub(crate) fn try_locate(&self, mapping: &SendMapping, request: ReadParams) -> Option<LocatedRange> {
+    pub(crate) fn try_locate(&self, mapping: &SendMapping, request: ReadParams) -> Option<(Range<u64>, i64)> {
         let start = match request.offset - self.base_offset {
             0 => 0,
             _ => self.read_ends.try_lock().ok()?.position_for(request.offset)?,
@@ -142,7 +126,7 @@ impl Segment {
         let first = headers.header_at(start).ok()??;
         let is_wanted = first.last_offset >= request.offset && first.base_offset < request.upper_bound;
         if is_wanted && first.exceeds_limit(request) {
-            return Some(LocatedRange::empty(start, request.offset));
+            return Some((start..start, request.offset));
         }
         if !is_wanted || start + first.size_bytes > limit {
             return None;
@@ -153,7 +137,7 @@ impl Segment {
         let entry = self.indexes.try_lock().ok()?.offset.last_where_near(fraction, read_index, is_before)?;
         let (end, next_offset) = self.find_end(&mut headers, &first, entry, limit, request.upper_bound).ok()??;
         self.read_ends.try_lock().ok()?.record(next_offset, end);
-        Some(LocatedRange { range: start..end, next_offset, first_codec: first.codec })
+        Some((start..end, next_offset))
     }
 
     /// Returns the header of the batch that contains `offset`, or of the first batch after it.
@@ -288,13 +272,8 @@ impl<'a> HeaderReader<'a> {
         };
         let size_bytes = size_bytes as u64;
         self.last_bytes = size_bytes;
-        let header = BatchLocation {
-            position,
-            size_bytes,
-            base_offset: batch.base_offset(),
-            last_offset: batch.last_offset(),
-            codec: batch.try_codec(),
-        };
+        let header =
+            BatchLocation { position, size_bytes, base_offset: batch.base_offset(), last_offset: batch.last_offset() };
         Ok((position + size_bytes <= self.size).then_some(header))
     }
 }

@@ -34,7 +34,6 @@ use txn_index::{AbortedTxn, TxnIndex};
 pub use damage::Damage;
 use file_names::with_suffix;
 pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_file_offset};
-pub(crate) use locate::LocatedRange;
 use locate::ReadEnds;
 pub(crate) use read::ReadParams;
 pub(crate) use restart_point::RestartPoint;

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use protocol::records::{BatchBuilder, Codec, batches};
+use protocol::records::batches;
 use rustix::io::{ReadWriteFlags, preadv2};
 use storage::{
     AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits, TransactionCheck, TxnMarker, file_location,
@@ -218,47 +218,6 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
         let (_dir, log) = open(path.path());
         compare_reads(&log, &mut rng, false);
     }
-}
-
-/// The codec comes from the segment itself, so it is also known for data that another process wrote.
-#[test]
-fn zero_copy_read_of_a_reopened_log_knows_its_first_codec() {
-    let (mut rng, path) = (fastrand::Rng::with_seed(1), tempfile::tempdir().unwrap());
-    let (dir, log) = open(path.path());
-    let codecs = [Codec::None, Codec::Zstd, Codec::Lz4, Codec::Zstd];
-    for codec in codecs {
-        let incompressible: Vec<u8> = (0..40_000).map(|_| rng.u8(..)).collect();
-        let mut builder = BatchBuilder::new(0).codec(codec, None);
-        builder.append(0, None, Some(&incompressible), &[]);
-        append(&log, builder.build().freeze()).unwrap();
-    }
-    log.close().unwrap();
-    dir.close_clean(std::iter::once(&log)).unwrap();
-    drop((dir, log));
-    let (_dir, log) = open(path.path());
-    for (offset, codec) in (0..).zip(codecs) {
-        // One batch at a time, so that each read continues the previous one and need not block.
-        let non_blocking = log.try_read(offset, 50_000, i64::MAX, true);
-        let blocking = [50_000, 1 << 20].map(|max_bytes| log.read_zero_copy(offset, max_bytes, i64::MAX, true));
-        for read in blocking.into_iter().chain(non_blocking) {
-            let read = read.unwrap();
-            assert!(file_location(&read.records.chunks()[0]).is_some(), "offset {offset}");
-            assert_eq!(read.is_known_to_use(Codec::Zstd), codec == Codec::Zstd, "offset {offset}");
-        }
-        let inspected = log.read(offset, 1 << 20, i64::MAX, true).unwrap();
-        assert!(inspected.is_known_to_use(Codec::Zstd), "an ordinary read checks every batch");
-    }
-}
-
-#[test]
-fn unknown_codec_in_a_zero_copy_range_is_not_mistaken_for_zstd() {
-    const CODEC_POSITION: u64 = 22;
-    let path = tempdir();
-    let (_dir, log) = open(path.path());
-    append(&log, plain_batch(1, 0, &[b'x'; 40_000])).unwrap();
-    let file = fs::File::options().write(true).open(&test_support::log_fixture::files(path.path(), ".log")[0]).unwrap();
-    file.write_all_at(&[7], CODEC_POSITION).unwrap();
-    assert!(!log.read_zero_copy(0, 100_000, i64::MAX, true).unwrap().is_known_to_use(Codec::Zstd));
 }
 
 /// The sender must account for this memory, or stalled consumers could exhaust it.

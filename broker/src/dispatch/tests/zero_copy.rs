@@ -24,8 +24,8 @@ const VALUE_BYTES: usize = 40_000;
 const BATCHES_PER_FETCH: usize = 2;
 
 /// Starts a broker without a tail cache, and writes a batch of one incompressible record with each codec.
-async fn start_with_backlog(codecs: &[Codec]) -> Fixture {
-    let fixture = Fixture::start_with(&["ottla.tail.cache.bytes=0"]).await;
+async fn start_with_backlog(compression: &str, codecs: &[Codec]) -> Fixture {
+    let fixture = Fixture::start_with(&["ottla.tail.cache.bytes=0", &format!("compression.type={compression}")]).await;
     let mut rng = fastrand::Rng::with_seed(1);
     for codec in codecs {
         let value: Vec<u8> = (0..VALUE_BYTES).map(|_| rng.u8(..)).collect();
@@ -76,7 +76,7 @@ fn supports_nowait_reads(location: &FileLocation) -> bool {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn backlog_is_read_zero_copy_and_inline_in_every_version_and_isolation_level() {
     let codecs = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4].repeat(2);
-    let fixture = start_with_backlog(&codecs).await;
+    let fixture = start_with_backlog("producer", &codecs).await;
     for (version, isolation_level) in versions_and_isolation_levels() {
         let label = format!("v{version}, isolation level {isolation_level}");
         let (mut is_any_immediate, mut supports_nowait) = (false, false);
@@ -92,19 +92,19 @@ async fn backlog_is_read_zero_copy_and_inline_in_every_version_and_isolation_lev
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn zero_copy_range_that_starts_with_zstd_is_rejected_before_v10() {
-    let fixture = start_with_backlog(&[Codec::None, Codec::Zstd, Codec::Zstd, Codec::None]).await;
-    for (version, isolation_level) in versions_and_isolation_levels() {
-        for (offset, starts_with_zstd) in [(0, false), (1, true), (2, true)] {
-            let label = format!("v{version}, isolation level {isolation_level}, offset {offset}");
-            let (dispatched, data) = fetch_from(&fixture, version, isolation_level, offset).await;
-            if starts_with_zstd && version < FIRST_ZSTD_VERSION {
+async fn only_a_topic_configured_for_zstd_is_rejected_before_v10() {
+    for compression in ["producer", "zstd"] {
+        let fixture = start_with_backlog(compression, &[Codec::Zstd, Codec::None]).await;
+        for (version, isolation_level) in versions_and_isolation_levels() {
+            let label = format!("{compression}, v{version}, isolation level {isolation_level}");
+            let (dispatched, data) = fetch_from(&fixture, version, isolation_level, 0).await;
+            if compression == "zstd" && version < FIRST_ZSTD_VERSION {
                 assert_eq!(data.error_code, ErrorCode::UNSUPPORTED_COMPRESSION_TYPE, "{label}");
                 assert!(data.records.is_none_or(|records| records.is_empty()), "{label}");
             } else {
                 assert_zero_copy(&dispatched, data, &label);
             }
         }
+        fixture.stop().await;
     }
-    fixture.stop().await;
 }

@@ -556,8 +556,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "cached-records-not-charged",
         file: "storage/src/log/read.rs",
-        find: "held_bytes: records.len(),",
-        replace: "held_bytes: 0,",
+        find: "return Ok(ReadBatches { held_bytes: records.len(), records,",
+        replace: "return Ok(ReadBatches { held_bytes: 0, records,",
         package: "storage",
         target: "logs",
         test: "zero_copy::read_reports_the_memory_that_it_holds",
