@@ -1,11 +1,13 @@
 //! The mutants and the tests that must catch them. There is one file per crate, plus files for compaction,
-//! transactions, follower logs, authorization and authentication.
+//! transactions, follower logs, the journal, producer state, authorization and authentication.
 
 mod authn;
 mod authz;
 mod broker;
 mod compaction;
 mod follower;
+mod journal;
+mod producers;
 mod protocol;
 mod raft;
 mod state;
@@ -30,6 +32,6 @@ pub(super) struct Mutant {
 /// Returns all mutants.
 pub(super) fn all() -> impl Iterator<Item = &'static Mutant> {
     let crates = [protocol::MUTANTS, storage::MUTANTS, state::MUTANTS, raft::MUTANTS, broker::MUTANTS];
-    let subjects = [compaction::MUTANTS, follower::MUTANTS, transactions::MUTANTS, authz::MUTANTS, authn::MUTANTS];
-    crates.into_iter().chain(subjects).flatten()
+    let logs = [compaction::MUTANTS, follower::MUTANTS, journal::MUTANTS, producers::MUTANTS, transactions::MUTANTS];
+    crates.into_iter().chain(logs).chain([authz::MUTANTS, authn::MUTANTS]).flatten()
 }
