@@ -21,6 +21,7 @@ use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_brokers_form_one_cluster() {
     let nodes = TestCluster::start(3, &[]);
+    nodes.until_all_brokers_are_listed().await;
     let cluster = nodes.client().await;
     let mut ids = Vec::new();
     for broker in cluster.brokers().await.unwrap() {
@@ -81,6 +82,7 @@ async fn describe_topic_on(broker: &Connection, topic: &str) -> (ErrorCode, Opti
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn topic_change_on_one_broker_is_immediately_visible_on_all() {
     let nodes = TestCluster::start(3, &[]);
+    nodes.until_all_brokers_are_listed().await;
     let cluster = nodes.client().await;
     let brokers = cluster.brokers().await.unwrap();
     for round in 0..60 {

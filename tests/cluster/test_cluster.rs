@@ -291,6 +291,15 @@ impl TestCluster {
         }
     }
 
+    /// Waits until every running node lists all of them. A broker can be ready before the others have learned so.
+    pub(crate) async fn until_all_brokers_are_listed(&self) {
+        for id in self.up.keys() {
+            let connection = self.connection(*id).await;
+            let listed = async || connection.send(&MetadataRequest::default()).await.unwrap().brokers.len();
+            crate::probes::eventually("all brokers are listed", async || listed().await == self.up.len()).await;
+        }
+    }
+
     /// Waits until all replicas of all partitions are in sync.
     pub(crate) async fn until_in_sync(&self, node_id: i32, topic: &str) {
         self.until_partitions(node_id, topic, |seen| seen.iter().all(|partition| partition.isr.len() == 3)).await;
