@@ -40,6 +40,7 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::disk::fail_stop::LogDirState;
 use crate::error::StorageError;
+use crate::files::remove_file;
 use crate::journal::Journal;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::inventory::Inventory;
@@ -48,8 +49,8 @@ use crate::metadata_files::manifest::{self, LastSegment};
 use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
 use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
-use crate::segment::Segment;
 use crate::segment::map_budget::MapBudget;
+use crate::segment::{Segment, file_name};
 use crate::topic_partition::TopicPartition;
 use cleaner::CleanerState;
 use deferred_sync::{UnsyncedDirs, UnsyncedNames};
@@ -341,13 +342,16 @@ impl PartitionLog {
             // producer state.
             writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
         }
-        let next = Arc::new(Segment::create(disk, &self.dir, base, now_ms)?);
         let is_first = segments.is_empty();
-        if is_first {
-            self.unsynced_names.mark(deferred_sync::FILES);
-        } else {
-            disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
-        }
+        let created = Segment::create(disk, &self.dir, base, now_ms).and_then(|next| {
+            if is_first {
+                self.unsynced_names.mark(deferred_sync::FILES);
+            } else {
+                disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
+            }
+            Ok(Arc::new(next))
+        });
+        let next = created.inspect_err(|_| self.undo_roll(base))?;
         segments.push(Arc::clone(&next));
         self.publish_segments(segments);
         self.update_manifest();
@@ -355,6 +359,19 @@ impl PartitionLog {
             warn!(partition = %self.partition, %error, "failed to delete old producer snapshots");
         }
         Ok(next)
+    }
+
+    /// Removes the file of a segment that could not be added. A smaller batch may still fit into the active segment,
+    /// and recovery would then find two segments for its offsets.
+    fn undo_roll(&self, base: i64) {
+        if self.segments().last().is_none_or(|active| active.base_offset() == base) {
+            return;
+        }
+        match remove_file(&*self.shared.disk, &self.dir.join(file_name(base, ".log"))) {
+            // The next flush makes the removal durable.
+            Ok(()) => self.unsynced_names.mark(deferred_sync::FILES),
+            Err(_) => self.poison(),
+        }
     }
 
     /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer

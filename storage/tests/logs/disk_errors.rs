@@ -191,6 +191,23 @@ fn failure_to_open_a_directory_for_fsync_keeps_the_log_online() {
     assert_eq!(log.flush().unwrap(), 2);
 }
 
+#[test]
+fn failed_roll_leaves_no_segment_that_overlaps_later_appends() {
+    let (disk, path) = (FaultyDisk::default(), tempdir());
+    let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
+    append(&log, plain_batch(1, 0, &[1; 300])).unwrap();
+    log.flush().unwrap();
+    // The first fsync of the directory is for the producer snapshot, and the second for the new segment.
+    disk.inject(Fault { after: 1, ..one_time_fault(Operation::SyncDir, "orders-0", ErrorKind::NotFound) });
+    append(&log, plain_batch(1, 0, &[2; 400])).unwrap_err();
+    append(&log, plain_batch(1, 0, b"fits")).unwrap();
+    assert_eq!(log.flush().unwrap(), 2);
+    assert!(!path.path().join("orders-0/00000000000000000001.log").exists());
+
+    drop((dir, log));
+    assert_eq!(open_first_partition(&disk, path.path(), small_segments()).1.log_end_offset(), 2);
+}
+
 /// The process that created the parent directories may have been killed before it fsynced them.
 #[test]
 fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {

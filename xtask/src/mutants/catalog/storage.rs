@@ -176,8 +176,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "new-segment-without-directory-fsync",
         file: "storage/src/log/mod.rs",
-        find: "            disk.sync_dir(&self.dir).map_err(StorageError::io(\"flush\", &self.dir))?;\n        }\n        segments.push",
-        replace: "        }\n        segments.push",
+        find: "            disk.sync_dir(&self.dir).map_err(StorageError::io(\"flush\", &self.dir))?;\n            }\n            Ok(Arc::new(next))",
+        replace: "            }\n            Ok(Arc::new(next))",
         package: "storage",
         target: "logs",
         test: "power_loss::flushed_records_survive_power_loss",
