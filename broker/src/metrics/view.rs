@@ -164,6 +164,7 @@ impl<'a> ScrapeView<'a> {
         };
         for (index, state) in (0..).zip(&topic.partitions) {
             let log = open.get(&(topic.id, index));
+            self.logs_bytes += log.map_or(0, |log| log.log().size_bytes());
             if !self.leads(state) {
                 self.add_follower(topic, index, state, log, limit);
                 continue;
@@ -207,7 +208,6 @@ impl<'a> ScrapeView<'a> {
 
     fn count_leader(&mut self, view: &PartitionView) {
         self.leader_count += 1;
-        self.logs_bytes += view.size_bytes;
         self.under_replicated += usize::from(view.is_under_replicated);
         self.under_min_isr += usize::from(view.isr < view.min_isr);
         self.at_min_isr += usize::from(view.isr == view.min_isr);
