@@ -128,10 +128,10 @@ const GATE_THRESHOLDS: &[PerfTarget] = &[
     ratio_target(w::SMALL_REQUESTS, RequestsPerSecond, Ottla, Baseline, AtLeast(0.4)),
     ratio_target(w::CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.5)),
     ratio_target(w::CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(1.85)),
-    // These come from three very short rounds, and the last depends on the disk, so they only detect a collapse.
-    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.1)),
-    ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(10.0)),
-    ratio_target(w::DURABLE_DEFAULT_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.02)),
+    // These are looser, because they come from three very short rounds, and the last depends on the disk.
+    ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.4)),
+    ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(2.4)),
+    ratio_target(w::DURABLE_DEFAULT_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.25)),
 ];
 
 /// Evaluates the regression thresholds.
