@@ -125,7 +125,7 @@ async fn a_missing_coordinator_makes_the_group_list_incomplete() {
 async fn lost_quorum_is_reported_as_the_cause() {
     let mut nodes = start(&[]).await;
     let survivor = nodes.controller().await;
-    // Stopped together, so that the controller cannot fence the first before it loses its majority.
+    // Pause both other nodes before killing them, so that the controller loses its majority before it can fence either.
     let others: Vec<i32> = (1..=3).filter(|id| *id != survivor).collect();
     others.iter().for_each(|id| nodes.up[id].pause());
     others.iter().for_each(|id| nodes.kill(*id));

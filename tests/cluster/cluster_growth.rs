@@ -18,9 +18,9 @@ use crate::test_cluster::{TestCluster, create_topic};
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "_schemas"];
 const FEW_PARTITIONS: [&str; 2] = ["offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3"];
 const GROUP: &str = "readers";
-/// Exists from the start, with one replica.
+/// A topic that exists from the start, with one replica.
 const EARLY_TOPIC: &str = "early";
-/// The topic that `committed` reads.
+/// A topic that is created later. Its name must be the one that `coordinator_failover::committed` reads.
 const LATE_TOPIC: &str = "input";
 
 /// Commits an offset, retrying only while the coordinator is not known or still loading.
@@ -92,7 +92,8 @@ async fn assert_survives_loss_of_node_1(mut nodes: TestCluster, schema_id: u64) 
     let cluster = nodes.client().await;
     let offsets = fetch_committed(&cluster, GROUP, None).await.unwrap();
     assert_eq!(offsets[&TopicPartition::new(EARLY_TOPIC, 0)].offset, offset);
-    // Only a coordinator that knows the open transaction aborts it; otherwise readers would never get past it.
+    // The new coordinator must know of the open transaction to abort it. Otherwise `read_committed` consumers would
+    // never get past that transaction.
     let mut successor = producer(&cluster).await;
     send(&mut successor, LATE_TOPIC, 3).await;
     successor.end(true).await.unwrap();

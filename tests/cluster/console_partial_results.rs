@@ -179,7 +179,7 @@ async fn without_a_quorum_the_metadata_is_marked_stale() {
     for id in [2, 3] {
         let node = find(&cluster["nodes"], "id", id);
         assert!(node["in_service"] == false && node["reachable"] == false, "{cluster}");
-        // The controller may have fenced the first one before the second one died.
+        // The controller may have fenced the first killed broker before the second one died.
         let is_listed_unreachable = cluster["unreachable_brokers"].as_array().unwrap().contains(&json!(id));
         assert!(is_listed_unreachable || node["fenced"] == true, "{cluster}");
     }

@@ -21,7 +21,7 @@ size="$1"; shift
 for word; do case "$word" in log.dirs=*) dir="${word#log.dirs=}";; esac; done
 mkdir -p "$dir" && mount -t tmpfs -o size="$size" small "$dir" && exec "$@""#;
 
-/// Needs unshare (util-linux) and user namespaces.
+/// The command that starts broker `id`. The broker with the small disk needs unshare (util-linux) and user namespaces.
 fn broker_command(id: i32) -> Command {
     if id != SMALL_DISK_NODE {
         return Command::new(ottla_path());
@@ -57,7 +57,8 @@ async fn broker_with_full_disk_transfers_leadership() {
         .await;
 }
 
-/// The lag time exceeds the test's timeout, so a write that waits for the full follower fails the test.
+/// `replica.lag.time.max.ms` exceeds the test's timeout, so the test fails if a write waits for the follower whose disk
+/// is full.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn follower_with_full_disk_leaves_the_isr_and_delays_no_write() {
     let nodes = TestCluster::prepared_with(3, broker_command)

@@ -12,7 +12,8 @@ use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 const HUNG_FLUSH: &str = "fsync,fdatasync:delay_enter=600s";
 const HUNG_WRITE: &str = "pwrite64:delay_enter=600s";
-/// The second setting keeps followers from being dropped for their lag, which would hide a missed stall.
+/// The long `replica.lag.time.max.ms` keeps lagging followers in the ISR. Removing them for lag would hide a failure to
+/// detect the disk stall.
 const SETTINGS: [&str; 3] =
     ["ottla.disk.stall.timeout.ms=2000", "replica.lag.time.max.ms=600000", "min.insync.replicas=2"];
 
@@ -31,7 +32,7 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
         let hung = if is_controller { controller } else { controller % 3 + 1 };
         let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
         until_out_of_isr(&nodes, hung).await;
-        // Its metadata log hangs too, so its own image still names it as a leader.
+        // The hung broker cannot write its metadata log either, so its own metadata image still names it as a leader.
         for index in 0..PARTITIONS {
             let rejected =
                 ReplicaClient::connect(&nodes.up[&hung], TOPIC, index).await.produce(ACKS_LEADER, b"lost").await;
@@ -50,7 +51,8 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The new controller fences the old one before its lease expires and before the stall is detected.
+/// The new controller fences the old controller's broker before that broker's lease expires and before the disk stall
+/// is detected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
     let nodes = TestCluster::start(3, &SETTINGS);

@@ -13,7 +13,7 @@ use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 const TOPIC: &str = "idle";
 const PARTITIONS: i32 = 6;
 const GROUP: &str = "idlers";
-/// Long enough for a follower on a loaded machine.
+/// The value of `replica.lag.time.max.ms`, long enough for a healthy follower on a loaded machine.
 const LAG_MAX: Duration = Duration::from_secs(4);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -51,7 +51,7 @@ fn enter_namespace(test: &str) -> bool {
     false
 }
 
-/// Needs unshare (util-linux), user namespaces, and ip (iproute2).
+/// Runs a command and asserts success. The commands need unshare (util-linux), user namespaces, and ip (iproute2).
 fn run(command: &mut Command) {
     let status = command.status();
     assert!(status.as_ref().is_ok_and(|status| status.success()), "{command:?}: {status:?}");

@@ -34,7 +34,7 @@ async fn until_ready(nodes: &mut Supervisor, id: i32) {
     nodes.wait_until("a node is ready", async |nodes| nodes.nodes[&id].http_get("/readyz")).await;
 }
 
-/// Whether the doctor fails, and its report.
+/// Runs `ottla doctor` against the node. Returns whether it failed, and its report.
 fn doctor(node: &Node) -> (bool, String) {
     let output =
         Command::new(ottla_path()).args(["doctor", "--read-only", "-b", &node.client_address()]).output().unwrap();
@@ -224,7 +224,7 @@ async fn client_auth_none_is_honoured_and_nodes_are_then_checked_by_address() {
     }
     nodes.start_all();
     nodes.wait_until_healthy().await;
-    // Its certificate is not requested, so it gets as far as the address check.
+    // The controller listener requests no client certificate, so the unknown node gets as far as the address check.
     unknown_node.start_all();
     until_logged(&mut nodes, 1, &[REJECTED, "refused node 4 at", ADDRESS_CHECK_FAILED]).await;
 }

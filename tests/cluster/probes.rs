@@ -57,7 +57,7 @@ impl ReplicaClient {
     }
 }
 
-/// Polls until `condition`.
+/// Polls until `condition` returns true.
 pub(crate) async fn eventually(description: &str, condition: impl AsyncFn() -> bool) {
     let started = Instant::now();
     while !condition().await {

@@ -169,7 +169,7 @@ async fn replica_with_corrupt_leader_epoch_is_not_elected() {
     }
     let segment = segments(&nodes, 1).remove(0);
     let mut bytes = fs::read(&segment).unwrap();
-    // The first batch's leader epoch, which no checksum covers.
+    // Corrupt the first batch's leader epoch, which no checksum covers.
     bytes[15] ^= 64;
     fs::write(segment, bytes).unwrap();
     nodes.restart_all();

@@ -44,8 +44,8 @@ async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The copy is like a volume snapshot: it comes from the same incarnation that is stopped later. The other brokers
-/// keep running.
+/// The backup is taken from a running broker, like a volume snapshot, so it has the same broker incarnation as the
+/// process that is stopped later. The other brokers keep running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_restored_from_volume_snapshot_is_detected_as_stale() {
     let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);

@@ -132,7 +132,7 @@ async fn restored_controller_rejoins_and_catches_up() {
     cluster.node(id).start();
     until_ready(&mut cluster, id).await;
     assert!(cluster.node(id).log().contains("rejoining the metadata quorum as a learner"));
-    // It is ready only as a voter, so the cluster survives the loss of another node at once.
+    // The restored node reports ready only once it is a voter again, so the cluster can lose another node right away.
     cluster.node(id % 3 + 1).kill();
     until_fenced(&mut cluster, id % 3 + 1).await;
     ottla(&["topic", "create", "fourth", "--replication-factor", "2", "-b", &cluster.node(id).client_address()], "");

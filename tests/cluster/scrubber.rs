@@ -14,7 +14,7 @@ use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "scrubbed";
 const BATCHES: i64 = 5;
-/// Large enough to be sent directly from the file, without a CRC check.
+/// A record value that is large enough to be sent directly from the segment file, without a CRC check.
 static VALUE: [u8; 50_000] = [7; 50_000];
 const FREQUENT_PASSES: &str = "ottla.log.scrub.interval.ms=200";
 

@@ -39,7 +39,8 @@ pub(crate) struct PartitionLedger {
     next_batch_numbers: BTreeMap<u32, u32>,
     /// Records that have been read, by offset. They must never change.
     seen: BTreeMap<i64, (BatchId, u32)>,
-    /// Lower and upper bound of the log start offset: confirmed and attempted deletions.
+    /// Bounds of the log start offset. The lower one comes from confirmed deletions, the upper one from attempted
+    /// deletions.
     log_start_bounds: (i64, i64),
     /// The highest acknowledged and the highest attempted offset commit.
     commit_bounds: (i64, i64),

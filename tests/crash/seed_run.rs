@@ -39,7 +39,7 @@ pub(crate) struct RunStats {
     pub(crate) commits: u64,
     /// Successful DeleteRecords requests.
     pub(crate) deletions: u64,
-    /// Topic changes.
+    /// Successful operations of `TopicAdmin`, such as creating, altering or deleting a topic.
     pub(crate) changes: u64,
     /// Log cleaner passes.
     pub(crate) compactions: u64,

@@ -37,7 +37,7 @@ struct TrackedTopic {
     exists: Option<bool>,
     /// Counts the incarnations of this topic name.
     generation: u32,
-    /// The possible values of `retention.ms`.
+    /// The values that `retention.ms` may have. There are several if an alter request got no response.
     retention_ms: Vec<i64>,
     filled: FillState,
 }

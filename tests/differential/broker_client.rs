@@ -14,7 +14,7 @@ use protocol::wire::Decoder;
 
 /// The client ID of every request, and therefore the prefix of generated member IDs.
 pub(crate) const CLIENT_ID: &str = "differential";
-/// Longer than any wait that a request asks for.
+/// The response timeout, which is longer than any wait time that a request specifies.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The outcome of a request.

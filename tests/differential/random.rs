@@ -88,8 +88,8 @@ fn produce(pair: &mut BrokerPair, label: &str, rng: &mut Rng) {
         _ => batch::plain(rng.i64(0..5)),
     };
     if rng.u8(..4) == 0 {
-        // Leave out the timestamps, which depend on each broker's clock, and the codec, for which only Kafka inspects
-        // the data.
+        // Overwrite one batch header field. Never pick the timestamps, whose validity depends on each broker's clock,
+        // or the codec, for which only Kafka inspects the data.
         let (at, width) = [(8, 4), (16, 1), (17, 4), (23, 4), (53, 4), (57, 4)][rng.usize(..6)];
         let patch: Vec<u8> = (0..width).map(|index| if index + 1 == width { rng.u8(..8) } else { 0 }).collect();
         bytes = batch::patched(bytes, at, &patch);

@@ -4,7 +4,7 @@ use crate::go_suite;
 use crate::podman::{Container, ContainerSpec, DEADLINE, READY, image};
 
 const RELEASE: &str = "1.61";
-/// One protocol version is enough here: `tests/clients/sarama` runs all of them against the same program.
+/// One protocol version is enough here: `tests/clients/sarama` tests all versions against the same broker binary.
 const KAFKA_VERSION: &str = "3.6.0";
 const TESTS: [&str; 3] = ["TestProduce", "TestIdempotentProducer", "TestGroups"];
 

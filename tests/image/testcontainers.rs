@@ -149,7 +149,8 @@ fn advertise(container: &Container, bootstrap: &str, listeners_config: &str) {
 
 #[test]
 fn go_module_starts() {
-    // `WithClusterID` sets the ID. The script still formats with another ID and ignores the resulting error.
+    // `WithClusterID` sets the cluster ID. The module's script still runs `kafka-storage format` with another ID and
+    // ignores the resulting error.
     let mut environment = kraft_environment(CLIENTS_ON_9093, "test-cluster");
     environment.push(("KAFKA_REST_BOOTSTRAP_SERVERS", CLIENTS_ON_9093));
     start(&TestcontainersModule {

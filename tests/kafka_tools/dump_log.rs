@@ -60,7 +60,8 @@ fn copy_corrupted(from: &Path, to: &Path) {
                 let second = 12 + usize::from(u16::from_be_bytes([bytes[first + 10], bytes[first + 11]]));
                 bytes.drain(first..first + second);
                 bytes.truncate(bytes.len() - 40);
-                // Restore the removed length, so that index entries still point to batch boundaries.
+                // Prepend as many bytes as the removed batch had, so that index entries still point to batch
+                // boundaries.
                 let filler = bytes[..second].to_vec();
                 bytes.splice(0..0, filler);
             }

@@ -35,8 +35,8 @@ struct ToolOutput {
     stderr: String,
 }
 
-/// Startup limit for a tool, unless twice the time of a no-op start is longer. The fastest of several starts counts,
-/// to exclude machine load.
+/// A tool must start within this time, or within twice `baseline_startup` if that is longer. Only the fastest of
+/// several starts counts, to exclude the effect of machine load.
 const MAX_STARTUP_TIME: Duration = Duration::from_millis(10);
 const MAX_START_ATTEMPTS: usize = 40;
 

@@ -529,7 +529,7 @@ pub(crate) const COMMAND_LINES: &[&str] = &[
     "consumer-perf-test @ --topic one --num-records 5 --reporting-interval 0 --hide-header",
     "producer-perf-test @ --topic one --num-records 5 --record-size 4",
     "producer-perf-test @ --topic one --num-records 5 --record-size 4 --throughput 1 --reporting-interval 0",
-    // Directories.
+    // Log directories (`kafka-storage`).
     "storage info --config TMP/new.properties",
     "storage info --config TMP/used.properties",
     "storage info --config TMP/both.properties",

@@ -121,7 +121,8 @@ fn format_applies_environment_variables() {
         command.args(["kafka-storage", "format", "-t", "AAAAAAAAQACAAAAAAAAAAQ", "-c"]).arg(&file);
         command.env(variable, value).output().unwrap()
     };
-    // A broker with this variable would refuse a directory formatted for another cluster.
+    // Formatting must fail, because a broker started with this `CLUSTER_ID` would refuse a directory formatted for
+    // another cluster.
     let rejected = format("CLUSTER_ID", "another");
     assert!(String::from_utf8_lossy(&rejected.stderr).contains("Use --cluster-id another"), "{rejected:?}");
     assert!(!rejected.status.success() && !directory.join("data").exists(), "{rejected:?}");

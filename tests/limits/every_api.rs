@@ -1,5 +1,5 @@
-//! Sends every API that the broker advertises with each of its lists and strings amplified. The requests are generated from
-//! the message declarations, so a new API or field is covered without a change here.
+//! Sends every API that the broker advertises, with each of its lists and strings amplified (made very large) in turn.
+//! The requests are generated from the message declarations, so a new API or field is covered without a change here.
 
 use std::io::Write;
 
@@ -12,11 +12,11 @@ use crate::limited_broker::{AUTHORIZER_SETTINGS, BlockingClient, LimitedBroker, 
 
 /// The name of the topic and the group that exist, and the value of every string.
 const NAME: &str = "existing";
-/// Size of an amplified list, chosen so that decoding it in full would exceed the limit for most APIs.
+/// Size of an amplified list, chosen so that decoding it in full would exceed the broker's memory limit for most APIs.
 const LIST_BYTES: usize = 2 * MIB;
 const LIST_ITEMS_MAX: usize = 60_000;
 const LONG_TEXT_BYTES: usize = 32_000;
-/// The number of items that follow a long string, and may each repeat it.
+/// The length of the list that follows a long string. The broker might copy the string once per item.
 const ITEMS_AFTER_LONG_TEXT: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]

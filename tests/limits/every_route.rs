@@ -9,12 +9,12 @@ use test_support::routes;
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel, new_topic};
 
-/// Routes that the manual names only by their method.
+/// Routes for which `docs/console.md` gives only the HTTP method, so they cannot be extracted from it.
 const EXTRA_ROUTES: [&str; 4] =
     ["http POST /api/acls:", "http DELETE /api/acls:", "http PUT /api/quotas:", "http DELETE /api/users/*:"];
 const BODY_BYTES: usize = 900_000;
 
-/// Bodies that expand when they are parsed, in the fields that the routes know.
+/// Request bodies that take far more memory once parsed. The large values are in JSON fields that the routes read.
 fn bodies() -> Vec<String> {
     let list = |item: &str| format!("[{}{item}]", format!("{item},").repeat(BODY_BYTES / (item.len() + 1)));
     let map = Value::Object((0..BODY_BYTES / 14).map(|index| (format!("k{index}"), json!("1"))).collect());

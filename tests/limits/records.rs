@@ -111,7 +111,7 @@ fn compaction_rewrites_a_large_batch_within_the_limit() {
         &[("cleanup.policy", "compact"), ("segment.ms", "1"), ("min.cleanable.dirty.ratio", "0")],
     );
     assert!(all_ok(&client.produce("t", 0..1, &highly_compressed_batch(Codec::Zstd, 60))));
-    // The first replaces key 0, and the others roll the segment.
+    // The first new record supersedes key 0. The later ones roll the segment, so that it can be compacted.
     let deadline = std::time::Instant::now() + test_support::broker_process::DEADLINE;
     for time in 2000.. {
         let mut batch = BatchBuilder::new(0);

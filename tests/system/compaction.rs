@@ -157,7 +157,7 @@ async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
         assert!(started.elapsed() < DEADLINE, "fewer than two passes:\n{}", broker.log());
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    // A key takes 24 bytes.
+    // Each key takes 24 bytes in the cleaner's offset map.
     assert!(
         cleaner_pass_key_counts(&broker).iter().all(|keys| keys * 24 <= memory_bytes),
         "{:?}",

@@ -158,7 +158,8 @@ fn http_rejects_credentials_that_kafka_listeners_reject() {
         let claims = base64::encode_url(format!(r#"{{"sub":"{subject}","iat":0,"exp":9999999999}}"#).as_bytes());
         format!("Authorization: Bearer {}.{claims}.", base64::encode_url(br#"{"alg":"none"}"#))
     };
-    // A forwarded request counts as remote. The local one goes first, so the remote one hits the credential cache.
+    // A request with `X-Forwarded-For` counts as remote. The local request goes first, so the remote one hits the
+    // credential cache.
     let statuses = |authorization: String| {
         [&[&authorization[..]][..], &[&authorization, "X-Forwarded-For: 192.0.2.1"]]
             .map(|headers| request(&address, "GET /subjects", headers).status)

@@ -169,7 +169,8 @@ async fn every_metric_changes_or_is_documented_as_constant() {
     assert!(observed.0.len() > 150, "{} families", observed.0.len());
 }
 
-/// Runs all client activity twice, restarts on a corrupt log and waits for the metric windows to roll.
+/// Runs all client activity twice, restarts on a corrupt log and waits for the next sampling window of the
+/// time-averaged metrics.
 async fn exercise_normal_activity(observed: &mut ObservedValues) {
     let broker = BrokerProcess::start(&[
         "offsets.topic.num.partitions=2",
@@ -199,7 +200,7 @@ async fn exercise_normal_activity(observed: &mut ObservedValues) {
     let mut broker = restart_with_corrupt_log(broker, observed).await;
     make_cleaner_fail(&broker, observed).await;
     let started = Instant::now();
-    // Windows roll every 15 seconds.
+    // Time-averaged metrics start a new sampling window every 15 seconds.
     while observed.distinct_values("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent") < 2 {
         assert!(started.elapsed() < DEADLINE, "[timeout] the worker metrics show no activity");
         tokio::time::sleep(std::time::Duration::from_millis(200)).await;

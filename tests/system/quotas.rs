@@ -21,7 +21,7 @@ use test_support::topics::create_topic;
 
 use crate::metrics::scrape;
 
-/// The default quota windows: ten complete ones and the current one.
+/// The total length of the ten complete quota windows. By default, a rate covers these and the current window.
 const FULL_WINDOWS_MS: f64 = 10_000.0;
 const ALL_WINDOWS_MS: f64 = 11_000.0;
 /// A Produce and Fetch version that uses topic names.
@@ -210,7 +210,7 @@ async fn controller_mutation_quota_throttles_partition_changes() {
         validate_only: false,
     };
     set_quota(&cluster, &[("client-id", Some("maker"))], "controller_mutation_rate", 2.0).await;
-    // The token bucket holds 11 windows and may go negative.
+    // The token bucket holds the quota of 11 one-second windows, and its balance may go negative.
     let response = connect(&broker, "maker").await.send_version(&topics("first", 32), 7).await.unwrap();
     assert_eq!((response.topics[0].error_code, response.throttle_time_ms), (ErrorCode::NONE, 0));
     let response = connect(&broker, "maker").await.send_version(&topics("second", 1), 7).await.unwrap();

@@ -174,7 +174,7 @@ async fn percentage_limit_keeps_small_volume_writable() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "log", 1, &[SMALL_SEGMENTS]).await;
     write_large_records(&cluster, "log", 40, now_ms() - 60_000).await;
-    // Half of 8 MB.
+    // The limit is 50% of the 8 MB volume.
     await_total(&broker, &cluster, 4 * MIB).await;
     assert!(log_start_offset(&cluster, "log").await >= 32);
     let newest = consume_offsets(&cluster, "log", 0, 40).await;

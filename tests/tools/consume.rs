@@ -65,7 +65,8 @@ fn free_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
 
-/// Starts a broker with its own value of `ottla.registry.listener`, which `ToolBroker` overrides.
+/// Starts a broker with the given `ottla.registry.listener`. `ToolBroker` cannot be used, because it overrides that
+/// setting.
 fn start_with_registry(registry_listener: &str) -> BrokerProcess {
     let registry = format!("ottla.registry.listener={registry_listener}");
     BrokerProcess::start_with_command(ottla(), &["ottla.http.listener=none", &registry])
@@ -108,7 +109,8 @@ fn registry_of_another_cluster_is_not_used() {
     std::fs::write(&file, r#"{"type": "record", "name": "R", "fields": [{"name": "age", "type": "int"}]}"#).unwrap();
     other.run(&["schema", "register", "t-value", file.to_str().unwrap()]);
 
-    // As behind a port mapping, the registry's port leads to another cluster on the host that the client sees.
+    // Simulate a port mapping: on the client's host, the registry port that the broker reports belongs to another
+    // cluster.
     let port = other.registry.rsplit_once(':').unwrap().1;
     let broker = start_with_registry("none");
     let mapped = crate::doctor::mock::with_registry_listener(&format!("0.0.0.0:{port}"));

@@ -231,7 +231,8 @@ fn committed_transaction_counts_match_readable_records() {
                 "{summary}"
             );
         }
-        // The topic also has markers, and the last transactions, which ended too late to be counted.
+        // The topic may hold more than the reported count: transaction markers, and transactions that ended too late to
+        // be counted.
         let read = perf_summary(&broker, &format!("consume -t {topic}"));
         assert!(read["consumed"]["records"].as_u64() >= Some(records), "{flags}: {read}");
         let listed = tool_json(&broker, &format!("topic describe {topic}"));

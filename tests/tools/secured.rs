@@ -213,7 +213,7 @@ fn doctor_suggests_deleting_its_topic_only_if_it_was_created() {
     assert!(code == Some(1) && printed.contains("ottla topic delete __ottla-doctor"), "{printed}");
 }
 
-/// Brokers log the probe as a failed handshake, which looks like a misconfiguration.
+/// Brokers log the doctor's TLS probe as a failed handshake, which looks like a misconfiguration.
 #[test]
 fn doctor_sends_no_tls_probe_if_the_configured_connection_works() {
     /// The TLS record header, the handshake header and the protocol version precede the ClientHello's random bytes.

@@ -201,7 +201,7 @@ topics:
       unclean.leader.election.enable: False
 ";
 
-/// The same topic in the plain format.
+/// The topic of `UNUSUAL_SPELLINGS`, in the plain file format.
 const PLAIN_SPELLINGS: &str = "\
 - name: odd
   partitions: 3

@@ -20,7 +20,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         None => build_previous()?,
     };
     let mut cargo = Command::new("cargo");
-    // The whole workspace, as in every other check, so that nothing is compiled again.
+    // Select the whole workspace, as every other check does, so that nothing is compiled again.
     cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
     run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
 }

@@ -80,7 +80,7 @@ fn one_flush_makes_many_logs_durable() {
     let dir = open_dir(&disk, path.path());
     let logs: Vec<_> = (0..40).map(|index| flushed_log(&dir, index, config())).collect();
     dir.journal().create(4 << 20).unwrap();
-    // Together, these need several frames.
+    // Together, these batches need several journal frames.
     logs.iter().for_each(|log| _ = append(log, plain_batch(1, 7, &[1; 30_000])).unwrap());
     let before = disk.syncs();
     assert_eq!(PartitionLog::commit_to_journal(&logs.iter().collect::<Vec<_>>()), [Some(2); 40]);
@@ -160,7 +160,7 @@ fn no_log_opens_after_journal_damage_until_the_loss_is_accepted() {
         assert!(dir.is_journal_loss_accepted());
         dir.discard_damaged_journal().unwrap();
         assert!(dir.check_journal().is_ok() && !dir.is_journal_loss_accepted());
-        // Later frames prove that this log is incomplete, so it needs its own consent.
+        // If later journal frames prove that this log is incomplete, the log needs its own `.accept-loss` file.
         let is_known_to_be_incomplete = matches!(open_first(&dir), Err(StorageError::Corrupt { .. }));
         assert_eq!(is_known_to_be_incomplete, reason == "a flushed frame is corrupt", "{reason}");
     }

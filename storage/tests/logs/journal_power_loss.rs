@@ -21,7 +21,8 @@ const STEPS: usize = 60;
 #[test]
 fn durable_records_survive_a_failure_at_every_step() {
     run_seeds("journal, every step", 6, 900, |seed| {
-        // The same seed repeats the same steps, so the failure moves through the run until the run completes.
+        // The same seed repeats the same steps. Each run fails one disk change later than the last, until a run
+        // completes.
         let is_interrupted = |changes: &u64| {
             let mut scenario = Scenario::new(seed);
             scenario.disk.fail_power_after(*changes);
@@ -85,7 +86,7 @@ impl Scenario {
         Scenario {
             disk: SimDisk::without_stale_data(),
             config: LogConfig { segment_bytes: [3_000, 1 << 20, 1 << 20][rng.usize(..3)], ..config() },
-            // Small rings wrap and fill up.
+            // Small journals, so that their ring buffers wrap and fill up.
             journal_bytes: [28 << 10, 64 << 10][rng.usize(..2)],
             value_bytes: [30, 2_500][rng.usize(..2)],
             models: Default::default(),
@@ -118,7 +119,7 @@ impl Scenario {
                 34 => dir.checkpoint(logs.iter())?,
                 35 | 36 => self.truncate(&logs[index], index)?,
                 37 => {
-                    // As when the partition is reassigned to another broker and back.
+                    // Delete and recreate the log, as when the partition is reassigned to another broker and back.
                     self.models[index].durable_offset = 0;
                     dir.delete_log(&logs[index])?;
                     self.models[index].batches.clear();

@@ -105,7 +105,7 @@ fn expected_batches(bytes: &[u8]) -> Vec<DumpedBatch> {
     batches(bytes).map(|batch| show(batch.unwrap())).collect()
 }
 
-/// Several segments: every codec, an idempotent producer, two leader epochs.
+/// Writes several segments that include every codec, an idempotent producer and two leader epochs.
 fn write_mixed_batches(log: &PartitionLog) {
     for (i, codec) in Codec::ALL.into_iter().cycle().take(40).enumerate() {
         let mut builder = BatchBuilder::new(0).codec(codec, None);
@@ -156,7 +156,7 @@ fn assert_kafka_reads(jars: &Path, path: &Path, expected: &[u8], producers: usiz
     let indexes = [files(path, ".index"), files(path, ".timeindex")].concat();
     let text = dump(jars, &indexes, &["--index-sanity-check"]);
     assert_eq!(text.matches("passed sanity check").count(), indexes.len(), "{text}");
-    // This compares each index entry with the batches.
+    // `--verify-index-only` compares each index entry with the batches.
     let text = dump(jars, &indexes, &["--verify-index-only"]);
     assert!(!text.contains("Mismatches") && !text.contains("Found"), "{text}");
     assert!(fs::metadata(&indexes[0]).unwrap().len() > 16);
@@ -203,7 +203,8 @@ fn kafka_reads_what_we_compacted() {
     let (mut before, mut after) = (0, 0);
     for round in 0..3 {
         write_keys(&log, round);
-        // The first two passes mark tombstones, and the third drops those that the first marked.
+        // The first two compaction passes set delete horizons on tombstones. The third drops the tombstones whose
+        // horizon the first pass set.
         let done = log.compact(1_700_000_000_000 + round * 4_000, 1 << 20, &NoThrottle).unwrap().unwrap();
         (before, after) = (before + done.before_bytes, after + done.after_bytes);
     }

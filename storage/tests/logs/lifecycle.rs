@@ -234,7 +234,7 @@ fn control_batches_are_not_compacted_by_key() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let compacted = LogConfig { compact: true, delete: false, min_cleanable_dirty_ppm: 0, ..config() };
     let (_dir, log) = open_first_partition(&disk, path.path(), compacted);
-    // All markers have the same key, which must not be treated as a record key.
+    // All transaction markers of one type have the same key, which compaction must not treat as a record key.
     let marker = || {
         let mut builder = BatchBuilder::new(0).producer(7, 0, -1).transactional().control();
         builder.append(1_000, Some(&[0, 0, 0, 1]), Some(&[0, 0, 0, 0, 0, 0]), &[]);
@@ -285,7 +285,7 @@ fn deleting_closed_segments_moves_the_log_start_durably() {
     assert_eq!(log.deletable_segments(), []);
 }
 
-/// Deletes the segments below an offset once a pass has read a given number of batches.
+/// Deletes the segments below an offset once a compaction pass has read a given number of batches.
 struct DeleteAfter<'a> {
     log: &'a PartitionLog,
     batches_remaining: Cell<usize>,

@@ -374,7 +374,8 @@ impl Scenario {
                 16 => {
                     dir.checkpoint(std::iter::once(&log))?;
                     if self.rng.bool() {
-                        // This writes a restart point that was waiting for a flush.
+                        // The second checkpoint writes a restart point (where recovery resumes) that was waiting for
+                        // this flush.
                         self.flushed = self.flushed.max(log.flush()?);
                         dir.checkpoint(std::iter::once(&log))?;
                     }

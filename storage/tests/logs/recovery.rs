@@ -77,7 +77,7 @@ fn flushed_records_of_the_active_segment_are_never_truncated() {
     flip_bit(&last, before.len() as u64 - 20);
     assert_eq!(fs::read(&last).unwrap(), before);
 
-    // The same applies when the file system lost the flushed records entirely.
+    // The log is also reported as corrupt when the file system lost the flushed records entirely.
     let file = OpenOptions::new().write(true).open(&last).unwrap();
     file.set_len(0).unwrap();
     assert!(matches!(try_open_log(&disk, path.path()), Err(StorageError::Corrupt { .. })));

@@ -1,4 +1,5 @@
-//! Crash recovery reads only the data after the newest restart point, and gets the same result as a full scan.
+//! Crash recovery reads only the data after the newest restart point (a saved position within a segment), and gets the
+//! same result as a full scan.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::fs::FileExt;

@@ -1,4 +1,4 @@
-//! Copies of a data directory that were taken file by file while its log was written, deleted from and compacted.
+//! Salvaging copies of a data directory that were taken file by file during appends, deletions and compaction.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -65,8 +65,8 @@ fn contents(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-/// Copies files in a random order while the log changes. Some are read in the middle of a write; a second listing finds newer
-/// ones.
+/// Copies files in a random order while the log changes. Some copies are truncated, as if read in the middle of a
+/// write. Sometimes a second directory listing adds files that were created meanwhile.
 fn copy_while_in_use(original: &mut LiveDir, to: &Path) {
     for _ in 0..original.rng.usize(1..=2) {
         let mut names: Vec<PathBuf> = contents(original.dir.path()).into_keys().collect();
@@ -105,7 +105,7 @@ fn offsets(log: &PartitionLog) -> Vec<i64> {
 
 #[test]
 fn copy_of_a_live_directory_opens_after_salvage() {
-    // Counts the copies whose checkpoints were ahead of their segments.
+    // Each seed returns 1 if its copy's checkpoints were ahead of its segments, so that these cases are counted.
     run_seeds("torn copies", 150, 50, |seed| {
         let (disk, source, copy) = (FaultyDisk::default(), tempdir(), tempdir());
         let config = small_segments(seed % 2 == 0);

@@ -15,7 +15,7 @@ use test_support::log_fixture::{
     FaultyDisk, append, config, files, open_first_partition, plain_batch, read_all, tempdir,
 };
 
-/// Runs between the scrubber's reads.
+/// A throttler that runs a closure between the scrubber's reads.
 struct BetweenReads<F>(RefCell<F>);
 
 impl<F: FnMut()> Throttler for BetweenReads<F> {
@@ -41,8 +41,8 @@ fn flip_bit(path: &Path, position: u64, bit: u8) {
     file.write_all_at(&[byte[0] ^ 1 << bit], position).unwrap();
 }
 
-/// Twelve batches of two records in epoch 5, four to a segment, reopened so that reads go to the files. Also returns the size
-/// of a batch.
+/// Writes twelve batches of two records in epoch 5, four to a segment, and reopens the log so that reads go to the
+/// files. Also returns the size of a batch.
 fn populate_log(path: &Path, value_bytes: usize) -> (LogDir, PartitionLog, u64) {
     let batch = plain_batch(2, 0, &vec![7; value_bytes]);
     let size = batch.len() as u64;
@@ -125,7 +125,8 @@ fn truncated_and_missing_segments_are_reported_as_damage() {
         scrub(log).iter().map(|damage| (damage.offsets.start, damage.offsets.end)).collect()
     };
     assert_eq!(offsets(&log), [(6, 8), (8, 16)]);
-    // Without a manifest, as in a directory of an older release, a restart finds only the gap.
+    // Without a segment manifest, as in a directory of an older release, the reopened log does not know of the missing
+    // segment. The scrubber then reports a single offset gap.
     fs::remove_file(path.path().join("orders-0/segment-manifest")).unwrap();
     let config = LogConfig::clone(&log.config());
     drop((log, dir));
@@ -147,7 +148,7 @@ fn follower_rejects_a_batch_whose_base_offset_overlaps_the_next() {
     assert!(matches!(follower.append_as_follower(bytes.slice(size as usize..), 5, 0), Err(AppendError::Corrupt(_))));
 }
 
-/// One random change of a log whose segments span several of the scrubber's reads.
+/// Applies one random change to a log whose segments span several of the scrubber's reads.
 fn apply_random_change(log: &PartitionLog, epoch: &mut i32, rng: &mut Rng) {
     let (start, end) = (log.log_start_offset(), log.log_end_offset());
     match rng.u8(..10) {

@@ -218,7 +218,7 @@ fn marker_is_removed_after_its_records_and_its_delete_horizon() {
     end_txn(&log, 1, 0, false);
     append_transactional(&log, 2, 0, 0, "a").unwrap();
     end_txn(&log, 2, 0, true);
-    // Give both producers later batches, so that these transactions are not retained as their last.
+    // Give both producers later batches, because compaction retains each producer's last batch.
     append(&log, batch((1, 0), 1, false, &[pair("x")], NOW_MS)).unwrap();
     append(&log, batch((2, 0), 1, false, &[pair("y")], NOW_MS)).unwrap();
     let pass = |now_ms| {
@@ -253,8 +253,8 @@ fn compaction_keeps_the_batches_that_hold_producer_state() {
         roll(&log);
         log.compact(pass * 10_000, 1 << 20, &NoThrottle).unwrap().unwrap();
     }
-    // The first producer keeps the batch with its last sequence, and therefore its marker. The second keeps the marker
-    // with its epoch.
+    // Compaction keeps the first producer's batch, which holds its last sequence, and therefore that batch's marker.
+    // For the second producer it keeps only the marker, which holds the producer's latest epoch.
     let left: Vec<_> = batch_summaries(&log).into_iter().filter(|(base, ..)| *base < 4).collect();
     assert_eq!(left, [(0, false, None), (1, true, None), (3, true, None)]);
     assert!(!read_committed(&log, 0).values().any(|(key, _)| key != "roll"));

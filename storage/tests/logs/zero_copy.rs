@@ -142,7 +142,7 @@ fn small_and_empty_reads_do_not_block() {
     assert!(offset == end && empty > 10, "{empty} were empty up to {offset}");
 }
 
-/// The index lookup skips over the damaged header.
+/// The index lookup skips over the damaged batch header, so the read itself must detect the damage.
 #[test]
 fn copied_read_ends_before_a_corrupt_header() {
     let path = tempfile::tempdir().unwrap();
@@ -159,7 +159,8 @@ fn copied_read_ends_before_a_corrupt_header() {
     assert!(log.read_zero_copy(10, 100_000, i64::MAX, true).is_err());
 }
 
-/// The index entries are in the file by then, and each read returns hundreds of batches.
+/// The log is long enough that its index entries have been written to the index file. Each read returns hundreds of
+/// batches.
 #[test]
 fn read_committed_of_small_batches_does_not_block_until_a_transaction_aborts() {
     let path = tempfile::tempdir().unwrap();
@@ -220,7 +221,8 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
     }
 }
 
-/// The sender must account for this memory, or stalled consumers could exhaust it.
+/// The code that sends a fetch response must account for the memory that a read holds. Otherwise stalled consumers
+/// could exhaust the broker's memory.
 #[test]
 fn read_reports_the_memory_that_it_holds() {
     for (tail_cache_bytes, max_bytes, is_held) in [(16 << 20, 400_000, true), (0, 100_000, true), (0, 400_000, false)] {

@@ -74,7 +74,8 @@ pub(super) fn damage(data_dir: &Path, file: &FileGroup, damage: Damage, rng: &mu
     };
     let size = |path: &Path| fs::metadata(path).map_or(0, |metadata| metadata.len());
     candidates.retain(|path| path.is_file() && (size(path) > 0 || matches!(damage, Damage::Delete)));
-    // Fractions, so that a replay hits about the same place although the files differ.
+    // Choose the file and position as fractions, so that replaying a seed hits about the same place although the files
+    // differ.
     let (file_fraction, position_fraction, bit) = (rng.f64(), rng.f64(), rng.u8(0..8));
     let Some(path) = candidates.get((file_fraction * candidates.len() as f64) as usize) else {
         return "there is no such file yet".to_owned();
@@ -106,15 +107,15 @@ pub(super) fn set_format_version(data_dir: &Path, version: u32) {
     fs::write(data_dir.join(FORMAT_FILE), format!("version={version}\n")).unwrap();
 }
 
-/// The sizes of all segments. Once no fsync returns any more, whatever is appended beyond them is not durable.
+/// Returns the sizes of all segments. If called while fsync is blocked, nothing appended beyond these sizes is durable.
 pub(super) fn segment_sizes(data_dir: &Path) -> BTreeMap<PathBuf, u64> {
     let segments = entries(data_dir).into_iter().filter(|path| !path.ends_with(METADATA_LOG));
     let segments = segments.flat_map(|partition| segment_paths(&partition));
     segments.filter_map(|path| Some((path.clone(), fs::metadata(path).ok()?.len()))).collect()
 }
 
-/// Leaves the directory as after a reboot: a random part of what was appended beyond `durable` sizes is gone, and so is
-/// what only the journal made durable.
+/// Simulates a power loss and reboot. Truncates each segment to a random size no smaller than its `durable` size, and
+/// erases the records that only the journal made durable.
 pub(super) fn lose_power(data_dir: &Path, durable: &BTreeMap<PathBuf, u64>, mut rng: Rng) {
     for (path, size) in segment_sizes(data_dir) {
         let kept = rng.u64(durable.get(&path).map_or(0, |durable| size.min(*durable))..=size);

@@ -12,7 +12,7 @@ use super::plan::{BackupState, Damage, Fault, FileGroup, Outage, Shutdown, Step,
 use super::{files, restore_drill};
 use crate::workload::Workload;
 
-/// Longer than any test: an fsync that is delayed by this hangs.
+/// An fsync delay that is longer than any test, so the fsync effectively hangs.
 const FOREVER_MS: u64 = 600_000;
 
 pub(super) struct FaultInjector<'a> {
@@ -128,7 +128,8 @@ impl FaultInjector<'_> {
         }
     }
 
-    /// Races need events in quick succession as well as far apart.
+    /// Waits a random time in half of the calls, because some races need events in quick succession and others far
+    /// apart.
     async fn maybe_run_for_random_time(&mut self, max_ms: u64) {
         if self.rng.bool() {
             self.run_for_random_time(max_ms).await;
@@ -142,7 +143,8 @@ impl FaultInjector<'_> {
         node.annotate_log(&description);
     }
 
-    /// The only startup failure that needs an operator: a format file that names a newer version looks like a downgrade.
+    /// Restores the format version if the damage raised it beyond the newest known one. The node takes that for a
+    /// downgrade and refuses to start, which is the only startup failure that needs an operator.
     async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;
@@ -157,7 +159,7 @@ impl FaultInjector<'_> {
         }
     }
 
-    /// Delays every fsync of a node until the result is dropped.
+    /// Delays every fsync of a node until the returned value is dropped.
     fn delay_fsync(&mut self, id: i32, delay_ms: u64) -> Option<Strace> {
         let node = self.nodes.node(id);
         node.annotate_log(&format!("every fsync takes {delay_ms} ms"));
@@ -177,7 +179,7 @@ impl FaultInjector<'_> {
         self.nodes.node(id).start();
     }
 
-    /// The other nodes must take over while the disk still hangs.
+    /// Makes a node's disk hang. The other nodes must take over while the disk still hangs.
     async fn hang_disk(&mut self, id: i32, is_killed: bool) {
         let hung = self.delay_fsync(id, FOREVER_MS);
         self.workload.await_progress(self.nodes).await;
@@ -192,7 +194,8 @@ impl FaultInjector<'_> {
         }
     }
 
-    /// Blocks fsync shortly before the kill, which tells the test what the nodes cannot have made durable.
+    /// Simulates a power loss. Blocks fsync shortly before killing the nodes, so that the test knows which appends
+    /// cannot be durable.
     async fn cut_power(&mut self, victim: i32, all_nodes: bool) {
         let ids = if all_nodes { vec![1, 2, 3] } else { vec![victim] };
         let hung: Vec<Option<Strace>> = ids.iter().map(|id| self.delay_fsync(*id, FOREVER_MS)).collect();

@@ -30,13 +30,13 @@ const FIRST_SEED: u64 = 1;
 const STEPS_PER_SEED: u64 = 6;
 /// The default run starts no further fault after this time.
 const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(60);
-/// Every seed that is a multiple of this begins with a metadata snapshot, which takes too long for each cluster.
+/// Seeds that are a multiple of this begin with a metadata snapshot. Forcing one for every seed would take too long.
 const SNAPSHOT_SEED_INTERVAL: u64 = 8;
 /// A node takes a snapshot after 10,000 entries.
 const SNAPSHOT_CHANGES: u64 = 10_240;
 const SNAPSHOT_CLIENTS: u64 = 32;
-/// The scrubber finds damage that no client reads; by default it would take at least 10 s for that. A small journal is
-/// created soon after each restart.
+/// A short scrub interval, because the scrubber must find damage that no client reads and by default takes at least 10
+/// s to do so. A small journal, so that it is created soon after each restart.
 const DISK_SETTINGS: &[&str] = &["ottla.log.scrub.interval.ms=2000", "ottla.log.journal.bytes=2097152"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -76,7 +76,7 @@ async fn run_seed(seed: u64, has_time: impl Fn() -> bool) {
     workload.finish(&mut nodes).await;
 }
 
-/// Changes a setting until every node has taken a snapshot.
+/// Changes a setting repeatedly, until every node has taken a metadata snapshot.
 async fn fill_metadata_log(nodes: &Supervisor) {
     let mut clients = JoinSet::new();
     for client in 0..SNAPSHOT_CLIENTS {

@@ -4,7 +4,8 @@ use fastrand::Rng;
 
 use crate::workload::{BUSY_TOPIC, IDLE_TOPIC, OFFSETS_TOPIC, PARTITIONS};
 
-/// The number of arms in [`Fault::draw`]. Consecutive steps take them in turn, so that a short run is varied too.
+/// The number of match arms in [`Fault::draw`]. Consecutive steps cycle through the arms, so that even a short run has
+/// varied faults.
 const FAULT_KINDS: u64 = 17;
 
 #[derive(Debug)]
@@ -23,7 +24,7 @@ pub(super) enum Victim {
 
 #[derive(Debug)]
 pub(super) enum Fault {
-    /// Copies the victim's directory, lets the cluster move on, and puts a part of the copy back.
+    /// Copies the victim node's data directory, lets the cluster accept more writes, and restores a part of the copy.
     RollBack { part: DataDirPart, backup_state: BackupState, restore: RestoreMode, outage: Outage },
     /// Damages one file while the victim is down.
     Damage { file: FileGroup, damage: Damage, outage: Outage },

@@ -9,7 +9,7 @@ use super::files;
 use super::plan::VoterList;
 use crate::workload::{BUSY_TOPIC, SETTINGS, metadata_changes, metadata_image};
 
-/// Longer than a session timeout, after which a clone could take the place of a node.
+/// How long the cloned node runs. This exceeds the broker session timeout, after which a clone could replace a node.
 const DRILL_DURATION: Duration = Duration::from_secs(4);
 const DRILL_TOPIC: &str = "made-in-the-drill";
 

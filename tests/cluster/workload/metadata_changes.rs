@@ -29,7 +29,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const DELETABLE_MAX: usize = 10;
 const TIMEOUT_MS: i32 = 4000;
 pub(super) const TOPIC_RESOURCE: i8 = 2;
-/// The setting that changes.
+/// The topic config that this workload alters.
 pub(super) const SETTING: &str = "retention.bytes";
 const LITERAL: i8 = 3;
 const READ: i8 = 3;

@@ -155,7 +155,8 @@ impl Workload {
     }
 }
 
-/// Fails the test on a missing or wrong record. An error is worth a retry: leaders move while the test reads.
+/// Panics on a missing or wrong record. Returns client errors for the caller to retry, because leaders can move during
+/// the read.
 async fn check_records(
     cluster: &Cluster,
     topic_partition: &TopicPartition,

@@ -88,7 +88,7 @@ fn anomalies_after(mutate: impl FnOnce(&mut Case)) -> Vec<Anomaly> {
 #[test]
 fn valid_history_is_accepted() {
     assert_eq!(anomalies_after(|_| {}), []);
-    // The outcome of 2 is unknown, so it may also be absent from all partitions.
+    // The outcome of transaction 2 is unknown, so it may also be absent from all partitions.
     let absent = anomalies_after(|case| {
         case.history.reads.retain(|read| read.value != value(2, 0));
         case.contents.values_mut().for_each(|contents| {

@@ -20,7 +20,7 @@ impl RecordId {
         format!("{}.{}:{payload}", self.transaction, self.write)
     }
 
-    /// The inverse of `text`. Returns `None` for a malformed value.
+    /// The inverse of `encode`. Returns `None` for a malformed value.
     pub(crate) fn parse(text: &str) -> Option<(RecordId, &str)> {
         let (name, payload) = text.split_once(':')?;
         let (transaction, write) = name.split_once('.')?;

@@ -99,7 +99,7 @@ impl SeedRun {
     /// Lets the broker run, kills it, damages its files and restarts it. Sometimes it is killed again during startup.
     pub(crate) async fn cycle(&mut self) {
         let (work_ms, phase) = (self.random.u64(20..300), PHASES[self.random.usize(..PHASES.len())]);
-        // Usually short enough to hit a request in flight.
+        // The delay before the kill is usually short enough that a request is still in flight.
         let delay_max_us = 1 << self.random.u32(1..13);
         let delay = Duration::from_micros(self.random.u64(..delay_max_us));
         tokio::time::sleep(Duration::from_millis(work_ms)).await;

@@ -32,7 +32,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const ANONYMOUS: &str = "User:ANONYMOUS";
 /// A topic, group and transactional ID that are denied to all users.
 const DENIED: &str = "access.closed";
-/// The same resources, allowed for all users.
+/// A topic, group and transactional ID that are allowed for all users.
 const ALLOWED: &str = "access.open";
 /// A denied topic that does not exist.
 const DENIED_MISSING: &str = "access.absent";

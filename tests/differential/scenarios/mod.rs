@@ -23,7 +23,7 @@ use crate::broker_pair::BrokerPair;
 pub(crate) use offset_commits::wait_for_coordinator;
 pub(crate) use setup::{create_topic, produce_to};
 
-/// An area's name and entry point.
+/// The name and entry point of an area, which is a group of related scenarios.
 type Area = (&'static str, fn(&mut BrokerPair));
 
 /// Runs the areas in order. Each creates its own topics and groups.

@@ -41,7 +41,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
 }
 
 fn coordinators(pair: &mut BrokerPair) {
-    // Apache Kafka creates the topic asynchronously.
+    // Apache Kafka creates the transaction state topic asynchronously.
     init_producer(pair, "transactional", "transactional");
     pair.compare_all_versions("coordinator of a transaction", |_| FindCoordinatorRequest {
         key: "transactional".into(),

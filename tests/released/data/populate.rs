@@ -24,7 +24,7 @@ use super::{IDEMPOTENT_TOPIC, OPEN_TRANSACTION_ID, TRANSACTIONAL_TOPIC, settings
 /// Base timestamp of the records: 2100-01-01, to match the broker's shifted clock.
 const BASE_TIMESTAMP_MS: i64 = 4_102_444_800_000;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// More batches than the broker remembers per producer, which is the in-flight limit.
+/// More batches than the broker remembers per producer. It remembers five, the limit on in-flight requests.
 const IDEMPOTENT_BATCHES: i64 = 7;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 

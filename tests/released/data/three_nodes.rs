@@ -48,7 +48,7 @@ async fn crashed_cluster_samples_load_completely() {
     assert_all_samples_load(KILLED).await;
 }
 
-/// The oldest releases have no cluster samples.
+/// Checks the cluster sample `name` of every release that has one. The oldest releases have no cluster samples.
 async fn assert_all_samples_load(name: &str) {
     let mut samples: Vec<_> = releases().iter().map(|release| release.join(name)).collect();
     samples.retain(|sample| sample.with_extension("txt").exists());
@@ -129,7 +129,7 @@ pub(super) async fn create_samples(program: &Path, release: &Path) {
     }
 }
 
-/// Returns the lines of the acknowledged records.
+/// Fills the cluster with data, and returns the acknowledged records as listing lines.
 async fn fill(nodes: &mut Supervisor) -> Vec<String> {
     nodes.wait_until_healthy().await;
     let acknowledged = populate::fill_cluster(nodes).await.0;
@@ -176,7 +176,8 @@ async fn read_all(nodes: &mut Supervisor) -> Vec<String> {
     lines
 }
 
-/// A new leader reports the end of its log only after its followers have fetched from it.
+/// Checks that every leader returns its latest offset. A new leader does so only after its followers have fetched from
+/// it.
 async fn check_leaders(nodes: &Supervisor) -> Result<(), String> {
     let cluster = nodes.client().await;
     let topics = cluster.topics(None).await.map_err(|error| error.to_string())?;

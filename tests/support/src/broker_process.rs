@@ -16,9 +16,9 @@ use tempfile::TempDir;
 
 use crate::command::ottla_path;
 
-/// Timeout for any wait, on a machine that is busy with other tests. A wait that exceeds it may start its panic
-/// message with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not do
-/// that.
+/// Timeout for any wait, on a machine that is busy with other tests. A wait that exceeds it may start its panic message
+/// with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not use that
+/// prefix.
 pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A running broker. It is killed when the test ends.
@@ -220,7 +220,8 @@ impl Drop for BrokerProcess {
             self.finish_log();
             assert!(!self.log().contains("panicked at"), "the broker panicked:\n{}", self.log());
         } else if self.log().contains("panicked at") {
-            // A second panic would abort the test binary. This line stops xtask from retrying a broker-caused timeout.
+            // Only print, because a second panic would abort the test binary. When xtask sees this message, it does not
+            // retry the test as a mere timeout.
             eprintln!("the broker panicked:\n{}", self.log());
         }
     }

@@ -12,7 +12,8 @@ pub fn ottla_path() -> &'static str {
     PATH.get_or_init(|| env::var("CARGO_BIN_EXE_ottla").unwrap_or_else(|_| find_in_target_directory()))
 }
 
-/// Cargo sets its variable only when it runs the test itself. Test executables are in `deps/` beside the binary.
+/// Finds the binary if `CARGO_BIN_EXE_ottla` is unset, as it is when Cargo does not run the test. Test executables are
+/// in `deps/` beside the binary.
 fn find_in_target_directory() -> String {
     let test = env::current_exe().expect("the test's executable has a path");
     let binary = test.parent().and_then(Path::parent).expect("the test is in a target directory").join("ottla");

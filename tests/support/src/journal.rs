@@ -17,7 +17,7 @@ fn number(bytes: &[u8], position: usize, length: usize) -> usize {
 }
 
 /// Overwrites the journaled bytes of all active segments with zeros, except for those below a recovery point. Returns
-/// their number.
+/// the number of bytes overwritten.
 pub fn erase_journaled_records(data_dir: &Path) -> usize {
     let journal = fs::read(data_dir.join(JOURNAL_FILE)).unwrap_or_default();
     let Some((header, ring)) = journal.split_at_checked(2 * BLOCK_BYTES) else { return 0 };

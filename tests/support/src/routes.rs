@@ -3,7 +3,7 @@
 use crate::broker_process::BrokerProcess;
 use crate::http_client::{HttpResponse, send};
 
-/// Read at run time, so that editing the manual does not rebuild every test.
+/// The console's manual. It is read at run time, so that editing it does not rebuild every test.
 const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 /// `*` stands for any name, which need not exist.

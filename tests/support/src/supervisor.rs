@@ -241,7 +241,8 @@ impl Supervisor {
         Supervisor { nodes: (1..=count).map(|id| (id, node(id))).collect(), restarts: 0, root }
     }
 
-    /// Holds the logs, and the data directories below `data`. Tests may put their own files beside them.
+    /// The directory with the nodes' log output, and their data directories under `data/`. Tests may add their own
+    /// files.
     pub fn root(&self) -> &Path {
         self.root.path()
     }

@@ -16,7 +16,7 @@ use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};
 
-/// Long enough for a busy machine, short enough to wait for.
+/// The doctor's timeout: long enough for a busy machine, and short enough for tests that wait for it to expire.
 const TIMEOUT_MS: &str = "2000";
 
 /// Runs the doctor and returns its exit code, stdout and stderr.

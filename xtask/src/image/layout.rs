@@ -71,8 +71,8 @@ const APPLETS: &str = "[ [[ ash awk base64 basename cat chgrp chmod chown clear 
     touch tr traceroute true truncate tty uname unexpand uniq unlink uptime usleep vi watch wc wget which whoami xargs \
     xxd yes zcat";
 
-/// World-writable directories, so that the broker can run as any user. This is safe because the operator chooses the
-/// container's only users. A new volume inherits these permissions.
+/// World-writable directories, so that the broker can run as any user. This is safe because only users that the
+/// operator chose run in the container. A new volume inherits these permissions.
 pub(crate) const WORLD_WRITABLE_DIRS: [&str; 9] = [
     "bitnami",
     "bitnami/kafka",

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Cargo arguments that select the `build_ottla` binary.
+/// Cargo arguments that select the `ottla` binary.
 pub(super) const OTTLA_CARGO_ARGS: [&str; 4] = ["-p", "ottla", "--bin", "ottla"];
 
 /// Builds the static binary for `target` and returns its contents.

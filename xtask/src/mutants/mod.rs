@@ -18,12 +18,12 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 use tree::WorkTreeCopy;
 
-/// Allows for the first build, which compiles all dependencies.
+/// Timeout of one build. It must allow for the first build, which compiles all dependencies.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
-/// A targeted test takes a few seconds. A mutant that makes it hang does not count as caught.
+/// Timeout of one test, which normally takes a few seconds. A mutant that makes the test hang does not count as caught.
 const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The packages at the top of the dependency graph, which account for half of the work.
+/// The packages at the top of the dependency graph. Their mutants are half of the work and run on a second thread.
 const UPPER_PACKAGES: [&str; 2] = ["broker", "ottla"];
 
 /// A test binary: the package, and an integration test name or `lib`.

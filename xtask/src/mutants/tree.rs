@@ -52,7 +52,7 @@ impl WorkTreeCopy {
 
 impl Drop for Mutation {
     fn drop(&mut self) {
-        // If it fails, the next run copies the file again.
+        // If restoring the file fails, the next run copies it again.
         let _ = write(&self.path, &self.original);
     }
 }

@@ -412,7 +412,8 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
 mod tests {
     use super::*;
 
-    /// Cargo reports success when a filter matches nothing, so a renamed test would silently stop running alone.
+    /// Timing-sensitive tests are selected by name to run alone. Cargo reports success when a filter matches nothing,
+    /// so a rename would go unnoticed.
     #[test]
     fn timing_sensitive_tests_exist() {
         let root = paths::root();

@@ -42,7 +42,8 @@ pub(super) fn run(checks: &[Check], finished: &mut [CheckResult]) {
     }
 }
 
-/// What to run again, given the log of the first try: a listed suite as a whole, or the tests that timed out.
+/// Returns what to run again, given the log of the first attempt: a whole suite that `flaky_suites.txt` lists, or the
+/// tests that timed out.
 fn retry_check(check: &Check, log: &str) -> Option<Check> {
     if log.contains(BROKER_PANIC) {
         return None;
@@ -64,7 +65,7 @@ fn retry_check(check: &Check, log: &str) -> Option<Check> {
     Some(retry)
 }
 
-/// The name and the reason of each listed suite.
+/// The name and the reason of each suite in `flaky_suites.txt`.
 fn flaky_suites() -> impl Iterator<Item = (&'static str, &'static str)> {
     let entries = FLAKY_SUITES.lines().filter(|line| !line.starts_with('#'));
     entries.map(|line| line.split_once(": ").unwrap_or((line, "")))

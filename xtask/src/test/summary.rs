@@ -23,7 +23,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    /// A lint prints no counts: it is one check that passed or failed.
+    /// Makes a check that prints no test counts, such as a lint, count as one passed or failed test.
     pub(crate) fn at_least_one(self, passed: bool) -> Self {
         match (passed, self.passed + self.failed + self.skipped) {
             (true, 0) => Counts { passed: 1, ..self },

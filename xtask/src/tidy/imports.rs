@@ -159,7 +159,7 @@ const CRATE_RULES: &[CrateRules] = &[
     CrateRules { name: "xtask", dir: "xtask", may_import: &[], forbidden: &["tokio"] },
 ];
 
-/// Compares the manifests with the table.
+/// Compares each crate's `Cargo.toml` with `CRATE_RULES`.
 pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
     let mut violations = Vec::new();
     for rules in CRATE_RULES {
@@ -205,7 +205,7 @@ fn dependencies(manifest: &str) -> Vec<&str> {
     names
 }
 
-/// Reports workspace members that have no row in the table.
+/// Reports workspace members that have no row in `CRATE_RULES`.
 fn unknown_members(root: &Path) -> Result<Vec<String>, String> {
     let manifest = fs::read_to_string(root.join("Cargo.toml")).map_err(|e| format!("Cargo.toml: {e}"))?;
     let members = manifest.split_once("members = [").and_then(|(_, rest)| rest.split_once(']'));

@@ -14,7 +14,7 @@ use rust_source::RustSource;
 use std::fs;
 use std::path::Path;
 
-/// Lines of code in one file; comments, blank lines and tests do not count.
+/// Maximum lines of code in one file; comments, blank lines and tests do not count.
 const CODE_LINES_MAX: usize = 600;
 
 /// File names that do not describe their contents.
@@ -95,7 +95,8 @@ fn check_words(file: &str, text: &str, violations: &mut Vec<String>) {
     }
 }
 
-/// A lock file may pin versions and checksums, but the choice of registry is left to the user.
+/// Rejects an npm lock file that names a registry host. It may pin versions and checksums, but the choice of registry
+/// is left to the user.
 fn check_lock(file: &str, text: &str, violations: &mut Vec<String>) {
     if file.ends_with("package-lock.json") && text.contains("\"resolved\"") {
         violations.push(format!("{file}: names a registry host; write it with omit-lockfile-registry-resolved"));

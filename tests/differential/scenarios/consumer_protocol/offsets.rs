@@ -10,7 +10,7 @@ use crate::broker_pair::BrokerPair;
 use crate::scenarios::{create_topic, offset_commits, transactions};
 
 const UNSUBSCRIBED_TOPIC: &str = "unconsumed";
-/// A separate topic, because the transactions area may run on its own.
+/// A separate topic, because `DIFFERENTIAL_ONLY` can select the transaction scenarios without the others.
 const TRANSACTIONAL_TOPIC: &str = "consumed.in.transactions";
 
 pub(super) fn run(pair: &mut BrokerPair) {
@@ -24,7 +24,8 @@ fn test_member<'a>(group: &'a str, member: &'a str) -> SimulatedMember<'a> {
     SimulatedMember { group, member, topics: &[TOPIC] }
 }
 
-/// Callers: a label, a member ID and an epoch relative to the member's. `i32::MIN` means no epoch.
+/// The senders of offset commits: a label, a member ID and an epoch relative to the member's. `i32::MIN` means no
+/// epoch.
 const COMMITTERS: &[(&str, &str, i32)] = &[
     ("the member", "one", 0),
     ("the member, an epoch ahead", "one", 1),

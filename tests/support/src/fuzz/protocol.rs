@@ -38,7 +38,8 @@ fn find_api(key: i16, version: i16) -> Option<&'static ApiInfo> {
 fn round_trips(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body: Bytes, version: i16) -> bool {
     let Ok(written) = recode(&mut Decoder::new(body.clone()), version) else { return false };
     let written = written.into_bytes();
-    // Append the original because the frame size limits the item count, and re-encoding drops unknown tags.
+    // Pad the input with the original body. The decoder limits item counts by the input size, and the re-encoded
+    // message may be shorter because it lacks unknown tagged fields.
     let mut decoder = Decoder::new([&written[..], &body[..]].concat().into());
     let again = recode(&mut decoder, version).expect("an encoded message decodes");
     assert_eq!(decoder.remaining(), body.len(), "decoding consumes the whole encoded message");

@@ -88,7 +88,7 @@ pub fn check(bytes: &[u8]) -> bool {
                 }
             }
             (Err(error), reference) => {
-                // Ottla rejects a handshake message that cannot become valid before it is complete.
+                // Ottla rejects a partial handshake message as soon as no continuation could make it valid.
                 let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
                 assert!(reference.is_err() || is_stricter, "only rustls accepts the input: {error}");
                 check_alert(ottla, ottla_client, &error);
