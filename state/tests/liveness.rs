@@ -89,7 +89,7 @@ impl Cluster {
 fn unresponsive_follower_is_fenced() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.advance_ms(2_000, &[0, 1, 2]), []);
-    // Broker 2 leads nothing, but its ISRs wait for it.
+    // Broker 2 leads no partition, but it delays commits in every partition whose ISR contains it.
     let fence = Command::FenceBroker(cluster.incarnation(2));
     assert_eq!(cluster.advance_ms(450, &[0, 1]), []);
     assert_eq!(cluster.advance_ms(100, &[0, 1]), [fence]);
@@ -156,7 +156,7 @@ fn broker_is_unfenced_after_applying_its_own_registration() {
     let unknown = Heartbeat { incarnation: BrokerIncarnation { broker_id: 7, broker_epoch: 0 }, ..heartbeat };
     assert_eq!(cluster.sessions.on_heartbeat(cluster.now_ms, &unknown), Err(ErrorCode::BROKER_ID_NOT_REGISTERED));
     for (applied_index, is_caught_up) in [(registered_index - 1, false), (registered_index, true)] {
-        // The log keeps advancing.
+        // Append an unrelated entry, so that the metadata log grows after the registration.
         cluster.apply(&Command::ControllerElected {
             controller_id: 1,
             min_insync_replicas: None,
@@ -185,7 +185,7 @@ fn controlled_shutdown_waits_until_all_brokers_apply_the_new_leaders() {
     assert_eq!(cluster.leaders(), [1, 1]);
     assert!(!cluster.heartbeat(0, TargetState::Shutdown).should_shut_down, "other brokers have not applied the change");
     let stopped_index = cluster.index;
-    // The other brokers need not have applied later entries.
+    // Append an unrelated entry. The shutdown must not wait for the other brokers to apply it.
     cluster.apply(&Command::ControllerElected {
         controller_id: 1,
         min_insync_replicas: None,

@@ -256,7 +256,8 @@ fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
     assert_eq!((&partition.isr[..], &partition.elr[..]), (&[1, 3][..], &[][..]));
 }
 
-/// Broker 1 was rolled back to 40 records and leads, because broker 2 returns late with 100. Returns the leader epoch.
+/// Broker 1 was rolled back to 40 records and is elected while broker 2 is down. Broker 2 then returns with 100 records
+/// and disputes the election. Also returns broker 1's leader epoch.
 fn disputed_by_late_replica(isr: &[i32]) -> (Cluster, i32) {
     let mut cluster = Cluster::stopped();
     [1, 3].into_iter().for_each(|id| cluster.restart(id));

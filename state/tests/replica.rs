@@ -140,7 +140,8 @@ fn isr_expansion_with_unknown_outcome_holds_back_the_high_watermark() {
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(propose(&mut leader, now_ms), [1, 2, 3]);
     leader.on_isr_response(now_ms, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
-    // The first attempt may still arrive when broker 3 is eligible again.
+    // The first attempt to add broker 3 may still reach the controller once broker 3 is eligible again, so the high
+    // watermark must not advance.
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(propose(&mut leader, now_ms + 100), [1, 2], "an epoch bump invalidates the earlier proposal");
     leader.update_assignment(now_ms + 101, assignment(1, &[1, 2]));

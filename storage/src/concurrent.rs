@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::error::StorageError;
 
 const THREADS_MAX: usize = 16;
-/// A short list uses the calling thread alone, which leaves the disk free for awaited flushes.
+/// One thread is used per this many items. A short list therefore runs on the calling thread alone, which leaves the
+/// disk free for flushes that others are waiting for.
 const ITEMS_PER_THREAD: usize = 16;
 const STACK_BYTES: usize = 256 << 10;
 

@@ -39,9 +39,9 @@ pub struct LogConfig {
     pub file_delete_delay_ms: u64,
     /// `message.timestamp.type`.
     pub timestamp_type: TimestampType,
-    /// `message.timestamp.before.max.ms`: how far in the past a record may be; `None` is no limit.
+    /// `message.timestamp.before.max.ms`: how far in the past a record's timestamp may be; `None` means no limit.
     pub timestamp_before_max_ms: Option<u64>,
-    /// `message.timestamp.after.max.ms`: how far in the future; `None` is no limit.
+    /// `message.timestamp.after.max.ms`: how far in the future a record's timestamp may be; `None` means no limit.
     pub timestamp_after_max_ms: Option<u64>,
     /// `compression.type` and its level; `None` keeps the producer's codec.
     pub compression: Option<(Codec, Option<i32>)>,
@@ -68,7 +68,7 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: None,
             delete_retention_ms: 24 * 60 * 60 * 1000,
-            // Callers that open a log directly rarely run the delayed deletion.
+            // No delay by default, because callers that open a log directly rarely run the delayed deletion.
             file_delete_delay_ms: 0,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: None,
@@ -91,8 +91,9 @@ pub struct SharedLimits {
     pub decompress_bytes: usize,
     /// The maximum number of idempotent producers that one log tracks.
     pub producers_per_log: usize,
-    /// A log with this many bytes after its newest restart point gets a new one at the next checkpoint. Crash recovery
-    /// reads up to this much of a log, plus the data appended since the last checkpoint.
+    /// A log that has grown by this many bytes since its newest restart point (a position from which recovery can
+    /// resume) gets a new one at the next checkpoint. Crash recovery reads up to this much of a log, plus the data
+    /// appended since the last checkpoint.
     pub restart_interval_bytes: u64,
 }
 

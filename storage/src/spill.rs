@@ -29,7 +29,7 @@ pub fn spilled_bytes() -> u64 {
     RESERVED_BYTES.load(Ordering::Relaxed)
 }
 
-/// A part of [`SPILL_MAX_BYTES`], released on drop.
+/// A spill file's share of [`SPILL_MAX_BYTES`], released on drop.
 struct Reservation(u64);
 
 impl Drop for Reservation {

@@ -91,8 +91,8 @@ pub(crate) fn prepare(
 }
 
 /// Returns a mutable buffer: the original if it is uniquely owned, otherwise a copy. The tail cache retains the result
-/// and its whole allocation. This function bounds the unused capacity after the data; the caller must bound what
-/// precedes it.
+/// and its whole allocation, so a buffer with much unused capacity after the data is copied too. The caller must limit
+/// how much of the allocation lies before the data.
 fn into_mutable(bytes: Bytes) -> BytesMut {
     match bytes.try_into_mut() {
         Ok(owned) if owned.capacity() <= 2 * owned.len() => owned,
@@ -154,7 +154,7 @@ struct RecordRules {
     needs_key: bool,
     /// Whether the topic uses CreateTime.
     has_create_time: bool,
-    /// Whether the header claims LogAppendTime and that claim cannot be ignored.
+    /// Whether the batch header sets the LogAppendTime flag, and the flag cannot be ignored.
     has_invalid_append_time: bool,
     now_ms: i64,
     before_max_ms: i64,
@@ -169,7 +169,7 @@ impl RecordRules {
         RecordRules {
             needs_key: config.compact,
             has_create_time,
-            // Like Kafka, ignore the claim on a CreateTime topic.
+            // Like Kafka, ignore the batch's LogAppendTime flag on a CreateTime topic.
             has_invalid_append_time: claims_append_time && (!has_create_time || batch.max_timestamp() == NO_TIMESTAMP),
             now_ms,
             before_max_ms: limit(config.timestamp_before_max_ms),
@@ -187,7 +187,7 @@ impl RecordRules {
         if !self.has_create_time || record.timestamp == NO_TIMESTAMP {
             return None;
         }
-        // Wrapping as in Java, where absurd timestamps are out of range as well.
+        // The subtraction wraps as in Kafka's Java code, which also treats extreme timestamps as out of range.
         let age_ms = self.now_ms.wrapping_sub(record.timestamp);
         let is_out_of_range = age_ms > self.before_max_ms || age_ms.wrapping_neg() > self.after_max_ms;
         is_out_of_range.then_some(RecordViolation::Timestamp(record.timestamp))

@@ -305,7 +305,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Handles a due transaction: retries its markers or aborts it on timeout.
+    /// Retries the marker writes of a transaction whose wake-up time has passed, or aborts it if it has timed out.
     fn expire_one(&mut self, now: Now, transactional_id: &str, out: &mut Output<Self>) {
         let Some(current) = self.registry.metadata(transactional_id) else { return };
         if current.state.is_prepared() {

@@ -18,7 +18,7 @@ pub(super) fn add(
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let current = current.ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
-    // Check this before the producer ID, which may be rotated when the transaction completes.
+    // Check the state before the producer ID, because completing the transaction may rotate that ID.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }

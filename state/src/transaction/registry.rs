@@ -46,9 +46,9 @@ pub(crate) struct OpenTransaction {
 /// All ids of one coordinator.
 #[derive(Default)]
 pub(crate) struct TransactionRegistry {
-    /// Boxed, because nodes of the map may be half empty.
+    /// The state of each transactional ID. Entries are boxed, because the map's B-tree nodes may be half empty.
     entries: BTreeMap<Arc<str>, Box<TransactionEntry>>,
-    /// One for each entry with a `wake_ms`.
+    /// The wake-up time and ID of each transaction that has a `wake_ms`, earliest first.
     wake_index: BTreeSet<(u64, Arc<str>)>,
     counts: TransactionCounts,
     footprint: Footprint,

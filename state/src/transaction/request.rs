@@ -37,14 +37,14 @@ pub struct InitProducerIdRequest {
     pub transactional_id: String,
     /// The transaction timeout.
     pub timeout_ms: i32,
-    /// The producer's current ID (KIP-360); -1 if it has none and below version 3.
+    /// The producer's current ID (KIP-360); -1 if the producer has none or the request is older than v3.
     pub producer_id: i64,
-    /// The producer's current epoch; -1 if it has none and below version 3.
+    /// The producer's current epoch; -1 if the producer has none or the request is older than v3.
     pub producer_epoch: i16,
     /// An unused producer ID. `None` at first; the caller supplies one after
     /// [`super::TransactionResponse::ProducerIdNeeded`].
     pub fresh_producer_id: Option<i64>,
-    /// True from version 4. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
+    /// True from InitProducerId v4. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub supports_producer_fenced: bool,
 }
 
@@ -76,9 +76,9 @@ pub struct EndTxnRequest {
     pub producer_epoch: i16,
     /// True to commit, false to abort.
     pub committed: bool,
-    /// V2 from version 5 on, V0 below.
+    /// V2 for EndTxn v5 and later, V0 for earlier request versions.
     pub client_transaction_version: TransactionVersion,
-    /// As in [`InitProducerIdRequest`].
+    /// An unused producer ID. `None` at first; the caller supplies one after a `ProducerIdNeeded` response.
     pub fresh_producer_id: Option<i64>,
     /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub supports_producer_fenced: bool,

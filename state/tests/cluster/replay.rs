@@ -169,7 +169,7 @@ fn check_invariants(image: &Image, context: &str) {
     }
 }
 
-/// Updates `known` from `changes`, as a reconciler would.
+/// Updates the topics in `known` from the changes between two images, as a broker does when it applies new metadata.
 fn apply_changes(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &Image, context: &str) {
     for change in changes(old, new) {
         match change {

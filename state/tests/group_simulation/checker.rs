@@ -44,11 +44,11 @@ struct Generation {
 #[derive(Default)]
 pub(crate) struct Checker {
     commits: Vec<Commit>,
-    /// Position and key.
+    /// The log position and key of each offset tombstone.
     tombstones: Vec<(usize, OffsetKey)>,
-    /// Position, producer, committed.
+    /// Each transaction marker's log position, producer ID, and whether it commits.
     markers: Vec<(usize, i64, bool)>,
-    /// Position and group.
+    /// The log position and group ID of each group tombstone.
     group_tombstones: Vec<(usize, String)>,
     /// The group metadata records in the log.
     generations: Vec<Generation>,
@@ -260,8 +260,8 @@ impl Checker {
         assert!(deleted.is_none_or(|deleted| fetched_commit.position > deleted), "{key:?} reappeared after deletion");
     }
 
-    /// Whether a commit has taken effect: immediately outside a transaction, otherwise once its commit marker is
-    /// committed.
+    /// Whether an offset commit has taken effect. A transactional one takes effect once its commit marker is among the
+    /// first `committed` records of the log; any other takes effect immediately.
     fn has_taken_effect(&self, commit: &Commit, committed: usize) -> bool {
         let Some(producer) = commit.producer else { return true };
         let end = self.markers.iter().find(|(at, id, _)| *id == producer && *at > commit.position);

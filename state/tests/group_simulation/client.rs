@@ -26,9 +26,9 @@ pub(crate) enum Phase {
 pub(crate) struct Client {
     pub(crate) group_id: String,
     pub(crate) instance: Option<String>,
-    /// Joins with versions below 4: no KIP-394.
+    /// Whether the client uses JoinGroup below v4, which joins without first requesting a member ID (KIP-394).
     pub(crate) is_legacy: bool,
-    /// Joins with version 9.
+    /// Whether the client uses JoinGroup v9, whose response can tell the leader to skip the assignment.
     pub(crate) skips_assignment: bool,
     pub(crate) topics: Vec<&'static str>,
     /// The subscription of the last JoinGroup.

@@ -119,8 +119,8 @@ impl World {
         }
         self.faults_enabled = false;
         self.run_without_faults();
-        // A static member that returned with a new subscription gets it only in the next generation, and its return
-        // does not trigger one. Force a rebalance.
+        // Force a rebalance. A static member's new subscription takes effect only in the next generation, and rejoining
+        // after a restart does not start one.
         self.clients.iter_mut().for_each(|client| client.phase = Phase::Unjoined);
         self.run_without_faults();
         self.check_stable();
@@ -303,7 +303,7 @@ impl World {
         }
     }
 
-    /// Sends a response. Its content must stay true from here on.
+    /// Sends a response to its client. No later failover may undo what the response reports.
     fn release(&mut self, id: u64, pending: PendingRequest, response: GroupResponse, length: usize) {
         match (&pending.request, &response) {
             (GroupRequest::Sync(request), GroupResponse::Sync(response)) if response.error.is_none() => {

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::log::{Log, Record};
 
-/// The number of trailing records compared for an eligible leader. The leader epochs imply that the earlier ones
-/// match.
+/// How many records at the end of an eligible leader's log are compared with the committed records. The leader epochs
+/// imply that the earlier records match.
 const COMPARED_RECORDS: i64 = 40;
 
 #[derive(Default)]

@@ -55,7 +55,7 @@ impl Checker {
         }
     }
 
-    /// Checks a marker that a partition accepted, and the records that it ended.
+    /// Checks a marker that a partition accepted, and the records that the marker committed or aborted.
     pub(crate) fn on_marker(&mut self, committed_log: &[TransactionRecord], marker: &Markers, ended: &[Record]) {
         let state = match marker.committed {
             true => TransactionState::PrepareCommit,

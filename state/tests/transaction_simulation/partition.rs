@@ -47,8 +47,8 @@ impl Partition {
         ErrorCode::NONE
     }
 
-    /// Applies a marker and returns the records that it ends. In transaction version 2 the marker's epoch must be
-    /// higher than the known one, so that a duplicate marker cannot end the next transaction.
+    /// Applies a marker and returns the records that it commits or aborts. In transaction version 2 the marker's epoch
+    /// must be higher than the producer's current epoch, so that a duplicate marker cannot end the next transaction.
     pub(crate) fn apply_marker(&mut self, marker: &Markers) -> Result<Vec<Record>, ErrorCode> {
         let is_known = self.producers.contains_key(&marker.producer_id);
         let producer = self.producers.entry(marker.producer_id).or_default();

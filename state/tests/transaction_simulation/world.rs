@@ -411,7 +411,7 @@ impl World {
         assert!(self.marker_writes.insert(attempt, write).is_none(), "{attempt:?} was started twice");
     }
 
-    /// Sends a response. Its content must stay true from here on.
+    /// Sends a response to its producer. No later failover may undo what the response reports.
     fn reply(&mut self, sender: Sender, response: TransactionResponse) {
         let client_response = match response {
             TransactionResponse::InitProducerId(response) | TransactionResponse::EndTxn(response) => {

@@ -11,7 +11,7 @@ const STALE_FILES_MAX: usize = 16;
 /// The maximum bytes of stale data remembered per file.
 const STALE_BYTES_MAX: usize = 16 * 1024;
 
-/// A change that no fsync has covered.
+/// A write, truncation or preallocation that has not been fsynced.
 #[derive(Clone, Debug)]
 enum UnsyncedChange {
     Write { position: usize, bytes: Vec<u8> },
@@ -66,7 +66,8 @@ impl Content {
         }
     }
 
-    /// A failed fsync as on Linux: the written pages stay readable and count as clean, so no later fsync writes them.
+    /// Simulates a failed fsync as on Linux: the written pages stay readable and count as clean, so no later fsync
+    /// writes them.
     pub(crate) fn fail_sync(&mut self) {
         self.unsynced.retain(|change| !matches!(change, UnsyncedChange::Write { .. }));
         // The length is the file system's metadata, which still reaches the disk.
@@ -187,7 +188,7 @@ impl CrashBehavior {
 enum WriteOrder {
     /// The first `n` changes.
     Prefix(usize),
-    /// Each sector received its own prefix of the changes.
+    /// Each sector independently kept some prefix of the changes.
     Scattered,
 }
 

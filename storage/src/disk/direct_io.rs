@@ -24,7 +24,7 @@ pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::
     let padding = memory.as_ptr().addr().wrapping_neg() % ALIGNMENT;
     let aligned = &mut memory[padding..padding + length];
     let mut filled = 0;
-    // An unaligned count means the end of the file.
+    // A read that returns a partial block has reached the end of the file.
     while filled < length && filled.is_multiple_of(ALIGNMENT) {
         match file.read_at(&mut aligned[filled..], position - leading_bytes as u64 + filled as u64) {
             Ok(0) => break,

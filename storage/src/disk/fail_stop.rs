@@ -186,7 +186,8 @@ impl DiskFile for FailStopFile {
     fn os_file(&self) -> Option<Arc<File>> {
         self.file.os_file()
     }
-    /// Counts as a flush: a writeback error is reported only once, so a later fsync would not see it.
+    /// A failed writeback also takes the log directory offline: the kernel reports the error only once, so a later
+    /// fsync would not see it.
     fn write_back(&self, range: Range<u64>) -> io::Result<()> {
         self.state.flush(&self.path, || self.file.write_back(range))
     }

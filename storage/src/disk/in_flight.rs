@@ -11,7 +11,7 @@ use crate::mutex::lock;
 
 /// On top of any timeout, an operation is allowed the time that its data takes at this throughput.
 const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
-/// The limit of that allowance.
+/// The maximum extra time that an operation is allowed for the size of its data.
 const ALLOWANCE_MAX: Duration = Duration::from_secs(60);
 
 /// The in-flight disk operations of this process.
@@ -40,7 +40,7 @@ pub fn slowest_disk_operation() -> Option<PendingOperation> {
     IN_FLIGHT.slowest()
 }
 
-/// One slot per concurrent operation, so at most one per thread.
+/// The running disk operations. Each occupies one slot, so there is at most one slot per thread.
 #[derive(Debug)]
 pub(crate) struct InFlight(Mutex<Vec<Option<PendingOperation>>>);
 

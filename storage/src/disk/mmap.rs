@@ -77,7 +77,8 @@ impl FileMap {
         result == 0 && pages.iter().all(|page| page & 1 == 1)
     }
 
-    /// Returns the bytes of a range, which must exist in the file and be published. See [`map`].
+    /// Returns the bytes of a range, which must exist in the file and be published (visible to the log's readers). See
+    /// [`map`].
     pub(crate) fn slice(&self, range: &Range<usize>) -> &[u8] {
         assert!(range.start <= range.end && range.end <= self.length(), "the range must be within the map");
         // SAFETY: the range is within the map, which outlives the slice. Published bytes are neither modified nor

@@ -33,8 +33,8 @@ use file_system::FileSystem;
 use in_flight::IN_FLIGHT;
 use writeback::write_back;
 
-/// The `statfs` types of tmpfs and ramfs, where a flush is free, and of the copy-on-write file systems Btrfs, ZFS and
-/// bcachefs, where an overwrite allocates.
+/// The `statfs` types of the file systems on which Ottla's write-ahead journal does not help: tmpfs and ramfs, where a
+/// flush is free, and the copy-on-write Btrfs, ZFS and bcachefs, where an overwrite allocates new blocks.
 const NO_JOURNAL_FILE_SYSTEMS: [u32; 5] = [0x0102_1994, 0x8584_58F6, 0x9123_683E, 0x2FC1_2FC1, 0xCA45_1A4E];
 
 /// A file system.
@@ -153,8 +153,8 @@ impl Disk for OsDisk {
         let path: Arc<Path> = path.into();
         let _tracked = IN_FLIGHT.track("opening", Arc::clone(&path), 0);
         let file = OpenOptions::new().read(true).write(true).create(create).truncate(false).open(&path)?;
-        // Otherwise a cached read could update the access time and block on the file system's journal. Only the file's
-        // owner may set this flag, so failure is ignored.
+        // Without `NOATIME`, a cached read could update the access time and block on the file system's journal. Only
+        // the file's owner may set this flag, so failure is ignored.
         let _ = fcntl_setfl(&file, OFlags::NOATIME);
         Ok(Arc::new(OsFile { file: Arc::new(file), path, unflushed_bytes: AtomicU64::new(0) }))
     }
@@ -170,7 +170,7 @@ impl Disk for OsDisk {
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         let file = self.open(path, true)?;
         if let Some(os_file) = file.os_file() {
-            // Buffered writes work on a file system without direct I/O.
+            // Ignore failure: on a file system without direct I/O, the writes go through the page cache instead.
             let _ = fcntl_setfl(&os_file, OFlags::DIRECT);
         }
         Ok(file)

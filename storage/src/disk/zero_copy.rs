@@ -25,16 +25,16 @@ use super::mmap::FileMap;
 use super::page_in::page_in;
 use crate::mutex::lock;
 
-/// Bounds on the number of idle files that stay mapped and open, along with their indexes. Within the bounds, they use
-/// at most a quarter of the process's file descriptor limit.
+/// Bounds on the number of idle segment files that stay mapped and open, along with their indexes. Between these
+/// bounds, the number is chosen so that the files use at most a quarter of the process's file descriptor limit.
 const IDLE_MAPPINGS_MIN: usize = 32;
 const IDLE_MAPPINGS_MAX: usize = 256;
 /// Mappings are sized in multiples of this, so that a growing file need not be remapped for each read.
 const MAPPING_STEP_BYTES: u64 = 64 << 20;
 /// How far to read ahead after a read that missed the page cache.
 const READ_AHEAD_BYTES: u64 = 4 << 20;
-/// No read-ahead is requested if the kernel has already read this far ahead. Many disks are configured for a quarter
-/// of this.
+/// No read-ahead is requested if the kernel has already read this far ahead. On many disks the kernel's own read-ahead
+/// is only 128 KiB.
 const READ_AHEAD_ENOUGH_BYTES: u64 = 512 << 10;
 
 /// The mapped files by start address. Global, because the address space is process-wide.
@@ -105,9 +105,9 @@ impl SendMapping {
         &*self.disk_file
     }
 
-    /// Returns a published file range, ensuring that it is in the page cache. On a miss, reads the range and starts
-    /// read-ahead up to `size`. Returns `None` if the pages were evicted at once or the range exceeds the mapping. The
-    /// range must not be truncated afterwards.
+    /// Returns the mapped bytes of a file range that the log has made visible to readers, ensuring that they are in the
+    /// page cache. On a miss, reads the range and starts read-ahead up to position `size`. Returns `None` if the pages
+    /// were evicted at once or the range exceeds the mapping. The range must not be truncated afterwards.
     pub(crate) fn window(self: &Arc<Self>, range: Range<u64>, size: u64) -> io::Result<Option<Bytes>> {
         let (Ok(start), Ok(end)) = (usize::try_from(range.start), usize::try_from(range.end)) else { return Ok(None) };
         if end > self.map.length() || self.disk_file.len()? < range.end {
@@ -129,8 +129,9 @@ impl SendMapping {
 
     /// Whether a file range is entirely in the page cache.
     pub(crate) fn is_resident(&self, range: &Range<usize>) -> bool {
-        // Checking every page costs up to a tenth as much as sending it. The cheap page count includes reads in
-        // progress, but those complete in order, so checking the last page is enough.
+        // Checking every page with `mincore` costs up to a tenth as much as sending the page. `cachestat` is cheap, but
+        // also counts pages that are still being read. Reads complete in order, so `mincore` is then needed only for
+        // the last page.
         let last_byte = range.end.saturating_sub(1)..range.end;
         let file_range = range.start as u64..range.end as u64;
         let is_cached_by_count = !CHECK_EVERY_PAGE.load(Ordering::Acquire) && is_cached(self.file.as_fd(), &file_range);

@@ -1,4 +1,5 @@
-//! A journal commit: copies the undurable ends of segments into frames, and flushes them once.
+//! A journal commit: copies the segment bytes that are not durable yet into journal frames, and flushes them with one
+//! fsync.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
@@ -31,10 +32,10 @@ impl Journal {
 }
 
 impl Commit<'_> {
-    /// Adds the bytes of `segment` from the destination's position up to `end`. Returns false if the ring is full or
-    /// the bytes cannot be read.
+    /// Adds the bytes of `segment` from the destination's position up to `end`. Returns false if the journal's ring is
+    /// full or the bytes cannot be read.
     ///
-    /// `entries_end` is a ring position after the start of the log's last frame, and is updated.
+    /// On success, sets `entries_end` to a ring position just after the start of the frame that holds the new entry.
     pub(crate) fn add(
         &mut self,
         segment: &Arc<Segment>,

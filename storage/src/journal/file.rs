@@ -153,7 +153,8 @@ impl JournalFile {
         read_exact(&*self.file, wrapped, RING_START)
     }
 
-    /// Returns the file position of a ring position, and how many of `length` bytes precede the end of the file.
+    /// Maps a ring position to a file position. Also returns how many of `length` bytes fit before the ring wraps
+    /// around.
     fn locate(&self, position: u64, length: usize) -> (u64, usize) {
         let offset = position % self.header.capacity;
         (RING_START + offset, (self.header.capacity - offset).min(length as u64) as usize)

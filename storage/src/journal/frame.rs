@@ -21,7 +21,7 @@ const HEADER_BYTES: usize = 32;
 const CHECKSUM_BYTES: usize = 4;
 const ENTRY_HEADER_BYTES: usize = 41;
 
-/// Where an entry's batches belong.
+/// The partition, segment and file position to which replay writes an entry's batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Destination<'a> {
     pub(crate) topic: &'a str,
@@ -98,7 +98,7 @@ impl FrameBuilder {
         out.put_i32(destination.partition);
         out.put_i64(destination.segment_base);
         out.put_u64(destination.segment_position);
-        // The name is part of a directory name, which has at most 255 bytes.
+        // The topic name's length fits in a byte, because the name is part of a directory name of at most 255 bytes.
         out.put_u8(destination.topic.len() as u8);
         out.put_u32(length as u32);
         out.put_slice(destination.topic.as_bytes());
@@ -131,7 +131,7 @@ pub(super) struct Frame<'a> {
     pub(super) entries: Vec<(Destination<'a>, &'a [u8])>,
 }
 
-/// Returns the length without padding if `block` starts the frame `id`.
+/// Returns the frame's length without padding, if `block` is the first block of the frame `id`.
 pub(super) fn frame_length(block: &[u8], id: FrameId) -> Option<usize> {
     let mut header = block.get(CHECKSUM_BYTES..HEADER_BYTES)?;
     let length = header.get_u32() as usize;
@@ -153,7 +153,7 @@ pub(super) fn parse(frame: &[u8]) -> Option<Frame<'_>> {
         let (partition, segment_base, segment_position) = (header.get_i32(), header.get_i64(), header.get_u64());
         let (topic, body) = body.split_at_checked(header.get_u8().into())?;
         let (batches, body) = body.split_at_checked(header.get_u32() as usize)?;
-        // The name becomes part of a path.
+        // Validate the topic name, because replay uses it in a path.
         let topic = str::from_utf8(topic).ok().filter(|topic| !topic.contains(['/', '\0']))?;
         let destination = Destination { topic, topic_id: Uuid(*topic_id), partition, segment_base, segment_position };
         entries.push((destination, batches));

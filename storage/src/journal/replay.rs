@@ -54,7 +54,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
         return Ok(match (is_needed, exists) {
             (true, true) => JournalState::Damaged("its header is corrupt".to_owned()),
             (true, false) => JournalState::Damaged("the file is missing".to_owned()),
-            // Its creation was interrupted.
+            // A crash interrupted the journal's creation, so there is nothing to replay.
             (false, true) => JournalState::Replayed,
             (false, false) => JournalState::Absent,
         });
@@ -65,7 +65,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
     concurrent::try_for_each(&logs, |(_, log)| log.sync())?;
     if let Some(reason) = damage.take_if(|_| is_same_boot) {
-        // The recovery points stay, so that log recovery flushes the records of the damaged frames.
+        // Do not raise the recovery points, so that log recovery flushes the records of the damaged frames.
         warn!(
             journal = %path.display(), reason,
             "the journal is damaged, but the page cache still has its records; check the disk"
@@ -73,7 +73,8 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     } else {
         logs.iter().for_each(|(partition, log)| checkpoints.raise_recovery_point(partition, log.end_offset));
         match checkpoints.save(disk) {
-            // Discarding the journal frees space, and the next checkpoint writes the recovery points.
+            // A full disk is not an error here: discarding the journal frees space, and the next checkpoint writes the
+            // recovery points.
             Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::StorageFull => {}
             saved => saved?,
         }
@@ -88,7 +89,8 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
 /// Removes a journal that was replayed.
 pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE_NAME);
-    // If only the format version changed before a crash, an earlier release could truncate logs that have entries.
+    // Clear the entries first. A crash could leave the format version lowered but the journal in place, and an earlier
+    // release could then truncate logs that still have entries.
     if let (_, Some(journal)) = open(disk, &path)? {
         journal.clear().map_err(StorageError::io("write", &path))?;
     }
@@ -209,7 +211,8 @@ impl Replay<'_> {
         };
         let Some(log) = slot.as_mut().filter(is_wanted) else { return Ok(()) };
         log.end_offset = log.end_offset.max(end_offset);
-        // If the segment is missing or too short, the raised recovery point reports the loss.
+        // If the segment is missing or too short, skip the entry. Log recovery reports the loss, because replay raises
+        // the recovery point beyond it.
         let segment = log.segment(self.disk, destination.segment_base)?;
         let Some(segment) = segment.filter(|segment| destination.segment_position <= segment.length) else {
             return Ok(());
@@ -220,7 +223,7 @@ impl Replay<'_> {
             *slot = None;
             return Ok(());
         }
-        // Equal bytes are written too, because a failed fsync may have marked their pages clean.
+        // Write even if the file already has these bytes, because a failed fsync may have marked their pages clean.
         segment.file.write_at(entry, destination.segment_position).map_err(failed)?;
         segment.length = segment.length.max(destination.segment_position + entry.len() as u64);
         log.written_bytes += entry.len() as u64;
@@ -228,13 +231,14 @@ impl Replay<'_> {
     }
 }
 
-/// The log directory restores a topic ID that is only slightly damaged, so such a log must be replayed too.
+/// Whether a partition directory's topic ID matches a journal entry's. A slightly damaged ID also matches, because the
+/// log directory restores it later, so the log must be replayed.
 fn is_same_topic(stored: Uuid, journaled: Uuid) -> bool {
     stored == journaled || partition_metadata::is_damaged_copy(stored, journaled)
 }
 
 impl ReplayedLog {
-    /// Returns `None` if the partition has no directory. The inventory reports that loss.
+    /// Returns `None` if the partition has no directory. That loss is detected later, through the partition inventory.
     fn open(
         disk: &dyn Disk,
         log_dir: &Path,
@@ -244,7 +248,8 @@ impl ReplayedLog {
         let dir = log_dir.join(partition.to_string());
         let last_base = match segment_bases(disk, &dir) {
             Err(StorageError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => return Ok(None),
-            // A segment is flushed before the next one is created.
+            // Everything below the last segment is durable, because a segment is flushed before the next one is
+            // created.
             bases => bases?.last().copied().unwrap_or(0),
         };
         Ok(Some(ReplayedLog {

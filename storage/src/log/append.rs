@@ -14,7 +14,7 @@ use crate::producers::{SequenceCheck, TransactionCheck};
 use crate::segment::{BatchSummary, Segment};
 use crate::validate::{self, AppendOrigin};
 
-/// The writes that precede a batch but are not in the segment yet.
+/// The bytes that will be written to the segment and its index before the batch under consideration.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PendingWrites {
     pub(crate) data_bytes: u64,
@@ -208,7 +208,7 @@ impl PartitionLog {
 
     /// Returns the maximum age of the active segment.
     fn segment_ms(&self, config: &LogConfig, base_offset: i64) -> u64 {
-        // Only closed segments are compacted.
+        // `max.compaction.lag.ms` also limits the age, because only closed segments are compacted.
         let lag = config.max_compaction_lag_ms.filter(|_| config.compact).unwrap_or(u64::MAX);
         let limit = config.segment_ms.min(lag);
         // Derive the jitter from the partition and segment, so that rolls are staggered but deterministic.

@@ -25,7 +25,7 @@ pub(crate) const FILES: u8 = 1;
 /// In addition to `FILES`, the directory's own entry and the contents of `partition.metadata` need an fsync.
 pub(crate) const DIRECTORY: u8 = 2;
 
-/// The fsyncs that a log's next flush must perform for new names.
+/// The fsyncs that a log's next flush must perform to make newly created files and directories durable.
 #[derive(Debug, Default)]
 pub(crate) struct UnsyncedNames {
     level: AtomicU8,
@@ -34,7 +34,8 @@ pub(crate) struct UnsyncedNames {
 }
 
 impl UnsyncedNames {
-    /// Must be called after the names are created, and before publishing anything that depends on them.
+    /// Records that the next flush must perform the fsyncs of `level` (`FILES` or `DIRECTORY`). Call this after
+    /// creating the files, and before publishing anything that depends on them.
     pub(crate) fn mark(&self, level: u8) {
         self.level.fetch_max(level, Ordering::AcqRel);
     }
@@ -103,7 +104,8 @@ impl PartitionLog {
         synced
     }
 
-    /// Fsyncs from the inside out, so that a directory that survives a power failure has its contents.
+    /// Fsyncs `partition.metadata`, the partition directory and the log directory, as far as `level` requires. This
+    /// order ensures that a directory that survives a power failure has its contents.
     fn sync_names(&self, level: u8) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let flush = |dir: &Path| disk.sync_dir(dir).map_err(StorageError::io("flush", dir));

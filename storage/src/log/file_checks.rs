@@ -17,7 +17,8 @@ impl PartitionLog {
     /// # Errors
     /// [`StorageError::Corrupt`] if a segment is missing or truncated, or an I/O error.
     pub fn check_files(&self) -> Result<(), StorageError> {
-        // Rolling, retention and compaction rename files under the writer's lock, which is taken only to confirm a finding.
+        // Rolling, retention and compaction rename files under the writer lock, so a check without the lock can fail
+        // spuriously. Repeat a failed check under the lock.
         self.compare_files().or_else(|_| {
             let _writer = lock(&self.writer);
             if self.check_open().is_ok() { self.compare_files() } else { Ok(()) }
@@ -43,7 +44,8 @@ impl PartitionLog {
             Ok::<_, StorageError>(last.filter(|_| scan_end.invalid.is_none()))
         };
         let Some((_, base_offset, _)) = read_last(self.log_end_offset() - 1)? else { return Ok(None) };
-        // The index may have led directly to the last batch.
+        // Scan again from an earlier offset: the first scan may have started at the last batch and missed its
+        // predecessor.
         let Some((previous_end, _, epoch)) = read_last(base_offset - 1)? else { return Ok(None) };
         if base_offset > previous_end && !self.config().compact && self.cleaned_offset() == 0 {
             return Ok(Some(previous_end));

@@ -14,8 +14,8 @@ use crate::mutex::lock;
 use crate::segment::index::TIME_ENTRY_BYTES;
 use crate::segment::{BatchSummary, Segment};
 
-/// A follower that receives more than this at once is lagging and has no readers at its log end, so its batches bypass
-/// the tail cache.
+/// A follower that receives more bytes than this in one append is lagging and has no readers at its log end, so the
+/// batches bypass the tail cache.
 const CACHED_MAX_BYTES: usize = 256 << 10;
 
 /// The result of a follower append.

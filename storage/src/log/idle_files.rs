@@ -1,4 +1,4 @@
-//! Closes the files of idle logs, so that file descriptors follow activity rather than the number of partitions.
+//! Closes the files of idle logs, so that the number of file descriptors depends on the active partitions only.
 //!
 //! A segment with unflushed data stays open, because the kernel may forget a writeback error of a file that no process
 //! has open. The next append reopens the file, as after a restart.
@@ -39,7 +39,8 @@ impl PartitionLog {
         }
         let segments = self.segments();
         for segment in segments.iter() {
-            // Creating files is the largest cost of closing a log, so it is better done now than at shutdown.
+            // Create missing index files now rather than at shutdown, because creating files is the largest cost of
+            // closing a log.
             if segment.close_if_flushed()
                 && let Err(error) = segment.create_index_files(&*self.shared.disk)
             {

@@ -1,4 +1,5 @@
-//! The log's side of the journal: committing its undurable end, and keeping replay away from truncated records.
+//! A log's use of the journal: committing the records that are not durable yet, and preventing replay from restoring
+//! truncated records.
 
 use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;

@@ -119,14 +119,15 @@ pub struct PartitionLog {
     flushed_offset: AtomicI64,
     /// The log end offset at the last journal commit.
     journaled_offset: AtomicI64,
-    /// A journal position after the start of the last frame with an entry of this log. Lock order: after `flush_lock`.
+    /// A journal position just after the start of the last frame that holds this log's records. Lock order: after
+    /// `flush_lock`.
     journal_entries_end: Mutex<u64>,
     /// Bytes that were appended since the log was opened, and those that recovery had to read.
     appended_bytes: AtomicU64,
     /// The flushed part of `appended_bytes`.
     flushed_bytes: AtomicU64,
     segments: RwLock<Arc<Vec<Arc<Segment>>>>,
-    /// Held only briefly. The next flush persists changes.
+    /// The leader epoch cache. Its lock is held only briefly, and the next flush persists changes.
     epochs: Mutex<LeaderEpochs>,
     unsynced_names: UnsyncedNames,
     writer: Mutex<WriterState>,
@@ -374,8 +375,8 @@ impl PartitionLog {
         }
     }
 
-    /// Writes the manifest for the current segments, whose names must be durable. The caller must hold the writer
-    /// lock.
+    /// Writes the segment manifest, which lists the current segments. Their directory entries must be durable, and the
+    /// caller must hold the writer lock.
     pub(crate) fn update_manifest(&self) {
         let segments = self.segments();
         if segments.len() > 1 {
@@ -508,8 +509,8 @@ impl PartitionLog {
         self.close_with(|| false)
     }
 
-    /// Closes the log. `defer_sync` is called if there are files to complete. If it returns true, they are not fsynced,
-    /// and the log does not count as closed cleanly yet.
+    /// Closes the log. `defer_sync` is called if the indexes, manifest and snapshot still need to be written. If it
+    /// returns true, those files are not fsynced, and the log does not count as closed cleanly yet.
     fn close_with(&self, defer_sync: impl FnOnce() -> bool) -> Result<(), StorageError> {
         // A running compaction sees this flag and aborts.
         self.closed.store(true, Ordering::Release);
@@ -566,7 +567,7 @@ impl PartitionLog {
         let writer = lock(&self.writer);
         // Wait for a running flush, which still needs the files.
         let _flushing = lock(&self.flush_lock);
-        // After a failure the log directory is offline, so no new log can take this one's name.
+        // Ignore failure: it takes the log directory offline, so no new log can take this log's name.
         drop(self.suspend_journaling());
         lock(&self.restart_points).discard_pending();
         self.deleted.store(true, Ordering::Release);

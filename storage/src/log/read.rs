@@ -65,8 +65,8 @@ impl PartitionLog {
         is_ready.get().then_some(read)
     }
 
-    /// Small and empty reads are served here too, because the last partition of every full fetch response gets only
-    /// the remaining space.
+    /// Reads from a segment without blocking. This also serves reads that are too small for a zero-copy send, because
+    /// they are common: the last partition of every full fetch response gets only the remaining space.
     fn try_read_segment(&self, request: ReadParams) -> Option<ReadBatches> {
         let segments = self.segments();
         let index = segments.partition_point(|segment| segment.base_offset() <= request.offset);

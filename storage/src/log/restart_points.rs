@@ -26,8 +26,8 @@ pub(crate) struct RestartPoints {
 }
 
 impl PartitionLog {
-    /// Takes a restart point if enough data follows the newest. The point is written by this or a later call, once the
-    /// data before it is flushed. Does not flush. After an error, recovery only has more to read.
+    /// Takes a restart point if enough data was appended since the last one. This or a later call writes the point,
+    /// once the data before it is flushed. Does not flush. An error only means that recovery has more to read.
     pub(crate) fn update_restart_point(&self) -> Result<(), StorageError> {
         if self.is_restart_point_due(&lock(&self.restart_points)) {
             let writer = lock(&self.writer);
@@ -54,7 +54,8 @@ impl PartitionLog {
     }
 
     fn is_restart_point_due(&self, restart_points: &RestartPoints) -> bool {
-        // Without an append, a restart point would replace the durable snapshot of a clean shutdown.
+        // Require at least one appended byte. Otherwise a restart point would replace the durable snapshot of a clean
+        // shutdown.
         let due_bytes = self.shared.limits.restart_interval_bytes.max(restart_points.min_interval_bytes).max(1);
         restart_points.pending.is_none() && self.appended_bytes() - restart_points.taken_at_bytes >= due_bytes
     }
@@ -90,7 +91,8 @@ impl PartitionLog {
     pub(super) fn write_final_snapshot_without_sync(&self, producers: &ProducerStates) -> Result<(), StorageError> {
         match self.segments().last().and_then(|active| active.restart_point(self.log_end_offset())) {
             Some(point) => self.write_restart_point(&point, &producers.encode(Some(&point))),
-            // This replaces the snapshot at the start of an empty segment, which recovery relies on to be durable.
+            // Write durably: this snapshot replaces the one at the start of an empty segment, and recovery relies on
+            // that one being durable.
             None => self.write_final_snapshot(producers),
         }
     }

@@ -20,7 +20,8 @@ use crate::mutex::lock;
 #[derive(Debug)]
 pub struct LogCloser<'a> {
     path: &'a Path,
-    /// Opened before the first write, so that it reports the errors of all of them.
+    /// The handle that flushes the whole file system. It is opened before the first write, because it reports only the
+    /// errors of later writes.
     file_system: Option<Box<dyn FileSystem>>,
     fsynced_logs_max: usize,
     /// The number of logs so far that had files to complete.

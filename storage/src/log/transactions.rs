@@ -14,8 +14,8 @@ use crate::mutex::lock;
 use crate::producers::{ProducerState, TxnMarker, Verification, VerificationRequest, check_marker};
 use crate::segment::txn_index::AbortedTxn;
 
-/// The maximum number of completed transactions that wait for the high watermark. Beyond it, adjacent entries are
-/// merged.
+/// The maximum number of completed transactions tracked while their markers are not below the high watermark. Beyond
+/// this limit, adjacent entries are merged.
 const UNREPLICATED_TXNS_MAX: usize = 1_000;
 
 /// An aborted transaction as reported to consumers, which skip the producer's records from `first_offset` to the abort

@@ -92,7 +92,8 @@ impl PartitionLog {
         remove_snapshots_beyond(disk, &self.dir, end)
     }
 
-    /// The caller holds `flush_lock`.
+    /// Removes the `removed` segments and truncates the last of `retained` according to `plan`. The caller must hold
+    /// `flush_lock`.
     fn apply_truncation(
         &self,
         writer: &mut WriterState,

@@ -80,7 +80,7 @@ impl LogDir {
         is_expected && !self.has_dir(partition)
     }
 
-    /// Removes the checkpoint and inventory entries of a partition that has no directory.
+    /// Removes the checkpoint entries and the partition inventory entry of a partition that has no directory.
     pub fn remove_missing_entries(&self, partition: &TopicPartition) {
         self.shared.checkpoints.remove(partition);
         self.shared.inventory.mark_removed(&*self.shared.disk, partition);
@@ -93,7 +93,8 @@ impl LogDir {
         self.needs_recovery().insert(log.partition().clone());
     }
 
-    /// The offset after the last intact batch of a log that cannot be opened; its recovery point if it cannot be read.
+    /// Returns the offset after the last intact batch of a log that cannot be opened, or the log's recovery point if
+    /// its segments cannot be read.
     pub fn readable_end(&self, partition: &TopicPartition) -> i64 {
         let dir = self.partition_dir(partition);
         let readable_tail = segment_bases(&*self.shared.disk, &dir).and_then(|bases| self.readable_tail(&dir, &bases));

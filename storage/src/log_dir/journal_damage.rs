@@ -32,7 +32,7 @@ impl LogDir {
     pub fn discard_damaged_journal(&self) -> Result<(), StorageError> {
         let mut damage = lock(&self.journal_damage);
         if damage.is_some() {
-            // The consent must not outlive this damage and apply to the next.
+            // Remove the operator's consent file, so that it does not also apply to future damage.
             remove_file(&*self.shared.disk, &self.accept_journal_loss_file())?;
             replay::discard(&*self.shared.disk, &self.path)?;
             *damage = None;

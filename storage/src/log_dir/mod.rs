@@ -103,11 +103,12 @@ impl LogDir {
         let checkpoints = Checkpoints::open(&*disk, path)?;
         let inventory = Inventory::open(&*disk, path)?;
         if clean {
-            // Remove the marker durably before any write, so that it cannot survive a crash of this process.
+            // Remove the clean shutdown marker durably before any write, so that it cannot survive a crash of this
+            // process.
             remove_file(&*disk, &marker)?;
         }
-        // Also needed after a kill: the previous process's unsynced renames are visible now and must not be reverted
-        // later.
+        // This fsync is also needed after a kill: the previous process's unsynced renames are visible now, and a power
+        // failure must not revert them.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
         let journal_damage = match replay::replay(&*disk, path, &checkpoints)? {
             JournalState::Absent => None,
@@ -135,7 +136,8 @@ impl LogDir {
             path: path.to_owned(),
             shared,
             clean,
-            // As after a reboot, the logs may be shorter than what this broker acknowledged.
+            // A damaged journal has the same effect as a reboot: the logs may be shorter than what this broker
+            // acknowledged.
             lost_page_cache: AtomicBool::new(journal_damage.is_some()),
             journal_damage: Mutex::new(journal_damage),
             needs_recovery: Mutex::default(),
@@ -264,7 +266,8 @@ impl LogDir {
             // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
             self.move_foreign_dir(partition, &dir, stored_topic_id.is_some())?;
         } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
-            // Without a recovery point, the previous process may have been killed before it flushed the file, or failed to.
+            // The log has no recovery point, so `partition.metadata` may not be durable: the previous process may have
+            // been killed before flushing it, or the flush may have failed.
             partition_metadata::resync(disk, &dir)?;
         }
         let (recovery_point, log_start_offset) = self.shared.checkpoints.recovery_point_and_log_start(partition);
@@ -394,7 +397,7 @@ impl LogDir {
         let files = self.shared.pending_deletes.take_due(ignore_delay);
         let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
-        // Read the pending set after the listing, because a directory is registered before it is renamed.
+        // Read the pending deletions after listing the directory, because a deletion is registered before its rename.
         let not_due = self.shared.pending_deletes.dirs();
         for (name, is_dir) in names {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {

@@ -21,7 +21,7 @@ const DAMAGED_SUFFIX: &str = "-damaged";
 const TRUNCATED_SUFFIX: &str = "-truncated";
 /// Copies of each kind that are kept per partition. The oldest is removed first.
 const COPIES_MAX: usize = 2;
-/// Salvaging stops after this many bytes, enough to pass the leader's next index entry.
+/// `salvage_next_batches` stops after this many bytes, enough for a follower to get past the leader's next index entry.
 const SALVAGE_BYTES: usize = 64 << 10;
 /// The size of the copy buffer.
 const COPY_BUFFER_BYTES: usize = 1 << 20;
@@ -122,7 +122,7 @@ impl PartitionLog {
         };
         let (mut batches, mut next_position) = (Vec::new(), 0);
         visit_intact(disk, copy, base, |batch, position| {
-            // A gap in the offsets is compaction only if no damaged bytes were skipped.
+            // An offset gap can be attributed to compaction only if no damaged bytes were skipped.
             let is_adjacent = position == std::mem::replace(&mut next_position, position + batch.size_bytes() as u64);
             if batch.last_offset() < end {
                 return ControlFlow::Continue(());

@@ -47,7 +47,7 @@ struct CheckpointTables {
     log_starts: OffsetFile,
     /// The offset below which each log is compacted.
     cleaner_offsets: OffsetFile,
-    /// Only replicated logs have an entry.
+    /// The high watermarks. Only replicated logs have an entry.
     high_watermarks: OffsetFile,
     /// Partitions that were removed from memory but are still listed in the files.
     stale: BTreeSet<TopicPartition>,
@@ -219,8 +219,8 @@ impl Checkpoints {
         let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
         tables.high_watermarks.lower(partition, end);
-        // The segments may be from before the last compaction, so all of them are compacted again. An entry stays, as the
-        // sign that gaps in this log are expected.
+        // The segments may predate the last compaction, so all of them must be compacted again. Cap the cleaner offset
+        // at 1 rather than 0: a nonzero entry shows that offset gaps in this log are expected.
         tables.cleaner_offsets.lower(partition, end.min(1));
     }
 

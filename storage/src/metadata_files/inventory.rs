@@ -79,7 +79,7 @@ impl Inventory {
             return;
         }
         state.is_saved = false;
-        // The leading newline ends a torn line.
+        // The leading newline terminates any partial line that a crash left.
         let line = format!("\n{}", render_line(partition, entry));
         let appended = disk.open(&self.path, true).and_then(|file| file.write_at(line.as_bytes(), file.len()?));
         if let Err(error) = appended {
@@ -92,8 +92,9 @@ impl Inventory {
         self.record(disk, partition, REMOVED);
     }
 
-    /// Rewrites the file durably if it has changed. A removed partition stays marked for as long as the offset checkpoints may
-    /// list it: without the mark, their row would make the next topic of that name look as if it had lost its directory.
+    /// Rewrites the file durably if it has changed. A removed partition stays marked as removed while the offset
+    /// checkpoints may list it. Otherwise its checkpoint entry would make the next topic with that name appear to have
+    /// lost its directory.
     pub(crate) fn save(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
         let mut state = lock(&self.state);
         if !state.is_saved {

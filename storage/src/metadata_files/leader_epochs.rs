@@ -189,7 +189,7 @@ mod tests {
         assert_eq!((epochs.end_offset_for(3, 10), epochs.end_offset_for(7, 10)), (Some((3, 10)), Some((7, 10))));
         epochs.assign(3, 10);
         assert_eq!((epochs.end_offset_for(3, 15), epochs.end_offset_for(7, 15)), (Some((3, 15)), Some((3, 15))));
-        // The same holds when an intermediate epoch writes next.
+        // The empty epoch is also removed when an epoch between it and the last written epoch writes next.
         epochs.begin_epoch(7, 15);
         epochs.assign(5, 15);
         assert_eq!((epochs.end_offset_for(3, 20), epochs.end_offset_for(7, 20)), (Some((3, 15)), Some((5, 20))));

@@ -21,9 +21,9 @@ const FILE: &str = "segment-manifest";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ManifestEntry {
     base_offset: i64,
-    /// The file has at least this many bytes. It is 0 for a segment that is still being written.
+    /// The minimum size of the segment's data file; 0 for a segment that is still being written.
     size_bytes: u64,
-    /// [`index_checksum`] at that size.
+    /// The segment's [`index_checksum`] when its data file had `size_bytes`.
     index_checksum: u32,
 }
 
@@ -104,8 +104,8 @@ impl Manifest {
     }
 }
 
-/// Covers the index contents that no read can verify: the timestamp by which retention deletes the segment, and the aborted
-/// transactions.
+/// Returns a checksum of the index contents that no read can verify: the segment's maximum timestamp, which retention
+/// uses, and its aborted transactions.
 fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageError> {
     let mut checksum = crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes());
     let _all = segment.for_each_aborted(disk, 0, |txn| {

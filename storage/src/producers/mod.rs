@@ -209,7 +209,7 @@ impl ProducerStates {
                 producer.txn_first_offset = Some(batch.base_offset());
                 self.open_txns.insert(batch.base_offset(), id);
             }
-            // The open transaction now replaces the verification.
+            // The transaction is now open on this partition, so its pending verification is no longer needed.
             self.verifications.remove(id);
         }
         None

@@ -33,7 +33,7 @@ pub enum TransactionCheck {
     Off,
 }
 
-/// Guards are unique across all logs.
+/// The next guard's number. It is global, so that guards are unique across all logs.
 static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use crate::segment::parse_file_offset;
 use crate::segment::scan::scan;
 use crate::topic_partition::TopicPartition;
 
-/// A finished result of compaction that has not replaced its sources yet.
+/// The suffix of a complete compacted segment that has not replaced the old segments yet.
 const SWAP_SUFFIX: &str = ".log.swap";
 /// Files that hold records and that recovery would delete.
 const LEFTOVER_SUFFIXES: [&str; 3] = [".log.deleted", ".log.cleaned", ".log.tmp"];

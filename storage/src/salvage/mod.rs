@@ -83,7 +83,7 @@ pub fn plan(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Stor
 /// Makes every partition of `data_dir` open with its longest intact run of records, and lowers the checkpoints to
 /// match. Never deletes bytes that might be records, and can be rerun after an interruption.
 pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, StorageError> {
-    // The next start has to check the logs.
+    // Remove the clean shutdown marker, so that the next start recovers the logs.
     remove_file(disk, &data_dir.join(CLEAN_SHUTDOWN_FILE))?;
     sync_dir(disk, data_dir)?;
     let checkpoints = Checkpoints::open(disk, data_dir)?;
@@ -108,7 +108,7 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
         plans.push(analysis.plan);
     }
     checkpoints.save(disk)?;
-    // A directory that the copy lacks is an accepted loss, so its partition opens empty.
+    // Salvaging accepts the loss of a missing partition directory, so that partition opens empty.
     let inventory = Inventory::open(disk, data_dir)?;
     let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
     let present: BTreeSet<_> = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect();

@@ -38,7 +38,7 @@ impl Segment {
         !lock(&self.damage).is_empty()
     }
 
-    /// Records damage, replacing overlapping entries. Returns true if there were none.
+    /// Records damage, replacing any entries that overlap it. Returns true if no entry overlapped.
     pub(crate) fn record_damage(&self, new: Damage) -> bool {
         let mut all = lock(&self.damage);
         let before = all.len();

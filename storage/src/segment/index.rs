@@ -80,8 +80,9 @@ impl<const N: usize> IndexFile<N> {
         Ok(Some(index))
     }
 
-    /// Opens the index up to `mark`. Returns `None` unless the file has all those entries in order. Entries after the
-    /// mark are compared with the entries pushed later. An empty mark accepts any file.
+    /// Opens the index with only the entries up to `mark`, an earlier length and last entry. Returns `None` unless the
+    /// file has all those entries in order. The file's later entries are compared with the entries pushed from now on.
+    /// An empty mark accepts any file.
     pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,

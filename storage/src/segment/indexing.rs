@@ -25,7 +25,7 @@ impl Segment {
         }
         if let Some(last) = time.last() {
             let (timestamp, relative) = parse_time_entry(last);
-            // A file whose contents were lost reads as zeros.
+            // A zero timestamp after the first entry means corruption: a file whose contents were lost reads as zeros.
             if timestamp < 0 || i32::try_from(relative).is_err() || (time.len() > 1 && timestamp == 0) {
                 return Ok(false);
             }

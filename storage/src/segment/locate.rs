@@ -208,10 +208,11 @@ type ReadFn<'a> = &'a dyn Fn(&mut [u8], u64) -> io::Result<()>;
 struct HeaderReader<'a> {
     read: ReadFn<'a>,
     path: &'a Path,
-    /// Published bytes of the file.
+    /// The segment's size as visible to readers.
     size: u64,
     headers_remaining: usize,
-    /// The size of the last inspected batch. Neighboring batches are rarely much smaller.
+    /// The size of the last inspected batch, which predicts whether one read can fetch several headers. Neighboring
+    /// batches are rarely much smaller.
     last_bytes: u64,
     block: [u8; BLOCK_BYTES],
     block_range: Range<u64>,

@@ -9,12 +9,13 @@ use bytes::Bytes;
 use crate::disk::DiskFile;
 use crate::files::read_exact;
 
-/// Smaller windows are copied, because a mapping costs more than the copy.
+/// A smaller file range is copied instead of mapped, because a mapping costs more than the copy.
 const MAP_MIN_BYTES: usize = 16 * 1024;
 /// The maximum copy size when the mapping budget is exhausted, unless a single batch is larger.
 pub(crate) const COPY_MAX_BYTES: usize = 256 * 1024;
 
-/// Smaller reads are sent from memory, because a mapping and an extra system call cost more than the copy.
+/// The minimum size of a zero-copy send. A smaller read is copied and sent from memory, because a mapping and an extra
+/// system call cost more than the copy.
 pub(crate) const SEND_MIN_BYTES: u64 = 32 * 1024;
 
 /// The budget of mapped bytes. When it is exhausted, reads fall back to small copies.

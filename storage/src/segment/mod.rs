@@ -69,7 +69,7 @@ pub(crate) struct Segment {
     /// The size at the last successful flush. `last_flush_bytes` is how much that flush covered.
     synced_size: AtomicU64,
     last_flush_bytes: AtomicU64,
-    /// The end of the last journal entry, or 0 if there was none.
+    /// The file position up to which the segment was copied to the journal, or 0 if nothing was copied.
     journaled_size: AtomicU64,
     /// Serializes fsyncs and writebacks. The kernel reports an error only once, so a concurrent call could miss it.
     sync_lock: Mutex<()>,
@@ -82,7 +82,7 @@ pub(crate) struct Segment {
     last_append_ms: AtomicI64,
     /// Whether the file has unflushed bytes.
     dirty: AtomicBool,
-    /// Whether the file may have a partial batch after the published end that still must be truncated.
+    /// Whether a partial batch may follow the last complete batch, so that the file must still be truncated.
     torn: AtomicBool,
     /// Whether an index error has been logged, so that it is logged only once.
     index_error_logged: AtomicBool,
@@ -124,7 +124,7 @@ pub(crate) struct BatchSummary {
 }
 
 impl BatchSummary {
-    /// The batch must have its final offsets.
+    /// Summarizes a batch whose offsets are already assigned.
     pub(crate) fn from_batch(batch: &Batch<'_>) -> BatchSummary {
         // An empty batch, which compaction keeps for its producer state, has no timestamp.
         let max_timestamp = if batch.record_count() > 0 { batch.max_timestamp() } else { -1 };
@@ -334,8 +334,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Writes batches at the end without publishing them; the caller then calls `publish` for each. On error, the partial
-    /// write is truncated.
+    /// Writes batches at the end of the file without making them visible to readers; the caller then calls `publish`
+    /// for each. On error, the partial write is truncated.
     pub(crate) fn write(
         &self,
         disk: &dyn Disk,
@@ -368,7 +368,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Publishes the next written batch: updates the indexes, timestamps and size.
+    /// Makes the next written batch visible to readers: updates the indexes, timestamps and size.
     pub(crate) fn publish(&self, disk: &dyn Disk, summary: BatchSummary, interval_bytes: u64) {
         let position = self.size();
         if position == 0 {
@@ -444,7 +444,7 @@ impl Segment {
         let from = preallocated_bytes.max(self.size());
         match file.reserve(from, target - from) {
             Ok(()) => self.preallocated_bytes.store(target, Ordering::Release),
-            // The batch itself may still fit.
+            // Ignore a full disk: the batch may fit even though the preallocation does not.
             Err(error) if error.kind() == std::io::ErrorKind::StorageFull => {}
             Err(error) => return Err(StorageError::io("reserve room in", &self.path)(error)),
         }
@@ -475,7 +475,7 @@ impl Segment {
             self.last_flush_bytes.store(size.saturating_sub(self.synced_size()), Ordering::Relaxed);
             self.dirty.swap(false, Ordering::AcqRel);
             let synced = file.sync().map_err(StorageError::io("flush", &self.path));
-            // The next caller must not take the segment for flushed.
+            // Set `dirty` again on failure, so that the next caller does not assume that the segment is flushed.
             synced.inspect_err(|_| self.dirty.store(true, Ordering::Release))?;
         }
         self.synced_size.store(size, Ordering::Release);

@@ -47,7 +47,8 @@ impl Segment {
         Ok(bytes.slice(..valid_bytes))
     }
 
-    /// Scans `intact` from `position` on. Returns the position of the requested batches and their bytes.
+    /// Scans the undamaged byte range `intact` from `position` on. Returns the position of the requested batches and
+    /// their bytes.
     fn read_from(
         &self,
         file: &dyn DiskFile,
@@ -98,11 +99,11 @@ impl Segment {
     }
 }
 
-/// Whether `window` starts with a batch whose base offset is at most `offset`.
+/// Whether `window`, the bytes read from the file, starts with a batch whose base offset is at most `offset`.
 fn starts_at_or_before(window: &[u8], offset: i64) -> bool {
     match batches(window).next() {
         Some(Ok(batch)) => batch.base_offset() <= offset,
-        // The batch is larger than the window, but its base offset is still readable.
+        // The batch was read only in part, but its base offset is still readable.
         Some(Err(BatchError::Truncated { .. })) => {
             window.first_chunk().is_some_and(|base| i64::from_be_bytes(*base) <= offset)
         }
@@ -121,11 +122,11 @@ pub(crate) struct ReadParams {
 
 enum BatchSelection {
     Range(std::ops::Range<usize>),
-    /// The requested batch is beyond the window. `skipped` bytes of earlier batches were passed.
+    /// The requested batch starts after the bytes that were read. They begin with `skipped` bytes of earlier batches.
     BeyondWindow {
         skipped: usize,
     },
-    /// The first requested batch is larger than the window.
+    /// The first requested batch extends beyond the bytes that were read.
     Partial {
         skipped: usize,
         needed: usize,

@@ -65,7 +65,7 @@ impl Segment {
             let is_before = |relative: u32| self.base_offset + i64::from(relative) < offset;
             (
                 indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0))?,
-                // The entry of a retained batch remains valid, because no earlier record has a later timestamp.
+                // A retained batch's time index entry remains valid, because no earlier record has a later timestamp.
                 indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1))?,
                 indexes.aborted.count_below(disk, offset)?,
             )
@@ -118,7 +118,8 @@ impl Segment {
             Ok(())
         })?;
         plan.position = scan_end.position;
-        // The batch of a retained index entry must be retained, so accepting nothing means that the entry is wrong.
+        // A retained index entry points to a batch that must be retained, so the entry is wrong if the scan accepted no
+        // batch.
         let is_index_wrong = from > 0 && scan_end.position == from;
         match scan_end.invalid {
             // Damage after the retained batches is not an error, because it is truncated too.

@@ -186,8 +186,8 @@ impl TxnIndex {
         self.reset(disk)
     }
 
-    /// Durably renames the rebuilt index into place. This must precede the other indexes, because their presence makes
-    /// recovery trust this index.
+    /// Durably renames the rebuilt index into place. Call this before renaming the offset and time indexes, because
+    /// recovery trusts the transaction index whenever those two exist.
     pub(crate) fn finish_rebuild(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         let final_path = self.file.path().with_extension("");
         if self.file.len() > 0 {

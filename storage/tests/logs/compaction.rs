@@ -419,7 +419,8 @@ fn crash(seed: u64, operations: u64) -> bool {
         dir.checkpoint(std::iter::once(&log)).unwrap();
         model.record_pass_start(i64::MAX, now_ms, RETENTION_MS);
         if pass == 1 || operations.is_multiple_of(2) {
-            // In every other run, the first pass fails.
+            // The power failure is set up before the first pass if `operations` is even, and before the second pass in
+            // every run.
             disk.fail_power_after(operations / 2);
         }
         done = log.compact(now_ms, MAP_BYTES, &NoThrottle).is_ok();

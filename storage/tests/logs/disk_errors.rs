@@ -126,8 +126,8 @@ fn failed_fsync_during_a_roll_takes_the_log_offline() {
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (1, 0));
 }
 
-/// Applies to files and directories, in a flush, a roll, a checkpoint or a log's first append, because all share one
-/// disk.
+/// The failed fsync may be of a file or a directory, during a flush, a roll, a checkpoint or a log's first append,
+/// because all of them use the same disk.
 #[test]
 fn first_failed_fsync_takes_the_log_directory_offline() {
     for (operation, suffix) in [

@@ -180,7 +180,7 @@ fn corrupt_batch_is_never_appended() {
         let (dir, log) = open(&disk, &config(), 0);
         let index = rng.usize(..sent.len());
         let mut damaged = sent.clone();
-        // Do not corrupt the offset and the epoch around the length field, because no checksum covers them.
+        // Corrupt any field but the base offset and the leader epoch, which no checksum covers.
         let at = if rng.u32(..4) == 0 { rng.usize(8..12) } else { rng.usize(16..sent[index].len()) };
         damaged[index][at] ^= rng.u8(1..);
         let whole = sent[..index].concat();

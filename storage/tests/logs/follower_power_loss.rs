@@ -142,7 +142,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Deleted records that reappear after a power failure may have lost their epochs.
+    /// Checks the log's last leader epoch, unless the last batch was deleted: deleted records that reappear after a
+    /// power failure may have lost their epochs.
     fn check_last_epoch(&self, log: &PartitionLog) {
         let base = self.history.last().map_or(self.deleted_up_to, |bytes| Batch::parse(bytes).unwrap().base_offset());
         if base >= self.deleted_up_to {

@@ -62,7 +62,8 @@ fn each_end_txn_bumps_the_epoch() {
     }
 }
 
-/// The table in Kafka's TransactionCoordinator for transactions that are complete or never started.
+/// The expected responses follow the table in Kafka's TransactionCoordinator for transactions that are complete or
+/// never started.
 #[test]
 fn end_txn_without_an_ongoing_transaction_matches_kafka() {
     let invalid_state = error_response(ErrorCode::INVALID_TXN_STATE);

@@ -162,7 +162,8 @@ enum StopReason {
     Cancelled,
     /// The map is full, or the cleanable range ends, at this offset.
     Full(i64),
-    /// Skipping a valid batch could later remove its tombstones without the records that they delete.
+    /// A batch could not be decompressed to a spill file. The batch may be valid, so the pass fails instead of skipping
+    /// it: otherwise compaction could remove its tombstones and keep the records that they delete.
     Failed(StorageError),
 }
 

@@ -23,7 +23,7 @@ use crate::spill::{DecompressError, decompress};
 const GROUP_MAX_SEGMENTS: usize = 64;
 /// The size of the write buffer.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
-/// A batch with more uncompressed bytes is compressed as a stream, which takes two passes.
+/// A batch whose uncompressed size exceeds this is compressed as a stream, which takes two passes over its records.
 const BUFFERED_MAX_BYTES: usize = 1 << 20;
 
 /// The context for the rewrite phase of a pass.

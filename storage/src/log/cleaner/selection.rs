@@ -43,7 +43,7 @@ impl PartitionLog {
     /// Whether a segment's first record is older than `max.compaction.lag.ms`.
     fn is_overdue(&self, segment: &Segment, config: &LogConfig, now_ms: i64) -> bool {
         let Some(lag_ms) = config.max_compaction_lag_ms else { return false };
-        // Compaction itself reports an unreadable segment.
+        // Ignore a read error here: the compaction pass reports it.
         let first = segment.first_timestamp(&*self.shared.disk).unwrap_or(-1);
         first >= 0 && u64::try_from(now_ms.saturating_sub(first)).is_ok_and(|age| age > lag_ms)
     }

@@ -154,7 +154,7 @@ pub(crate) fn open(
     })
 }
 
-/// Also returns whether the snapshot at `end` was intact.
+/// Loads the producer state of a cleanly closed log. Also returns whether the snapshot at offset `end` was intact.
 fn producers_after_clean_shutdown(
     loader: &SegmentLoader<'_>,
     segments: &[Arc<Segment>],
@@ -164,8 +164,8 @@ fn producers_after_clean_shutdown(
     if producers.load(loader.disk, &snapshot_path(loader.dir, end))? {
         return Ok((producers, true));
     }
-    // A clean shutdown without a snapshot means that there were no producers. If a manifest exists, however, the
-    // snapshot was lost.
+    // After a clean shutdown, a missing snapshot means that there were no producers. If the log has a segment manifest
+    // or other snapshots, however, the snapshot was lost.
     if !loader.manifest.is_empty() || !snapshot_offsets(loader.disk, loader.dir)?.is_empty() {
         load_producers(loader.disk, loader.dir, segments, end, loader.now_ms, &mut producers)?;
     }
@@ -206,7 +206,7 @@ fn recover_active(
     let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
     let (mut resumed, flushed) = resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
     if !loader.epochs_known {
-        // The leader epochs must be rebuilt from every batch.
+        // Ignore the restart point, because rebuilding the leader epochs requires a scan of every batch.
         resumed = None;
     }
     let mut producers = ProducerStates::new(loader.limits.producers_per_log);

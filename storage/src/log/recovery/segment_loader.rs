@@ -85,8 +85,8 @@ impl PageRewriter {
 }
 
 impl SegmentLoader<'_> {
-    /// Opens a segment whose data is known to be intact. Returns `None` if its indexes are not. Also returns the end
-    /// offset for the active segment, or just the base offset for a closed segment.
+    /// Opens a segment whose data is known to be intact. Returns `None` if its indexes are missing or damaged. The
+    /// returned offset is the end offset of the active segment, or the base offset of a closed segment.
     pub(crate) fn open_trusted(&self, base: i64) -> Result<Option<(Arc<Segment>, i64)>, StorageError> {
         let (length, modified_ms) = self.stat(base)?;
         let segment = Segment::new(self.dir, base, length, self.now_ms);
@@ -152,7 +152,7 @@ impl SegmentLoader<'_> {
         if scanned.has_aborts {
             self.rebuild_txn_index(&segment, older)?;
         }
-        // After a crash, a partly rebuilt file would pass for a complete one.
+        // Do not save leader epochs that are still being rebuilt: after a crash, the partial file would look complete.
         if self.epochs_known {
             epochs.save(self.disk, self.dir)?;
         }
@@ -257,7 +257,8 @@ impl SegmentLoader<'_> {
                 return Err(format!("offset {} is out of range for the segment", batch.last_offset()));
             }
             end = batch.next_offset();
-            // A closed segment was flushed successfully before the next one was created.
+            // Only the active segment needs rewriting: a closed segment was flushed successfully before the next one
+            // was created.
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }

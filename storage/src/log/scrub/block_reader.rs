@@ -10,14 +10,14 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::cleaner::Throttler;
 
-/// A direct read delays appends to the same file while it lasts, so blocks are small.
+/// The read size. It is small, because a direct I/O read delays appends to the same file while it lasts.
 const BLOCK_BYTES: u64 = 128 << 10;
 
-/// Where the bytes come from.
+/// Whether reads bypass the page cache.
 #[derive(Clone, Copy)]
 pub(super) enum ReadMode {
     Uncached,
-    /// The page cache, if it has them.
+    /// Read through the page cache.
     Cached,
 }
 

@@ -109,7 +109,8 @@ impl PartitionLog {
         let segment = Arc::clone(&segments[index]);
         let end = segments.get(index + 1).map_or(self.log_end_offset(), |next| next.base_offset());
         let was_compacted = self.config().compact || self.cleaner.cleaned_offset.load(Ordering::Acquire) > 0;
-        // A follower starts a new segment after a gap only if the gap is too wide for an index.
+        // Without compaction, a segment ends before the next one's base offset only if a follower rolled at an offset
+        // gap too wide for an index entry.
         let may_end_early = was_compacted || !segment.can_hold(end);
         let bounds = SegmentBounds { bytes: segment.size(), offsets: segment.base_offset()..end, may_end_early };
         Some(ScrubTarget { truncations: segment.truncations(), segment, bounds, epochs: lock(&self.epochs).clone() })

@@ -21,9 +21,9 @@ const MAGIC: u8 = 2;
 #[derive(Clone)]
 pub(super) struct SegmentBounds {
     pub(super) bytes: u64,
-    /// From its base offset to that of the next segment, or to the log end.
+    /// The segment's offsets: from its base offset to that of the next segment, or to the log end offset.
     pub(super) offsets: Range<i64>,
-    /// Whether compaction may have removed its last batches.
+    /// Whether the batches may end before `offsets` does, for example because compaction removed the last ones.
     pub(super) may_end_early: bool,
 }
 
@@ -40,7 +40,7 @@ struct PreviousBatch {
     batch: CheckedBatch,
     /// The end offset of the batch before this one.
     expected_offset: i64,
-    /// How many batches in a row, up to this one, have a lower epoch than the log's epochs say.
+    /// The number of consecutive batches, up to this one, whose leader epoch is lower than the leader epoch cache says.
     consecutive_low_epochs: u32,
 }
 
