@@ -164,8 +164,8 @@ fn decode_partition(
     for batch in batches(&bytes) {
         let batch = match batch {
             Ok(batch) => batch,
-            // The broker may truncate the last batch. The next fetch returns it again, so this is an error only if no
-            // progress was made.
+            // The broker may truncate the last batch. The next fetch returns that batch again, so truncation is an
+            // error only if the offset has not advanced.
             Err(BatchError::Truncated { .. }) if fetched.next_offset > target.offset => break,
             Err(error) => return Err(corrupt(error)),
         };
@@ -303,7 +303,7 @@ mod tests {
             let response = PartitionData {
                 last_stable_offset: 9,
                 high_watermark: 12,
-                // A broker may list them in any order.
+                // A broker may list the aborted transactions in any order.
                 aborted_transactions: Some(vec![transaction(2, 7), transaction(1, 0)]),
                 ..data(log[from..].concat())
             };

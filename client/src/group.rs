@@ -42,7 +42,7 @@ pub struct GroupConsumer {
     heartbeat: Option<HeartbeatTask>,
     /// Newly assigned partitions whose start positions are not resolved yet.
     unpositioned: Option<Vec<TopicPartition>>,
-    /// Retries of resolving those positions.
+    /// Counts the failed attempts to resolve the start positions of `unpositioned`.
     retries: Retries,
     /// The last committed offsets.
     committed: BTreeMap<TopicPartition, i64>,
@@ -406,8 +406,8 @@ async fn heartbeat_until_rebalance(coordinator: &GroupCoordinatorClient, members
     }
 }
 
-/// On the group leader, returns when the partition counts differ from those used for the assignment, so that the group
-/// rebalances.
+/// Runs on the group leader. Returns when the topics' partition counts differ from those used for the assignment, so
+/// that the group rebalances.
 async fn watch_topics(
     coordinator: &GroupCoordinatorClient,
     assigned_counts: Option<BTreeMap<String, i32>>,

@@ -25,7 +25,7 @@ pub struct GroupConfig {
     pub topics: Vec<String>,
     /// The start position for partitions without a committed offset.
     pub start: StartOffset,
-    /// Whether a missing or out-of-range offset is an error instead (auto.offset.reset=none).
+    /// Whether a missing or out-of-range offset is an error instead of a reset to `start` (auto.offset.reset=none).
     pub needs_position: bool,
     /// The isolation level.
     pub isolation: Isolation,

@@ -10,7 +10,7 @@ use crate::{ClientError, Cluster, TopicPartition};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
-/// Version 0 returns lists of segment offsets.
+/// The oldest usable ListOffsets version. Version 0 returns lists of segment offsets instead of one offset.
 const FIRST_VERSION: i16 = 1;
 
 /// The position at which to start consuming.

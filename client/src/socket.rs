@@ -150,7 +150,7 @@ impl Socket {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 count => return count,
             }
-            // On end of stream, the next iteration's read from the session reports it.
+            // If the stream has ended, the next iteration detects that when it reads from the TLS session.
             session.read_tls(&mut NonBlockingIo(tcp))?;
             if let Err(error) = session.process_new_packets() {
                 // Try to send the fatal alert, but report the original error.

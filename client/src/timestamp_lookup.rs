@@ -83,7 +83,8 @@ impl TimestampLookup {
             }
         }
         self.unresolved.retain(|_, (_, offsets)| !offsets.is_empty());
-        // The broker always returns at least one batch, regardless of size. If it returned none, no records are left.
+        // The broker always returns at least one batch, regardless of size. If it returned none, the unresolved
+        // partitions have no unread records.
         if !made_progress {
             self.unresolved.clear();
         }

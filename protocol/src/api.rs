@@ -314,7 +314,7 @@ macro_rules! wire_struct {
 
             fn visit_errors(&self, visit: &mut dyn FnMut($crate::ErrorCode)) {
                 let _ = &visit;
-                // Tagged fields only supplement a struct that has its own error code.
+                // Skip tagged fields: they only add detail to a struct that has its own error code.
                 $(when_untagged!([$($($key $value),*)?] {
                     $crate::field::Field::visit_errors(&self.$field, visit);
                 });)*

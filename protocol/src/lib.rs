@@ -1,10 +1,10 @@
 //! Encoding and decoding of the Kafka wire protocol.
 //!
-//! This crate covers frames and headers, every message in every released version, error codes, record batches and
-//! their compression codecs, and the records that coordinators store in internal topics.
+//! This crate covers frames and headers, every message in every released version, error codes, record batches and their
+//! compression codecs, and the records that coordinators store in internal topics.
 //!
-//! It does no I/O, reads no clock and contains no broker logic. Decoding is total: any input yields a value or an
-//! error, never a panic or an allocation much larger than the input.
+//! It does no I/O, reads no clock and contains no broker logic. Decoding any input yields a value or an error, never a
+//! panic or an allocation much larger than the input.
 //!
 //! Start with `api.rs`, which defines how messages are declared. `messages/` has one file per API, `internal/` has the
 //! coordinators' records, and `records/` has the batch format.

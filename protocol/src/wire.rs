@@ -38,7 +38,7 @@ pub enum DecodeError {
     InvalidVarint,
     /// The marker of a nullable struct is neither −1 nor 1.
     InvalidMarker(i8),
-    /// A tagged field is longer than its value.
+    /// A tagged field's declared size exceeds its decoded value by this many bytes.
     TagLeftOver(usize),
     /// An internal record has an unknown version.
     UnknownVersion(i16),
@@ -225,7 +225,7 @@ const BLOCK_BYTES: usize = 8 * 1024;
 const MIN_BLOCK_REMAINDER_BYTES: usize = 512;
 
 thread_local! {
-    /// The unused rest of this thread's block.
+    /// The unused remainder of the buffer that this thread's responses share.
     static BLOCK: Cell<BytesMut> = Cell::default();
 }
 

@@ -61,7 +61,8 @@ fn sample(codec: Codec, random: &mut fastrand::Rng) -> Vec<u8> {
 /// Mutates some bytes, preferring boundary values, and sometimes inserts or truncates.
 fn mutate(bytes: &mut Vec<u8>, random: &mut fastrand::Rng) {
     for _ in 0..random.usize(1..6) {
-        // Half of the time, spare the header fields that decide whether the records are read at all.
+        // Half of the time, leave the batch header intact, because a damaged header can prevent the records from being
+        // read at all.
         let from = if random.bool() { 0 } else { HEADER_LEN.min(bytes.len() - 1) };
         let at = random.usize(from..bytes.len());
         match random.u8(0..8) {
@@ -100,7 +101,7 @@ fn mutated_compressed_streams_do_not_panic_or_overallocate() {
             _ => compress(codec, None, &plain),
         };
         for _ in 0..random.usize(1..4) {
-            // Half of the time near the front, where the headers are.
+            // Half of the time, mutate near the front, where the codec's headers are.
             let end = if random.bool() { compressed.len().min(40) } else { compressed.len() };
             let at = random.usize(..end);
             compressed[at] = random.u8(..);
@@ -181,7 +182,7 @@ fn walking_an_uncompressed_batch_allocates_nothing() {
     assert!(summary.is_ok() && count > 0);
 }
 
-/// A walk holds only one piece of the records, regardless of their total size.
+/// `walk_records` holds only one decompressed piece at a time, regardless of the records' total size.
 #[test]
 fn walk_records_memory_is_independent_of_batch_size() {
     const RECORDS_BYTES: usize = 24 << 20;

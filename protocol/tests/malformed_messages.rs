@@ -179,7 +179,7 @@ fn frame_over_the_memory_bound_is_rejected() {
     assert_eq!(read, Err(DecodeError::TooManyItems));
 }
 
-/// Invalid UTF-8 grows when it is replaced.
+/// Decoding replaces invalid UTF-8 bytes with replacement characters, which take more memory.
 #[test]
 fn invalid_utf8_stays_within_the_memory_bound() {
     use protocol::messages::{MetadataRequest, OffsetCommitRequest};

@@ -126,7 +126,7 @@ fn report(label: &str, value: impl std::fmt::Display, unit: &str) {
     println!("{label:32} {value:>7} {unit}");
 }
 
-/// VmRSS.
+/// Returns the process's resident memory (VmRSS) in KiB.
 fn resident_kib() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));

@@ -33,7 +33,8 @@ pub struct QuorumConfig {
     /// How long a follower waits to campaign after its leader's lease has expired, in milliseconds. Longer than the heartbeat
     /// interval.
     pub election_timeout_min_ms: u64,
-    /// The leader's lease: how long after its last message a follower rejects votes, in ms. Exceeds the minimum.
+    /// The leader's lease: for how many milliseconds after the leader's last message a follower rejects vote requests.
+    /// Must exceed `election_timeout_min_ms`.
     pub election_timeout_max_ms: u64,
     /// How long a candidate waits for votes, in milliseconds. It doubles with each failed election, up to 8x.
     pub vote_timeout_ms: u64,
@@ -43,7 +44,7 @@ pub struct QuorumConfig {
     pub request_timeout_ms: u64,
     /// The delay before a request to the controller is retried, in milliseconds.
     pub retry_backoff_ms: u64,
-    /// A leader whose flush takes longer than this is replaced, in milliseconds.
+    /// A leader is replaced if one of its flushes takes longer than this many milliseconds.
     pub disk_stall_timeout_ms: u64,
     /// How long a command may take before its outcome is reported as unknown, in milliseconds.
     pub propose_timeout_ms: u64,
@@ -51,14 +52,15 @@ pub struct QuorumConfig {
     pub snapshot_interval_entries: u64,
     /// The multi-node configuration; `None` on a single node.
     pub multi_node: Option<MultiNodeConfig>,
-    /// Receives the reason while [`Quorum::start`](crate::Quorum::start) waits for other nodes.
+    /// While [`Quorum::start`](crate::Quorum::start) waits for other nodes, it publishes the reason here.
     pub wait_reason: watch::Sender<Option<String>>,
     /// The timeouts after which the active controller fences an unresponsive broker.
     pub liveness: LivenessConfig,
     /// `min.insync.replicas` from this node's configuration file. While this node is the active controller, it applies
     /// to every topic without an override. `None` means Kafka's default.
     pub min_insync_replicas: Option<i32>,
-    /// `unclean.leader.election.enable` from this node's configuration file, applied in the same way.
+    /// `unclean.leader.election.enable` from this node's configuration file. It applies to topics in the same way as
+    /// `min_insync_replicas`.
     pub unclean_leader_election: bool,
 }
 
@@ -73,7 +75,7 @@ pub struct MultiNodeConfig {
     pub voters: Vec<MemberAddress>,
     /// `ottla.cluster.secret`. Every peer must prove that it knows the secret.
     pub secret: Option<Secret>,
-    /// How peers are authenticated without `secret`, and while it is being added to a running cluster.
+    /// How peers are authenticated if `secret` is not set, or while the secret is being added to a running cluster.
     pub peer_authn: PeerAuthn,
     /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.
     pub tls: Option<MemberTls>,

@@ -126,8 +126,8 @@ fn read_or_format(config: &QuorumConfig) -> Result<MetaProperties, RaftError> {
     MetaProperties::open(disk, &config.dir, config.node_id, cluster_id)
 }
 
-/// Rewrites `ottla-format` and `meta.properties` from their checksummed copy if they are damaged. The directory of another node
-/// or cluster is left alone.
+/// Rewrites a damaged `ottla-format` or `meta.properties`, using the checksummed copy of the identity in `node.state`.
+/// The directory of another node or cluster is left alone.
 fn repair_identity(config: &QuorumConfig) -> Result<(), RaftError> {
     let (disk, dir) = (&*config.disk, &config.dir);
     let Some(NodeState { meta, .. }) = NodeState::read(disk, dir)? else { return Ok(()) };
@@ -169,7 +169,7 @@ pub(crate) fn read_identity(config: &QuorumConfig) -> Result<Option<MetaProperti
 pub(crate) fn write_identity(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     files::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
     let _lock = lock(disk, dir)?;
-    // The copy is authoritative, so it is written first.
+    // The copy of the identity in `node.state` is authoritative, so it is written before `meta.properties`.
     if let Some(state) = NodeState::read(disk, dir)? {
         NodeState { meta: properties.clone(), ..state }.write(disk, dir)?;
     }
@@ -192,13 +192,14 @@ impl Directory {
         let dir = config.dir.join(METADATA_DIR);
         // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
         files::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
-        // The stored SCRAM credentials are enough to guess passwords offline and to impersonate the server.
+        // Restrict access, because the stored SCRAM credentials are enough to guess passwords offline and to
+        // impersonate the server.
         disk.restrict_permissions(&dir);
         let lock = lock(disk, &dir)?;
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
             found => {
-                // A directory in the current format always has this file, so a missing one was lost.
+                // A directory in the current format always has `node.state`, so if the file is missing, it was lost.
                 let is_lost =
                     found.is_some() || format_version::check(disk, &config.dir)? >= Some(format_version::VERSION);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
@@ -237,7 +238,8 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<DirectoryLock, RaftErr
 /// Removes temporary files left by a crash.
 fn remove_temp_files(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     for path in dir_listing::list(disk, dir, files::TEMP_SUFFIX)? {
-        // A quorum that this process just shut down may have renamed its last snapshot since the listing.
+        // The file may be gone: a quorum that this process just shut down may have renamed its last snapshot since the
+        // directory was listed.
         files::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;
     }
     Ok(())

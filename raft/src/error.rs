@@ -84,7 +84,8 @@ pub enum ProposeError {
     /// The pending commands exceed their memory budget. The command was not applied.
     #[error("too many large metadata changes are pending; the request was not applied, retry later")]
     Busy,
-    /// The proposal timed out. The command may still be applied, so the caller must retry it or check the image.
+    /// The proposal timed out. The command may still be applied, so the caller must retry it or check the metadata
+    /// image.
     #[error("timed out waiting for the metadata quorum; the command may still be applied")]
     OutcomeUnknown,
     /// The quorum has stopped. The command's outcome is known only after the next start.

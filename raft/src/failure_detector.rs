@@ -32,8 +32,8 @@ enum ProbeOutcome {
     Unresponsive,
 }
 
-/// Probes a peer after its connection has closed. Only one probe per member runs at a time; a further disconnect
-/// repeats it.
+/// Probes a peer after its connection has closed. Only one probe per member runs at a time; a disconnect during a probe
+/// causes another probe afterwards.
 pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
     let Some(handles) = node.handles() else { return };
     let member = peer.member();
@@ -91,7 +91,8 @@ async fn check_member(node: &Node, handles: &RaftHandles, member: &Member, has_d
 fn broker_incarnation(handles: &RaftHandles, member: &Member) -> Option<BrokerIncarnation> {
     let (image, membership) = (handles.published.image(), handles.membership());
     let broker = image.broker(member.node_id)?;
-    // The failure of an earlier generation of the node must not fence the current broker.
+    // A node that lost its disk rejoins as a new member with the same node id. The failure of the earlier member must
+    // not fence the current broker.
     let (_, newest) = membership.nodes().filter(|(_, other)| other.node_id == member.node_id).last()?;
     let is_same = newest.directory_id == member.directory_id
         && is_same_directory(&broker.directory_id.to_string(), &member.directory_id);

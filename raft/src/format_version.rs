@@ -10,7 +10,7 @@ use crate::error::RaftError;
 /// The version that introduced the current metadata files.
 pub(crate) const VERSION: u32 = format_version::WITHOUT_JOURNAL;
 
-/// Returns the directory's format version, or `None` if there is no file.
+/// Returns the directory's format version, or `None` if there is no `ottla-format` file.
 ///
 /// # Errors
 /// If the version is invalid or unsupported, or I/O fails.
@@ -32,8 +32,8 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
     Err(RaftError::Mismatch { path, reason })
 }
 
-/// Rewrites the file if it has no valid version. The caller must know from another file that the directory is in the
-/// current version.
+/// Rewrites `ottla-format` if it holds no valid version. The caller must know from another file that the directory is
+/// in the current version.
 pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     let path = dir.join(FILE_NAME);
     let content = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
@@ -44,8 +44,8 @@ pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     write(disk, dir)
 }
 
-/// Durably upgrades the file to the current version. Must complete before writing anything that an earlier release
-/// would misread. The caller must hold the directory lock and have synced the directory.
+/// Durably upgrades `ottla-format` to the current version. Must complete before writing anything that an earlier
+/// release would misread. The caller must hold the directory lock and have synced the directory.
 ///
 /// # Errors
 /// See [`check`].

@@ -7,7 +7,7 @@ use crate::state_machine::PublishedImage;
 use crate::types::{Membership, Raft, RaftId};
 use crate::wal::WalStore;
 
-/// The handles to openraft, the log and the image. Clones refer to the same member.
+/// The handles to openraft, the log and the metadata image. Clones refer to the same member.
 #[derive(Clone)]
 pub(crate) struct RaftHandles {
     pub(crate) id: RaftId,

@@ -17,7 +17,8 @@ pub(crate) struct LeaderLease(Mutex<Option<LeaderAcks>>);
 
 struct LeaderAcks {
     leader: LeaderId,
-    /// The send time of the last accepted request, which is a lower bound on when it was accepted.
+    /// For each member, when the last request that it accepted was sent. This is a lower bound on when it accepted the
+    /// request.
     last_ack_sent_at: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,
@@ -60,7 +61,8 @@ impl LeaderLease {
         lock(&self.0).iter().flat_map(|acks| &acks.last_ack_sent_at).map(|(id, sent)| (*id, sent.elapsed())).collect()
     }
 
-    /// Returns the latest time at which a majority of each configuration accepted `own_id` as `leader`.
+    /// Returns the latest time at which a majority of the voters accepted `own_id` as `leader`. During a membership
+    /// change, both the old and the new voter set need a majority.
     pub(crate) fn last_majority_ack(
         &self,
         leader: LeaderId,
@@ -74,7 +76,8 @@ impl LeaderLease {
         let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();
             times.sort_unstable();
-            // The second newest of three, or the third newest of four.
+            // Pick the newest time that a majority has reached: the second newest of three, or the third newest of
+            // four.
             times.get((voters.len().max(1) - 1) / 2).copied().flatten()
         };
         membership.membership().get_joint_config().iter().map(config_ack_time).min().flatten()

@@ -9,8 +9,8 @@ const CHECK: &str = "tls";
 const EXPIRY_WARNING_SECONDS: i64 = 14 * DAY_SECONDS;
 const DAY_SECONDS: i64 = 86_400;
 
-/// Checks whether a certificate has expired or expires soon. `location` describes where it was seen; `now_seconds` is
-/// Unix time.
+/// Checks whether a certificate has expired or expires soon. `location` describes where the certificate was seen;
+/// `now_seconds` is Unix time.
 #[must_use]
 pub fn certificate(location: &str, info: &CertificateInfo, now_seconds: i64) -> Finding {
     let description = format!("{location}; {}", describe_certificate(info, now_seconds));

@@ -19,7 +19,7 @@ pub use node_failure::Topology;
 pub use partitions::{PartitionProblem, ProblemGroup, is_loopback_host, partitions, problem_groups};
 pub use quorum::{Voter, VoterState, quorum, voters};
 
-/// A read-only entry in the configuration of a broker that authenticates other nodes only by address.
+/// The name of a read-only config entry that a broker reports if it authenticates other nodes only by their address.
 pub const NODE_AUTHENTICATION_KEY: &str = "ottla.cluster.authentication";
 
 /// The severity of a finding.

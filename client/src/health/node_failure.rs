@@ -26,7 +26,7 @@ pub struct Topology<'a> {
     pub min_isrs: &'a BTreeMap<String, usize>,
     /// All brokers, including fenced ones.
     pub brokers: &'a [DescribeClusterBroker],
-    /// Empty if the quorum could not be described.
+    /// The voters of the metadata quorum; empty if the quorum could not be described.
     pub voters: &'a [Voter],
 }
 

@@ -69,7 +69,7 @@ pub fn problem_groups(
             let (names, missing) = found.entry(problem).or_default();
             names.push(format!("{name}-{}", partition.partition_index));
             let is_missing = |id: &&i32| match problem {
-                // A live replica would have been elected if it were eligible.
+                // Only replicas that are down count as missing: a live one would have been elected if it were eligible.
                 PartitionProblem::NoLeader => !serving.contains(*id),
                 _ => !isr.contains(id),
             };

@@ -7,9 +7,9 @@ use super::Finding;
 use super::members::{duration, time_since_contact};
 
 const CHECK: &str = "quorum";
-/// The leader contacts each member several times a second.
+/// A voter that has not responded for this long counts as down. The leader contacts each member several times a second.
 const UNRESPONSIVE_AFTER_MS: i64 = 2_000;
-/// A few entries are always in flight.
+/// A voter may lag by this many entries and still count as caught up, because a few entries are always in flight.
 const LAG_MAX_ENTRIES: i64 = 64;
 
 /// One voter, as the leader of the quorum sees it.

@@ -94,7 +94,8 @@ impl Resource {
         Ok(())
     }
 
-    /// Operators add fields to the status in each release, so only keys that belong elsewhere are errors.
+    /// Checks an object's `status`. Kubernetes operators add status fields in each release, so only keys that belong in
+    /// another section are errors.
     fn check_status(&self, status: &Node) -> Result<(), LineError> {
         for (key, value) in keys::entries(status)? {
             let section = self.sections.iter().find(|(_, keys)| keys.contains(&key.as_str()));

@@ -28,7 +28,7 @@ enum Provider {
     Environment(Option<Regex>),
 }
 
-/// Canonical paths; `None` allows all.
+/// The canonical paths that a provider may read from; `None` allows all paths.
 struct AllowedPaths(Option<Vec<PathBuf>>);
 
 /// The providers that a configuration declares.
@@ -123,7 +123,8 @@ fn next_braces(text: &str) -> Option<(&str, &str, &str)> {
 }
 
 impl Provider {
-    /// The keys of `settings`, and the key that starts an error message, omit the `config.providers.NAME.` prefix.
+    /// Creates a provider from its settings. The keys of `settings`, and the key at the start of an error message, omit
+    /// the `config.providers.NAME.` prefix.
     fn new(settings: &BTreeMap<&str, &str>) -> Result<Provider, String> {
         let Some(class) = settings.get("class").copied().filter(|class| !class.is_empty()) else {
             return Err(format!(
@@ -152,7 +153,7 @@ impl Provider {
                 ));
             }
         };
-        // A misspelt restriction would allow everything.
+        // Reject unknown parameters: if a misspelt allowlist were ignored, the provider could read everything.
         match settings.keys().find(|key| !["class", parameter].contains(*key)) {
             Some(key) => Err(format!("{key} is not a known parameter; this provider accepts only {parameter}")),
             None => Ok(provider),
@@ -218,7 +219,8 @@ impl AllowedPaths {
 mod tests {
     use super::*;
 
-    /// Resolves `value` with the three providers and `more` settings; `DIR` is a directory with `in/` and `inner/`.
+    /// Resolves `value` with the file, directory and environment providers, plus the settings in `more`. The text `DIR`
+    /// stands for a temporary directory that contains `in/` and `inner/`.
     fn resolve(more: &str, value: &str) -> Result<String, String> {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();

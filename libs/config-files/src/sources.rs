@@ -57,7 +57,7 @@ pub fn read_stream(name: &str, from: impl Read, bytes_max: u64) -> Result<Source
     read(name, from, bytes_max).map(|(source, _)| source)
 }
 
-/// Also returns the number of bytes read.
+/// Like `read_stream`, but also returns the number of bytes read.
 fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), SourceError> {
     let problem = |cause: &dyn fmt::Display| SourceError(format!("{name}: {cause}"));
     let Some(bytes) = read_limited(from, bytes_max).map_err(|error| problem(&error))? else {

@@ -98,7 +98,8 @@ fn detect_utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     let zeros = |half: usize| pairs.iter().filter(|pair: &&[u8; 2]| pair[half] == 0).count();
     let (first, second) = (zeros(0), zeros(1));
     let ends_lines = |end: [u8; 2]| pairs.contains(&end) || !bytes.contains(&b'\n');
-    // Comments may contain many non-ASCII characters, but the settings and the first character are ASCII.
+    // A small share of zero bytes is enough: the file's comments may be mostly non-ASCII, and only its settings and its
+    // first character are known to be ASCII.
     let zeros_dominate = |zeros: usize, others: usize| zeros * 8 > pairs.len() && zeros > others * 8;
     if bytes.get(1) == Some(&0) && zeros_dominate(second, first) && ends_lines([b'\n', 0]) {
         Some((u16::from_le_bytes, bytes))

@@ -23,7 +23,7 @@ const KAFKA_TOPIC: Resource = Resource {
 };
 /// The keys of a topic in Ottla's list format.
 const NATIVE_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
-/// The keys that apply to a whole list, in the spellings that are worth suggesting.
+/// The keys that apply to a whole list of topics, in the spellings that are suggested for a misspelt key.
 const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
 /// Keys beside `topics` that describe the file and cannot be settings.
 const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "comment", "$schema"];
@@ -136,7 +136,7 @@ impl Reader<'_> {
                     let is_extension = key.starts_with("x-") || key.starts_with(['.', '_']);
                     node.is_anchored || is_extension || DESCRIPTIVE_KEYS.contains(&key.as_str())
                 };
-                // The key may belong to any topic of the list, so none of them is applied.
+                // An unknown key may be a misplaced setting of any topic in the list, so no topic is applied.
                 if let Some((key, node)) = others.clone().find(|entry| !is_harmless(entry)) {
                     return vec![self.error("the list", unknown_list_key(key, node))];
                 }
@@ -147,7 +147,7 @@ impl Reader<'_> {
                 others.chain(self.list(node)).collect()
             }
             Value::Map(entries) => {
-                // Helm values, of the chart itself or of a parent chart.
+                // The file may hold Helm values, with `provisioning` at the top level or under a subchart's name.
                 let charts = std::iter::once(node).chain(entries.iter().map(|(_, chart)| chart));
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
@@ -232,8 +232,8 @@ impl Reader<'_> {
         }
     }
 
-    /// Parses `topics`, which is a list or a map by name. Partition and replica counts beside it are defaults for its
-    /// topics.
+    /// Parses `topics`, which is a list, or a map keyed by topic name. Partition and replica counts next to the
+    /// `topics` key are defaults for all the topics.
     fn list(&self, parent: &Node) -> Vec<ParsedTopic> {
         let mut found: Vec<ParsedTopic> = match get(parent, "topics").map(|topics| &topics.value) {
             None | Some(Value::Null) => Vec::new(),
@@ -266,7 +266,8 @@ impl Reader<'_> {
                 keys::entries(item).unwrap_or_default().iter().any(|(key, _)| normalize_key(key) == canonical_key)
             };
             let is_stray_config = has("config") && keys::entries(item).is_ok_and(|entries| entries.len() == 1);
-            // An extra dash separates the config from its topic, whose settings would then be reset to the defaults.
+            // An extra dash makes `config` a list item of its own. Reject the preceding topic, whose settings would
+            // otherwise be reset to the defaults.
             match found.last_mut() {
                 Some(last @ ParsedTopic::Topic(_)) if is_stray_config => {
                     *last = self.invalid(

@@ -180,7 +180,8 @@ impl Reader<'_> {
         }
         user.acls = get(spec, "authorization").map(|node| self.acls(node)).transpose()?;
         user.quotas = get(spec, "quotas").map(quotas).transpose()?;
-        // The template shapes the Secret that Strimzi would create; it is checked for keys that were indented into it.
+        // `template` describes the Secret that Strimzi would create. It is checked only to catch keys that were
+        // indented into it by mistake.
         if let Some(secret) = sole_value(get(spec, "template"), "secret")? {
             sole_value(Some(secret), "metadata")?.map_or(Ok(()), |metadata| KAFKA_USER.check_metadata(metadata))?;
         }
@@ -215,7 +216,7 @@ impl Reader<'_> {
         let Some(secret) = self.secrets.iter().rev().find(|secret| object_name(secret) == name) else {
             return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
-        // The key itself is not quoted: a line that lost its indentation may hold a password.
+        // The error does not name the unknown key, because a line that lost its indentation may hold a password.
         keys::check(secret, &SECRET_KEYS, &[]).map_err(|LineError { line, .. }| {
             error_at(
                 node,

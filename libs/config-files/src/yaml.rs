@@ -22,7 +22,7 @@ const MERGE: &str = "<<";
 pub(crate) struct Node {
     /// 1-based.
     pub(crate) line: usize,
-    /// The line of its key in a map; otherwise `line`.
+    /// The line of the node's key if the node is a map value; otherwise equal to `line`.
     pub(crate) key_line: usize,
     /// Whether the node has an anchor, and so may exist only as the target of aliases.
     pub(crate) is_anchored: bool,

@@ -49,7 +49,7 @@ fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> i
         let (sender, connection) = builder.handshake(transport).await.map_err(head_error)?;
         let (mut connection, mut response) = (Some(Box::pin(connection)), pin!(receive(sender, request)));
         poll_fn(|context| {
-            // The connection reports its errors through the response, at the latest when it is dropped.
+            // Connection errors surface through the response future, at the latest when the connection is dropped.
             connection.take_if(|connection| connection.as_mut().poll(context).is_ready());
             response.as_mut().poll(context)
         })
@@ -63,7 +63,7 @@ fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> i
         }
         let is_idle = !woken.0.swap(false, Ordering::Relaxed);
         if shared.may_read.replace(is_idle) && is_idle {
-            // Neither input nor a wake-up is awaited, so no further round can make progress.
+            // hyper was allowed to read and still did not wake the task, so polling again cannot make progress.
             return Err(shared.error.take().unwrap_or_else(truncated));
         }
     }
@@ -107,7 +107,7 @@ impl Wake for WakeFlag {
     }
 }
 
-/// State of the transport that the polling loop uses too.
+/// The state that the transport shares with the polling loop.
 #[derive(Default)]
 struct Shared {
     may_read: Cell<bool>,

@@ -184,7 +184,8 @@ fn printable_location(location: &HeaderValue) -> String {
     format!("{}{}", shown.escape_debug(), if shown.len() < location.len() { "…" } else { "" })
 }
 
-/// With a `proxy`, builds the form that a forward proxy expects: an absolute URL, and the proxy's credentials.
+/// Builds the request for hyper. With a `proxy`, it has the form that a forward proxy expects: an absolute URL, and the
+/// proxy's credentials.
 fn build_request(url: &HttpUrl, proxy: Option<&HttpProxy>, request: HttpRequest<'_>) -> io::Result<Request<String>> {
     let origin = proxy.map(|_| url.origin()).unwrap_or_default();
     let mut builder = Request::builder()

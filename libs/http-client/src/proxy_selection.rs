@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use crate::{HttpProxy, HttpUrl, basic_authorization, percent_decoded};
 
-/// The proxy for `target`, if any. The variables of `environment` never apply to loopback.
+/// Returns the proxy for `target`, if any. The proxy variables in `environment` never apply to a loopback target.
 pub(crate) fn proxy_for(
     target: &HttpUrl,
     environment: &dyn Fn(&str) -> Option<String>,
@@ -12,7 +12,7 @@ pub(crate) fn proxy_for(
     if let Some(proxy) = &target.proxy {
         return Ok(Some(HttpProxy::clone(proxy)));
     }
-    // Lower case takes precedence, as in curl.
+    // The lowercase variable takes precedence over the uppercase one, as in curl.
     let variable = |name: &str| {
         [name.to_ascii_lowercase(), name.to_owned()].into_iter().find_map(|name| {
             let value = environment(&name).filter(|value| !value.trim().is_empty())?;

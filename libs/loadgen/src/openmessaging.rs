@@ -21,7 +21,8 @@ const KEYS: u32 = 10_000;
 const SECONDS_PER_MINUTE: f64 = 60.0;
 /// The OpenMessaging Benchmark's "GB" is a GiB.
 const GIB: f64 = (1_u64 << 30) as f64;
-/// The initial rate of the search in records per second, as in the OpenMessaging Benchmark.
+/// The rate in records per second at which the search for the highest sustainable rate starts, as in the OpenMessaging
+/// Benchmark.
 const INITIAL_RATE: f64 = 10_000.0;
 /// The maximum number of topics in a workload file.
 const TOPICS_MAX: usize = 10_000;
@@ -105,7 +106,8 @@ impl OpenMessagingWorkload {
         Ok(file)
     }
 
-    /// Returns the producer settings of the benchmark's Kafka driver. A workload file overrides the values and counts.
+    /// Returns the producer settings of the OpenMessaging Benchmark's Kafka driver. A workload file overrides the
+    /// record values and the counts.
     pub fn kafka_driver_settings() -> ProducerSettings {
         ProducerSettings {
             connections: 1,
@@ -138,7 +140,7 @@ impl OpenMessagingWorkload {
         let name: String =
             self.name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(100).collect();
         // Consumers cannot keep up while a backlog is being built, so a backlog run produces at full speed instead of
-        // searching.
+        // searching for a sustainable rate.
         let searches_rate = self.producer_rate == 0.0 && self.consumer_backlog_size_gb == 0.0;
         let rate = if searches_rate { Some(INITIAL_RATE) } else { Some(self.producer_rate).filter(|rate| *rate > 0.0) };
         let produce = ProducerSettings {

@@ -12,12 +12,13 @@ const FILL_BYTE: u8 = b'.';
 pub(crate) struct ValuePool {
     pool: Vec<Vec<u8>>,
     next: usize,
-    /// The run's identifying prefix, if values carry their due time.
+    /// The prefix that identifies this run's records. Set if each value also carries its scheduled send time.
     run_marker: Option<[u8; 8]>,
 }
 
 impl ValuePool {
-    /// `seed` determines the random bytes. With a `run_marker`, each value starts with it and the record's due time.
+    /// Creates a pool whose random bytes are determined by `seed`. With a `run_marker`, each value starts with the
+    /// marker and the record's scheduled send time.
     pub(crate) fn new(values: &Values, seed: u64, run_marker: Option<[u8; 8]>) -> ValuePool {
         let mut random = XorShift::new(seed);
         let pool = match values {
@@ -51,7 +52,7 @@ impl ValuePool {
     }
 }
 
-/// Returns the due time in a value, or `None` if the value does not start with `run_marker`.
+/// Returns the scheduled send time stored in a value, or `None` if the value does not start with `run_marker`.
 pub(crate) fn parse_due_time(value: &[u8], run_marker: [u8; 8]) -> Option<u64> {
     let stamp = value.first_chunk::<STAMP_BYTES>()?;
     let (head, tail) = stamp.split_first_chunk::<8>()?;
@@ -66,8 +67,8 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// Distributes the keys over one connection's `partitions`, of `partition_count` in total. Removes the partitions
-    /// that no key maps to.
+    /// Assigns the keys to `partitions`, which are one connection's share of the topic's `partition_count` partitions.
+    /// Removes from `partitions` those that no key maps to.
     ///
     /// # Errors
     /// Fails if no partition remains.

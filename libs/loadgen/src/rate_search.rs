@@ -12,16 +12,16 @@ use crate::clock::NANOS_PER_SECOND;
 pub(crate) const PERIOD_NS: u64 = NANOS_PER_SECOND;
 /// A rate is sustained if at least this fraction of it was produced.
 const SUSTAINED_FRACTION: f64 = 0.95;
-/// Consumers keep up if they also read that fraction and lag by at most this many seconds of traffic, or if they lag
-/// by at most this many records.
+/// Consumers keep up if they read at least `SUSTAINED_FRACTION` of the rate and lag by at most this many seconds of
+/// traffic. They also keep up if they lag by at most `MAX_LAG_RECORDS`.
 const MAX_LAG_SECONDS: f64 = 0.25;
 const MAX_LAG_RECORDS: f64 = 100.0;
-/// The search has converged when the gap is at most this fraction of the rate.
+/// The search has converged when the lowest failed rate exceeds the highest sustained rate by at most this fraction.
 const CONVERGENCE_GAP: f64 = 0.05;
 /// After this many periods at the converged rate, higher rates are tried again, because the limit may have been a
 /// temporary disk stall.
 const STEADY_PERIODS: u32 = 5;
-/// The factor that gives the new upper bound when the search resumes.
+/// When a converged search resumes, its new upper bound is the sustained rate times this factor.
 const REOPEN_FACTOR: f64 = 1.2;
 /// The fraction of the sustained rate to produce while a backlog drains.
 const DRAIN_FRACTION: f64 = 0.5;

@@ -53,7 +53,7 @@ pub(crate) struct Reader {
     pub(crate) restart_positions: Vec<FetchPosition>,
     pub(crate) session: FetchSession,
     pub(crate) fetch_settings: FetchSettings,
-    /// The run's identifying prefix, if values carry their due time.
+    /// The prefix that identifies this run's records. Set if each value also carries its scheduled send time.
     pub(crate) run_marker: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) meter: Meter,
@@ -64,7 +64,7 @@ pub(crate) struct Reader {
 struct FetchTotals {
     records: u64,
     bytes: u64,
-    /// The due times of the fetched records.
+    /// The scheduled send times of the fetched records.
     due_times: Vec<u64>,
     has_failed: bool,
     has_leader_change: bool,

@@ -29,8 +29,8 @@ pub struct RebalanceBenchmark {
     pub members: usize,
     /// The number of rounds. Each round uses a new group.
     pub rounds: usize,
-    /// The heartbeat interval. Members detect a rebalance on their next heartbeat, so times close to this interval are
-    /// caused by the client.
+    /// The heartbeat interval. Members detect a rebalance on their next heartbeat, so a rebalance time close to this
+    /// interval reflects the client, not the broker.
     pub heartbeat: Duration,
 }
 

@@ -153,7 +153,8 @@ struct ActiveRun<'a> {
     start: u64,
     measure_from: u64,
     unsent: u64,
-    /// For a rate search: its state, the rate that the producers follow, and the time of the next adjustment.
+    /// Set if the run searches for the highest sustainable rate: the search's state, the rate that the producers
+    /// follow, and the time of the next adjustment.
     search: Option<(RateSearch, Arc<TargetRate>, u64)>,
     /// The number of records to consume, if known in advance.
     records_to_consume: Option<u64>,
@@ -241,7 +242,7 @@ impl<'a> ActiveRun<'a> {
         }
     }
 
-    /// Adjusts the rate once the current one has run for a full period.
+    /// Advances the search for the highest sustainable rate, once the current rate has run for a full period.
     fn search(&mut self, now: u64, read: u64) {
         let Some((search, target_rate, due)) = &mut self.search else { return };
         if now < *due || self.senders.is_empty() {

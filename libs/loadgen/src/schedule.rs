@@ -66,7 +66,7 @@ pub(crate) enum NextAction {
 #[derive(Debug)]
 pub(crate) struct Schedule {
     plan: SchedulePlan,
-    /// The number of the next record, used with a rate.
+    /// The number of the next record. Used only if the plan has a fixed interval between records.
     next: u64,
     /// The number of records sent after the warm-up.
     measured_records: u64,
@@ -116,7 +116,7 @@ impl Schedule {
         }
     }
 
-    /// Returns the number of records to be measured that were due by `now` but not sent.
+    /// Returns how many of the records that count toward the results were due by `now` but not sent.
     pub(crate) fn unsent(&self, now: u64) -> u64 {
         let Some(interval_ns) = self.plan.interval_ns else { return 0 };
         let until = self.plan.end.unwrap_or(u64::MAX).min(now);

@@ -40,10 +40,10 @@ pub(crate) struct Counts {
     pub(crate) errors: BTreeMap<String, u64>,
     /// The records resent to a new leader. Their final outcome is counted as well.
     pub(crate) retried: u64,
-    /// For producers, the time from a record's due time to its acknowledgement. For consumers, the fetch round-trip
-    /// time.
+    /// For producers, the time from a record's scheduled send time to its acknowledgement. For consumers, the fetch
+    /// round-trip time.
     pub(crate) latency: Histogram<u64>,
-    /// The time from a record's due time until it was consumed.
+    /// The time from a record's scheduled send time until it was consumed.
     pub(crate) end_to_end: Histogram<u64>,
     /// The time of the last counted event.
     pub(crate) last_ns: u64,
@@ -134,7 +134,7 @@ pub(crate) struct FetchSample<'a> {
     pub(crate) sent_at: Option<u64>,
     pub(crate) records: u64,
     pub(crate) bytes: u64,
-    /// The due times of the records that carry one.
+    /// The scheduled send times of those records whose value carries one.
     pub(crate) due_times: &'a [u64],
 }
 
@@ -178,8 +178,8 @@ impl Meter {
         self.with_counts(due.is_measured, |counts| counts.retried += u64::from(due.count));
     }
 
-    /// Counts a fetch. A record with a due time is measured if it was due after the warm-up. Other records are
-    /// measured if they arrive after the warm-up.
+    /// Counts a fetch. A record that carries its scheduled send time is measured if that time is after the warm-up.
+    /// Other records are measured if they arrive after the warm-up.
     pub(crate) fn record_fetch(&self, fetch: &FetchSample<'_>, now: u64) {
         let FetchSample { sent_at, records, bytes, due_times } = *fetch;
         self.add_total(records, bytes);

@@ -12,11 +12,11 @@ const MICROS_PER_MS: f64 = 1000.0;
 /// The results of a run. The warm-up is excluded unless stated otherwise.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
-    /// The producers' results. Latency is from a record's due time to its acknowledgement.
+    /// The producers' results. Latency is from a record's scheduled send time to its acknowledgement.
     pub produced: Option<ClientSummary>,
     /// The consumers' results. Latency is per fetch, including the time that the broker waits for data.
     pub consumed: Option<ClientSummary>,
-    /// The latency from a record's due time until a consumer received it.
+    /// The latency from a record's scheduled send time until a consumer received it.
     pub end_to_end: Option<Latency>,
     /// The records that were due but not sent before the end. If this is not 0, the target rate was missed and the
     /// latencies are optimistic.
@@ -27,7 +27,8 @@ pub struct Summary {
     pub missing: u64,
     /// Whether the run was stopped early.
     pub interrupted: bool,
-    /// The CPU time of this process, including the warm-up. A broker on the same machine had only the remainder.
+    /// The CPU time of this process, including the warm-up. A broker on the same machine could use only the CPU time
+    /// that was left.
     pub client_cpu_seconds: f64,
 }
 

@@ -48,8 +48,8 @@ pub(crate) async fn prepare(
     }
 }
 
-/// Deletes the topics that a run created. Prefers the run's error to the deletion's, which is often just a consequence
-/// of it.
+/// Deletes the topics that a run created. If both the run and the deletion fail, returns the run's error, which is
+/// often the cause of both.
 pub(crate) async fn clean_up<T>(
     cluster: &Cluster,
     created: &[String],
@@ -161,7 +161,7 @@ async fn wait_for_leaders(cluster: &Cluster, name: &str) -> Result<Arc<TopicMeta
 }
 
 /// Waits until every leader responds to ListOffsets. The metadata can name a leader before that broker knows its role,
-/// and with thousands of partitions this outlasts the client's own retries.
+/// and with thousands of partitions that delay outlasts the client's own retries.
 async fn wait_until_leaders_respond(cluster: &Cluster, topic: &TopicMetadata) -> Result<(), LoadError> {
     let partitions: Vec<_> = topic.all_partitions().collect();
     let started = Instant::now();

@@ -25,7 +25,7 @@ use crate::workload::{CONNECTIONS_MAX, RATE_MAX, Topics, Values};
 const BATCH_BYTES_MAX: usize = 100 << 20;
 /// The margin added to a transaction's expected duration to get its timeout.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(60);
-/// How long after the end overdue requests may still be sent.
+/// How long after the end of the run overdue requests may still be sent.
 const GRACE: Duration = Duration::from_secs(1);
 /// The number of significant digits in the latency histograms.
 const SIGNIFICANT_DIGITS: u8 = 3;
@@ -45,8 +45,8 @@ pub struct TransactionBenchmark {
     pub size: TransactionSize,
     /// The number of records per request, at least 1. Each producer has one request in flight.
     pub batch_records: usize,
-    /// The target records per second across all producers; `None` for unlimited. A request is due when its last record
-    /// is, regardless of the broker's speed.
+    /// The target records per second across all producers; `None` for unlimited. A request is scheduled for the send
+    /// time of its last record, regardless of the broker's speed.
     pub rate: Option<f64>,
     /// The record values.
     pub values: Values,
@@ -296,7 +296,7 @@ impl ProducerTiming {
         started >= self.measure_from && (self.schedule.is_some() || self.clock.now() <= self.measure_until)
     }
 
-    /// Returns the number of due records that were not sent, given that `sent` were.
+    /// Returns the number of records that were due but not sent. `sent` is the number of records sent.
     fn unsent(&self, sent: u64) -> u64 {
         let is_late = self.clock.now() >= self.measure_until.saturating_add(nanos(GRACE));
         self.schedule

@@ -12,12 +12,12 @@ use crate::error::LoadError;
 pub(crate) const CONNECTIONS_MAX: usize = 10_000;
 /// The maximum memory for a run's request and response buffers, in bytes.
 pub(crate) const MEMORY_MAX: u64 = 4 << 30;
-/// The maximum records per second. Beyond it, so many records are due per nanosecond that their numbers are no longer
-/// exact.
+/// The maximum records per second. At higher rates, so many records fall in one nanosecond that the schedule cannot
+/// number them exactly.
 pub(crate) const RATE_MAX: f64 = 1e12;
 /// The bytes of memory that a connection uses per key.
 const MEMORY_PER_KEY: u64 = 64;
-/// The size of the value prefix that holds the run marker and the record's due time.
+/// The size of the value prefix that identifies the run and holds the record's scheduled send time.
 pub(crate) const STAMP_BYTES: usize = 16;
 /// The maximum size of a value, batch or response.
 const BYTES_MAX: usize = 100 << 20;
@@ -33,8 +33,8 @@ pub struct Workload {
     pub topics: Topics,
     /// The producers, if any.
     pub produce: Option<ProducerSettings>,
-    /// The consumers, if any. With producers, they wait only for this run's records, and end-to-end latency is
-    /// measured.
+    /// The consumers, if any. If the run also has producers, the consumers wait only for this run's records, and
+    /// end-to-end latency is measured.
     pub consume: Option<ConsumerSettings>,
     /// The initial period that the results exclude.
     pub warmup: Duration,

@@ -3,8 +3,8 @@
 //!
 //! `regex-lite` does the matching, in time linear in the text. It supports a subset of RE2's syntax, so [`translate`]
 //! rewrites the rest into that subset (for example, `\pL` as a character class) and rejects what RE2 rejects, with
-//! RE2's messages. This is a thousandth of the size of the tables in an engine with full Unicode support, and no such
-//! engine matches RE2's syntax exactly.
+//! RE2's messages. The translator is a thousandth of the size of the tables in an engine with full Unicode support, and
+//! no such engine matches RE2's syntax exactly.
 
 mod char_set;
 mod named_classes;
@@ -16,7 +16,7 @@ use regex_lite::{Regex, RegexBuilder};
 
 /// Limits the compiled size of a pattern, because clients supply patterns.
 const MAX_COMPILED_BYTES: usize = 1 << 20;
-/// Any longer pattern would exceed the compiled size limit.
+/// The maximum length of a pattern. Any longer one would exceed the compiled size limit.
 const MAX_PATTERN_BYTES: usize = 64 << 10;
 /// The maximum nesting depth of groups. RE2 has no limit, but parsing takes a stack frame per level.
 const MAX_NESTING: u32 = 250;
@@ -67,7 +67,8 @@ impl Pattern {
             return Err(PatternError::too_large());
         }
         let max_bytes = max_bytes.min(MAX_COMPILED_BYTES);
-        // A class such as `\pL` expands to kilobytes. The text of a range is less than three times its compiled size.
+        // Limit the translation's length too, because a class such as `\pL` expands to kilobytes. The text of a
+        // character range is less than three times its compiled size.
         let translated = translate::translate(pattern, 3 * max_bytes + 4 * pattern.len())?;
         let whole =
             RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(max_bytes).nest_limit(MAX_NESTING).build();

@@ -186,7 +186,8 @@ impl<'a> Translator<'a> {
         let start = match self.last {
             LastOperand::Nothing => return Err(NOTHING_TO_REPEAT),
             LastOperand::Atom(start) => start,
-            // Flags may separate two repetitions. The output omits the flags, so it needs a group instead.
+            // RE2 allows two repetition operators with flags between them, as in `a*(?i)*`. The output omits the flags,
+            // so the first repetition must be wrapped in a group.
             LastOperand::Repeated(start) => {
                 self.out.insert_str(start, "(?:");
                 self.out.push(')');

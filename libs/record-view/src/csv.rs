@@ -83,7 +83,7 @@ impl<'h, N: AsRef<str>, H: Iterator<Item = (N, Option<&'h [u8]>)>> Row<'_, H> {
     }
 }
 
-/// The fields of a header's JSON object.
+/// Writes a record header as the fields of a JSON object.
 fn write_header(out: &mut impl Write, name: &str, value: Option<&[u8]>) -> io::Result<()> {
     let binary = value.filter(|bytes| text(bytes).is_none());
     if let Some(bytes) = binary {

@@ -10,7 +10,8 @@ use serde_json::{Number, Value};
 use crate::filter::{Filter, Operator, PartName, Predicate, Selector, Step};
 use crate::json_text;
 
-/// The maximum path length for large JSON, where each step scans the text. The tree parser has the same depth limit.
+/// The maximum number of path steps into JSON that is too large to parse into a tree, where each step scans the text.
+/// The tree parser has the same depth limit.
 const LARGE_STEPS_MAX: usize = 128;
 
 /// A key, a value, or the value of a header.
@@ -20,7 +21,7 @@ pub struct Part<'a> {
     /// The JSON decoded with the part's schema, if any.
     decoded: Option<&'a str>,
     text: OnceCell<Cow<'a, str>>,
-    /// Parsed on first use; `None` if it is not JSON, or too large for a tree.
+    /// The JSON tree, parsed on first use; `None` if the part is not JSON, or is too large to parse.
     json: OnceCell<Option<Value>>,
 }
 
@@ -39,7 +40,7 @@ pub struct FilterInput<'a> {
 enum SelectedValue<'s, 'a> {
     Part(&'s Part<'a>),
     Json(&'s Value),
-    /// An array or an object that is too large for a tree.
+    /// The text of an array or object that is too large to parse into a tree.
     Large(&'s str),
 }
 

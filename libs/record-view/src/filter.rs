@@ -305,7 +305,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Whether a character is allowed in an unquoted name. Hyphens are, because filters have no arithmetic.
+/// Whether a character is allowed in an unquoted name. Hyphens are allowed, because filters have no subtraction.
 fn is_name_char(character: char) -> bool {
     character.is_alphanumeric() || ['_', '-'].contains(&character)
 }

@@ -4,7 +4,7 @@ use serde::de::IgnoredAny;
 
 const TREE_MAX_BYTES: usize = 2 << 20;
 
-/// Whether the tree of a text could take more than a few megabytes beyond its strings.
+/// Whether parsing `json` into a tree could take more than a few megabytes, not counting its strings.
 pub(crate) fn is_large(json: &[u8]) -> bool {
     let tree_bytes = |byte: &u8| match byte {
         b'{' => 768,

@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn classic_member_metadata_is_decoded_from_its_tagged_field() {
-        // As Apache Kafka 4.3.1 writes them.
+        // These bytes are laid out as Apache Kafka 4.3.1 writes them.
         let member = |tagged: &[u8]| {
             let value = [b"\0\0\0\0\x02c\x02h\x02\x03mt\x01\0\0\x27\x10\0\x01\0".as_slice(), tagged].concat();
             json::<ConsumerGroupMemberMetadataValue>(&value.into()).unwrap()

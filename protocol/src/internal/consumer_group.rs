@@ -160,7 +160,7 @@ versioned! {
     ConsumerGroupCurrentMemberAssignmentValue, versions 0..=0, flexible 0..;
     {
         member_epoch: i32,
-        /// Kept because the response with the new epoch may have been lost.
+        /// The member's previous epoch, kept because the response with the new epoch may have been lost.
         previous_member_epoch: i32,
         /// 0 stable, 1 unrevoked partitions, 2 unreleased partitions.
         state: i8,

@@ -53,7 +53,7 @@ versioned! {
 }
 
 wire_struct! {
-    /// A member of that generation.
+    /// A member of a group's latest generation.
     MemberMetadata {
         member_id: String,
         group_instance_id: Option<String> [since 3, nullable 3],

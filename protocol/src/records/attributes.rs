@@ -50,10 +50,10 @@ impl Codec {
 /// The source of a batch's timestamps (KIP-32).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Default)]
 pub enum TimestampType {
-    /// The producer, for each record.
+    /// The producer sets each record's timestamp.
     #[default]
     CreateTime,
-    /// The broker, once for the whole batch when it was appended.
+    /// The broker sets one timestamp for the whole batch when it appends the batch.
     LogAppendTime,
 }
 

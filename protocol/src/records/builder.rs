@@ -35,7 +35,7 @@ pub struct BatchBuilder {
     /// The maximum timestamp of the records so far, or the header's value while there are none.
     max_timestamp: i64,
     first_timestamp: Option<i64>,
-    /// Relative to the base offset.
+    /// The next record's offset, relative to the base offset.
     next_offset_delta: i64,
     record_count: i32,
     /// Space for the header, followed by the uncompressed records.
@@ -246,7 +246,8 @@ impl BatchBuilder {
         put_varint(&mut self.buffer, record.header_count as i64);
     }
 
-    /// Writes the fields before the key and counts the record. Returns its length.
+    /// Writes the fields before the key and increments the record count. Returns the value of the record's length
+    /// field.
     fn write_fields_before_key(&mut self, record: &RecordPrefix<'_>) -> usize {
         let base_timestamp = self.base_timestamp(record.timestamp);
         let timestamp_delta = record.timestamp.wrapping_sub(base_timestamp);

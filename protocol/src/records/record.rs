@@ -15,9 +15,9 @@ pub struct Record<'a> {
     pub offset: i64,
     /// The producer's timestamp in ms, or the batch's with LogAppendTime; -1 if the producer set none.
     pub timestamp: i64,
-    /// `None` is null, which differs from an empty key.
+    /// The key. `None` is a null key, which differs from an empty key.
     pub key: Option<&'a [u8]>,
-    /// `None` is null: a tombstone, in a compacted topic.
+    /// The value. `None` is a null value, which is a tombstone in a compacted topic.
     pub value: Option<&'a [u8]>,
     /// In the order in which the producer added them; a key may occur twice (KIP-82).
     pub headers: Headers<'a>,
@@ -38,7 +38,7 @@ pub struct Headers<'a> {
 pub struct Header<'a> {
     /// Never null.
     pub key: &'a [u8],
-    /// `None` is null.
+    /// The header value; `None` for a null value.
     pub value: Option<&'a [u8]>,
 }
 
@@ -152,12 +152,12 @@ pub struct RecordSet<'a> {
 }
 
 impl RecordSet<'_> {
-    /// How many records the header claims.
+    /// The number of records according to the batch header.
     pub fn len(&self) -> usize {
         self.count as usize
     }
 
-    /// Whether the header claims none.
+    /// Whether the batch header's record count is 0.
     pub fn is_empty(&self) -> bool {
         self.count == 0
     }
@@ -188,7 +188,7 @@ pub struct RecordIter<'s> {
     cursor: Cursor<'s>,
     base: DeltaBase,
     count: u32,
-    /// The index of the next record, until the end or an error has been returned.
+    /// The index of the next record; `None` once the iterator has returned the end or an error.
     next: Option<u32>,
 }
 

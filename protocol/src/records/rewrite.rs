@@ -137,7 +137,7 @@ pub enum RewriteError {
         /// The limit in bytes.
         max_bytes: usize,
     },
-    /// The batch does not match the result of the earlier walk.
+    /// The batch does not match the summary that `walk_records` returned for it.
     Batch(BatchError),
 }
 

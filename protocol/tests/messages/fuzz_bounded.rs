@@ -10,7 +10,7 @@ use test_support::fuzz::protocol as checks;
 use test_support::golden::corpus;
 use test_support::seeds::env_number;
 
-/// The seeds of each run. Together they take a few seconds.
+/// The seeds for the frame, batch and message tests. Together they take a few seconds.
 const FRAMES: Range<u64> = 0..300_000;
 const BATCHES: Range<u64> = 0..60_000;
 const MESSAGES: Range<u64> = 0..60_000;

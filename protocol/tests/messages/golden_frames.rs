@@ -130,8 +130,9 @@ fn golden_frames_cover_every_api_version() {
     }
 }
 
-/// The corpus detects a message that is coded with another version's layout. A few legitimately pass: versions that
-/// only added tagged fields, and identical versions that are split across the two files.
+/// Shows that the golden frames would catch a message that is coded with another version's layout. A few frames
+/// legitimately round-trip in another version: one that only added tagged fields, or an identical version that is in
+/// the other golden file.
 #[test]
 fn golden_frames_rarely_match_another_version() {
     let (mut passed, mut tried) = (0, 0);

@@ -23,7 +23,7 @@ use crate::types::{Membership, RaftId, Vote, is_quorum};
 
 /// The upper bound of the random delay before the first campaign. It doubles with every failed campaign.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
-/// The election timeout doubles this many times.
+/// The vote timeout doubles after each failed campaign, at most this many times.
 const TIMEOUT_DOUBLINGS_MAX: u32 = 3;
 
 /// Starts an election after the leader's process has exited. Every voter does so immediately, which is the only way to
@@ -60,7 +60,7 @@ pub(crate) async fn run(node: &Arc<Node>, handles: &RaftHandles) {
             let backoff = (FIRST_BACKOFF * (1 << failures.min(10))).min(elections.backoff_max);
             sleep(FIRST_BACKOFF / 10 + jitter(backoff + node.election_flush_allowance())).await;
         }
-        // A campaign would undo an election that is about to succeed.
+        // Wait for outstanding vote requests, because a new campaign would undo an election that is about to succeed.
         drop(node.connections.votes_in_flight.write().await);
         let Ok(state) = handles.raft.with_raft_state(|state| state.server_state).await else { return };
         if state == ServerState::Leader || Instant::now() < elections.campaign_at() {
@@ -114,13 +114,14 @@ async fn collect_votes(
         match response.map(|response| response.reply) {
             Ok(Reply::Vote(vote)) if vote.vote_granted => granted.extend([id]),
             Ok(Reply::Vote(vote)) if is_term_outdated(request, &vote) => {
-                // Adopt the term with its lowest possible vote, which cannot depose a leader of that term.
+                // Adopt the voter's later term by voting for id 0. That is the term's lowest possible vote, so it
+                // cannot depose a leader of that term.
                 let adopted = VoteRequest::new(Vote::new(vote.vote.leader_id.term, 0), request.last_log_id);
                 let _ = handles.raft.vote(adopted).await;
                 return false;
             }
-            // The missing voter may be the unresponsive leader. A retry is cheap, and this voter's lease may have
-            // expired by then.
+            // This voter rejected the request. Stop waiting soon, because a voter that has not replied may be the
+            // unresponsive leader. A retry is cheap, and by then the leader's lease may have expired on this voter.
             Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.election_flush_allowance()),
             Err(_) => {}
         }

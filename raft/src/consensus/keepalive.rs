@@ -2,8 +2,8 @@
 //!
 //! openraft neither sends nor handles heartbeats while it waits for a flush, so a flush that is slower than the
 //! election timeout would depose the leader at every write. When heartbeats are overdue, the leader sends keepalives,
-//! which both sides handle outside openraft. A node stops doing so when its flush exceeds the stall timeout, so a hung
-//! leader is still replaced.
+//! which both sides handle outside openraft. A node stops sending and accepting keepalives when its flush exceeds the
+//! stall timeout, so a hung leader is still replaced.
 
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ async fn send_keepalives(node: &Node, handles: &RaftHandles, interval: Duration)
     }
 }
 
-/// Whether openraft responds, or waits for a flush that is not overdue.
+/// Whether openraft is responsive, or is blocked only by a flush that has not exceeded the stall timeout.
 async fn is_responsive(node: &Node, handles: &RaftHandles, limit: Duration) -> bool {
     match handles.wal.flush_state().flushing_since {
         Some(_) => !is_stalled(node, handles),

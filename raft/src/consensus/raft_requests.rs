@@ -1,7 +1,7 @@
 //! The checks that a peer's Raft request passes before openraft sees it.
 //!
-//! openraft assumes that no node ever loses data. When that assumption has failed unnoticed, a leader may lack committed
-//! entries, and openraft would keep this node's entries and append the leader's after them. This node stops instead.
+//! openraft assumes that no node ever loses data. After an unnoticed data loss, a leader may lack committed entries,
+//! and openraft would keep this node's entries and append the leader's after them. These checks stop the node instead.
 
 use std::io;
 use std::path::Path;
@@ -56,7 +56,8 @@ fn rejection_reason(node: &Node, handles: &RaftHandles, request: &PeerRequest) -
     }
 }
 
-/// Stops the node if the current leader has an entry that cannot be in one log with this node's committed entry.
+/// Stops the node, and returns the reason, if one of the current leader's `log_ids` conflicts with this node's last
+/// committed entry.
 fn check_history(
     node: &Node,
     handles: &RaftHandles,
@@ -122,7 +123,8 @@ async fn receive_file(node: &Node, path: &Path, framed: &mut FramedStream) -> io
         blocking(move || file.write_at(message.payload(), position)).await??;
         position += length;
     }
-    // A failed installation is fatal to openraft, and damage on the leader's disk must not stop its followers.
+    // Verify the snapshot first: a failed installation is fatal to openraft, and damage on the leader's disk must not
+    // stop its followers.
     let (disk, path) = (Arc::clone(&node.disk), path.to_owned());
     blocking(move || snapshot::read(&*disk, &path)).await?.map(drop).map_err(io::Error::other)
 }

@@ -49,7 +49,8 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
     tracing::info!(replaced = previous_controller_id, "this node is the active controller");
     node.broker_sessions.activate(&handles.published.image(), previous_controller_id);
     failure_detector::probe_all_members(node, handles);
-    // At most one heartbeat interval is counted between two checks, so check more often than that.
+    // The clock that times broker sessions advances by at most one heartbeat interval per check, so check more often
+    // than that.
     let mut interval =
         tokio::time::interval(node.broker_sessions.heartbeat_interval().max(Duration::from_millis(2)) / 2);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -58,8 +59,8 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
             _ = interval.tick() => {}
             () = node.broker_sessions.changed() => {}
         }
-        // Without a majority, heartbeats may not be reaching this node, and a proposal could commit long after it
-        // became obsolete.
+        // Propose nothing without a majority: broker heartbeats may not be reaching this node, and a proposal could
+        // commit long after it became obsolete.
         if !node.is_active_controller(handles) {
             continue;
         }
@@ -71,7 +72,7 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
         for command in node.broker_sessions.poll_commands(&handles.published.image()) {
             log_decision(&command);
             let proposals = handles.proposals.clone();
-            // The commands are valid in any order.
+            // The commands are valid in any order, so they are proposed concurrently.
             tokio::spawn(async move { proposals.propose(command).await });
         }
     }

@@ -23,7 +23,7 @@ const DEPOSED_LEADER_GRACE: Duration = Duration::from_millis(300);
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Node {
-    /// Proposes a command through the leader, and waits until this node's image includes it.
+    /// Proposes a command through the leader, and waits until this node's metadata image includes it.
     pub(crate) async fn propose(&self, command: Command) -> Result<CommandResult, ProposeError> {
         let handles = self.handles().ok_or(ProposeError::Stopped)?;
         let deadline = Instant::now() + self.propose_timeout;
@@ -115,7 +115,8 @@ impl Node {
         leader: Member,
         command: Command,
     ) -> Result<ProposalOutcome, ProposeError> {
-        // The command stays in memory until the reply arrives, so it counts against the budget.
+        // The command stays in memory until the reply arrives, so it counts against the memory budget for pending
+        // proposals.
         let _permit = handles.proposals.reserve(&command)?;
         let call = self.connections.call(CallTarget::Member(leader), Request::Propose(command), self.propose_timeout);
         match call.await.map(|response| response.reply) {
@@ -159,8 +160,8 @@ impl Node {
         }
     }
 
-    /// Handles a broker heartbeat. A controller that has lost its majority records it but returns NOT_CONTROLLER,
-    /// because another node may be the leader by now.
+    /// Handles a broker heartbeat. A controller that has lost its majority records the heartbeat but returns
+    /// NOT_CONTROLLER, because another node may be the leader by now.
     pub(crate) fn handle_heartbeat(
         &self,
         handles: &RaftHandles,
@@ -221,7 +222,8 @@ impl Node {
         if !self.is_active_controller(handles) {
             return self.not_leader(handles);
         }
-        // A controller-only node sends no broker heartbeats, so its last response to replication counts.
+        // A controller-only node sends no broker heartbeats, so its idle time is measured from its last response to
+        // Raft replication.
         let mut idle_times: BTreeMap<i32, Duration> =
             self.leader_lease.idle_times().into_iter().map(|(id, idle_time)| (node_id(id), idle_time)).collect();
         idle_times.extend(self.broker_sessions.idle_times());

@@ -25,7 +25,7 @@ pub(super) struct NodeReport {
 pub(super) struct AdmissionInputs<'a> {
     pub(super) own: &'a NodeReport,
     pub(super) peers: &'a [NodeReport],
-    /// Whether every node of the configured list responded.
+    /// Whether every node in the configured voter list responded.
     pub(super) is_list_complete: bool,
     /// Whether absent nodes, which may be starting too, have had time to respond.
     pub(super) grace_expired: bool,
@@ -37,7 +37,7 @@ pub(super) enum AdmissionDecision {
     Resume {
         has_controller: bool,
     },
-    /// Move the log aside and join through this controller as a learner of a new generation.
+    /// Move the log aside and rejoin through this controller as a learner, with a new Raft id (the next generation).
     Rejoin(Member),
     /// Every voter is present, and too many are stale to elect a leader without them. Start as the voter `id` in a later `term`
     /// than any node has seen, and elect only a node that has `longest_log`.
@@ -47,7 +47,7 @@ pub(super) enum AdmissionDecision {
         term: u64,
         longest_log: LogId,
     },
-    /// The node could resume, but an absent node may still contradict it.
+    /// The node could resume, but a peer that has not responded yet may still show that this node's log is stale.
     AwaitAbsentPeers,
     Wait(String),
     Stop(String),
@@ -78,7 +78,8 @@ impl NodeReport {
         }
     }
 
-    /// The generations of a node in this report's membership.
+    /// Returns the members in this report that have `node_id`: one per generation, since a node rejoins with a new Raft
+    /// id after it loses its log.
     fn generations(&self, node_id: i32) -> impl Iterator<Item = (&RaftId, &Member)> {
         self.info.members.iter().filter(move |(_, member)| member.node_id == node_id)
     }
@@ -120,7 +121,8 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
     let voters = longest.status().map_or(&[][..], |status| &status.voters);
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
-    // Only observers can detect a rollback of a sole voter.
+    // If there is only one voter, only the observers can detect that its directory was rolled back, so all members must
+    // have reported.
     let is_complete = inputs.is_list_complete
         && match longest.is_sole_voter() {
             true => longest.info.members.keys().all(|id| report_of(*id).is_some()),

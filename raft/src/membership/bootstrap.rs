@@ -1,9 +1,9 @@
 //! Bootstrap: decides whether a node without a log joins a cluster or creates one.
 //!
 //! The node polls the configured nodes and joins the cluster of any node that has a log. A new cluster is bootstrapped
-//! only if all of them report no log and the same list. The node with the lowest id then creates it, with all listed
-//! nodes as voters. A node that lost its disk therefore finds the others or waits for them, and never creates a second
-//! cluster.
+//! only if all of them report no log and the same voter list. The node with the lowest id then creates the cluster,
+//! with all listed nodes as voters. A node that lost its disk therefore finds the others or waits for them, and never
+//! creates a second cluster.
 //!
 //! Every node persists the cluster id and its directory id before the cluster is created, so a node that restarts
 //! during bootstrap keeps its identity.
@@ -31,7 +31,8 @@ pub(super) enum BootstrapDecision {
     /// Bootstrap a cluster with these voters.
     Bootstrap(BTreeMap<RaftId, Member>),
     Join,
-    /// A peer has seen this directory with a log, so the node must not return under the same id.
+    /// A peer has seen this directory with a log, so the log was lost and the node must not rejoin under the same Raft
+    /// id.
     HadLog,
 }
 

@@ -16,16 +16,18 @@ use crate::node::Node;
 use crate::types::{Address, Membership, generation, node_id};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
-/// Short, so that an unresponsive node does not delay every startup.
+/// The timeout for polling peers to compare metadata images. It is short, so that an unresponsive node does not delay
+/// every startup.
 const COMPARISON_TIMEOUT: Duration = Duration::from_millis(200);
 const LOG_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a listed node that replaces no voter waits for promotion. Promotion requires the same list on every node,
-/// which a rolling restart provides only after this node is ready.
+/// How long a node that is new to the configured voter list waits to be promoted to voter. The wait is limited because
+/// promotion requires the same list on every node, and a rolling restart updates the other nodes only after this node
+/// is ready.
 const FIRST_PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// Returns when the image includes everything committed before the call, and no earlier generation of this node is
-    /// still a voter.
+    /// Returns when the metadata image includes everything committed before the call, and no earlier Raft id
+    /// (generation) of this node is still a voter.
     pub(crate) async fn catch_up(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let reason = Mutex::new(None);
         let steps = async {
@@ -60,8 +62,8 @@ impl Node {
         }
     }
 
-    /// Detects a diverged image before the broker acts on it. If the metadata changes too fast to compare, the monitor
-    /// compares it later.
+    /// Checks that this node's metadata image matches its peers' before the broker acts on it. If the metadata changes
+    /// too fast to compare, the consistency monitor compares it later.
     async fn verify_image(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let mut comparison = ImageComparison::Unknown;
         for _ in 0..MISMATCHES_MAX {
@@ -83,8 +85,8 @@ impl Node {
         }
     }
 
-    /// Waits until this node has replaced its earlier generation as a voter. Until then, one more node failure could
-    /// cost the quorum its majority.
+    /// Waits until this node has replaced its earlier Raft id (generation) as a voter. Until then, one more node
+    /// failure could cost the quorum its majority.
     async fn await_promotion(&self, handles: &RaftHandles) {
         let mut metrics = handles.raft.metrics();
         let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(handles.id);
@@ -106,9 +108,9 @@ impl Node {
         }
     }
 
-    /// Fences the broker registrations that a copy of a cluster, running at other addresses, inherits from the
-    /// original. Fenced brokers lead no partitions, so neither this broker nor its clients connect to the original
-    /// cluster.
+    /// If this cluster runs on a copy of another cluster's data, at other addresses, fences the broker registrations
+    /// inherited from the original. Fenced brokers lead no partitions, so neither this broker nor its clients connect
+    /// to the original cluster.
     async fn fence_brokers_of_original_cluster(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let stored = self.stored_membership();
         if !self.is_relocated(&stored) {
@@ -126,7 +128,7 @@ impl Node {
         Ok(())
     }
 
-    /// Whether neither this node's address nor any listed one appears in its log.
+    /// Whether the `stored` membership contains neither this node's address nor that of any configured voter.
     fn is_relocated(&self, stored: &Membership) -> bool {
         let mut addresses = stored.nodes().filter_map(|(_, member)| member.address.as_ref());
         !addresses.any(|address| *address == self.me.address || self.connections.is_listed(address))

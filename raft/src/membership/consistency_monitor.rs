@@ -19,18 +19,20 @@ use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, R
 use crate::types::{is_quorum, node_id};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Shorter, because a restarting controller waits for its observers to connect.
+/// The poll interval while there is no controller. It is shorter, because a restarting controller waits for its
+/// observers to connect.
 const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
-/// A node that differs from the controller, with no majority to settle it, stops after this many comparisons in a row.
+/// A node stops after its metadata image has differed from the controller's in this many consecutive comparisons, if no
+/// majority shows which image is right.
 pub(super) const MISMATCHES_MAX: u32 = 5;
 
-/// The result of comparing images.
+/// The result of comparing this node's metadata image with its peers'.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ImageComparison {
     /// The controller or a majority has the same image.
     Equal,
-    /// No relevant peer was at the same entry.
+    /// Too few peers had applied exactly the same entries for a comparison.
     Unknown,
     /// The controller's image differs, and no majority says which one is right.
     DiffersFromController,

@@ -13,7 +13,7 @@ use super::{Codec, CodecError, Output};
 /// The output buffer size for one streaming step.
 const PIECE_BYTES: usize = 64 * 1024;
 
-/// The maximum output size for one-shot decoding.
+/// The maximum output size for decoding a gzip member in one call (one-shot) instead of streaming it.
 const ONE_SHOT_MAX_BYTES: usize = 1 << 20;
 
 /// One-shot decoding also allocates at most this multiple of the input size, regardless of the declared length.
@@ -118,8 +118,8 @@ impl<'a> GzipDecoder<'a> {
         Ok(true)
     }
 
-    /// Decodes the current member in one shot, if it is small and valid. Returns false if the streaming decoder must
-    /// process it or find its error.
+    /// Decodes the current member in one call, if it is small and valid. Returns false otherwise; the streaming decoder
+    /// then decodes the member or reports its error.
     fn decode_one_shot(&mut self, out: &mut Output) -> Result<bool, CodecError> {
         // The last member's trailer has its uncompressed length, and there is usually only one member.
         let Some(declared) = self.rest.last_chunk() else { return Ok(false) };

@@ -96,7 +96,7 @@ impl<'a> Lz4Decoder<'a> {
         self.frame_count == 1 && !self.has_trailing_bytes && !self.is_linked && !self.has_old_checksum
     }
 
-    /// How much of the output the next blocks may refer to.
+    /// Returns how many trailing output bytes the next blocks may refer back to.
     pub(super) fn history_bytes(&self) -> usize {
         if self.is_linked || !self.block.is_empty() { WINDOW_BYTES } else { 0 }
     }

@@ -9,7 +9,7 @@ use std::mem::{replace, take};
 use super::lz4::MAGIC;
 use super::xxh32::xxh32;
 
-/// Version 1, independent 64 KiB blocks, and only the header checksum.
+/// The frame descriptor: version 1, independent 64 KiB blocks, and only the header checksum.
 const DESCRIPTOR: [u8; 2] = [0x60, 0x40];
 const BLOCK_BYTES: usize = 64 * 1024;
 /// Set in a block's size when it is stored uncompressed.
@@ -97,7 +97,7 @@ struct Match {
 
 /// Hash chains for finding matches within a block.
 struct HashChains {
-    /// For each hash of four bytes, the latest position with that hash plus one, or 0 for none.
+    /// For each hash of four bytes, 1 + the latest position with that hash, or 0 for none.
     heads: Vec<u32>,
     /// For each position, the distance to the previous position with the same hash, or 0 for none.
     previous_distances: Vec<u16>,

@@ -5,13 +5,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::CodecError;
 use super::sequence_writer::SLACK_BYTES;
 
-/// When streaming, the retained history is moved to the front once the buffer exceeds this size.
+/// When streaming, the output that back-references still need is moved to the front of the buffer once the buffer
+/// exceeds this size.
 const COMPACT_THRESHOLD_BYTES: usize = 192 * 1024;
 
-/// Only one thread at a time may hold more than this for a stream. Typical client batches need less.
+/// Only one thread at a time may use more memory than this for streaming decompression. Typical client batches need
+/// less.
 const LARGE_BUFFER_BYTES: usize = 2 << 20;
 
-/// The maximum that this one thread may hold.
+/// The memory limit for the one thread that may exceed `LARGE_BUFFER_BYTES`.
 const MAX_BUFFER_BYTES: usize = 32 << 20;
 
 static LARGE_BUFFER_LOCK: Mutex<()> = Mutex::new(());

@@ -1,7 +1,7 @@
 //! Literal and match copying, shared by the LZ4 and Snappy decoders.
 //!
-//! The codecs' libraries copy short repeating patterns byte by byte, and records contain many of them. This code takes
-//! a third of the time for those, and is equally fast otherwise.
+//! The codecs' libraries copy short repeating patterns byte by byte, and records contain many such patterns. This code
+//! copies them in a third of the time, and is as fast as the libraries on other data.
 
 /// The fixed copy size. A constant-length copy needs no function call, and most copies are no longer than this.
 const COPY_STEP_BYTES: usize = 16;

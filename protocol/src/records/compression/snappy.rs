@@ -14,7 +14,8 @@ const VERSION: u32 = 1;
 /// The Java library's block size.
 const BLOCK_BYTES: usize = 32 * 1024;
 
-/// From this value on, a literal's tag gives the size of a length field that follows.
+/// A length of at least this value in a literal's tag is not the length itself: it gives the size of a length field
+/// that follows the tag.
 const LONG_LITERALS: usize = 60;
 
 /// The maximum compression ratio: a three-byte copy element yields 64 bytes, or 21.4 per input byte.

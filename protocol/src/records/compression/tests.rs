@@ -6,7 +6,7 @@ use super::*;
 
 const MAX_BYTES: usize = 1 << 22;
 
-/// Empty, short, compressible beyond several blocks, and incompressible.
+/// Returns test inputs: empty, short, compressible and several blocks long, and incompressible.
 fn samples() -> Vec<Vec<u8>> {
     let text: Vec<u8> = (0..20_000).flat_map(|i| format!("record {i} ").into_bytes()).collect();
     let mut random = fastrand::Rng::with_seed(7);

@@ -8,7 +8,7 @@ pub(super) fn xxh32(data: &[u8]) -> u32 {
     XxHash32::oneshot(0, data)
 }
 
-/// The same checksum over data that arrives in pieces.
+/// Computes XXH32 incrementally, over data that arrives in pieces.
 pub(super) struct Xxh32(XxHash32);
 
 impl Xxh32 {

@@ -30,7 +30,8 @@ pub struct DownConverted {
     pub record_count: usize,
     /// The offset after the last fully converted batch, if any.
     pub next_offset: Option<i64>,
-    /// Whether a batch was omitted because of the size limit or a conversion error. Nothing more may be appended then.
+    /// Whether a batch was omitted because of the size limit or a conversion error. If so, nothing more may be appended
+    /// to the message set.
     pub is_full: bool,
 }
 
@@ -128,7 +129,8 @@ fn convert_wrapped(
             MessageFormat::V1 => record.offset.saturating_sub(first),
         };
         let message = fields(&record, offset, attributes);
-        // Legacy messages are larger than records, by several times for small records.
+        // Check the limit again: legacy messages are larger than the records that they replace, several times larger
+        // for small records.
         let max_bytes = conversion.max_uncompressed_bytes;
         if inner.len() + message.size_bytes(conversion.format) > max_bytes {
             return Err(BatchError::Compression(CodecError::TooLarge { max_bytes }).into());

@@ -20,9 +20,9 @@ pub struct Message<'a> {
     pub attributes: u8,
     /// The timestamp in ms, or -1 for none. Always -1 in magic 0.
     pub timestamp: i64,
-    /// `None` is null.
+    /// The key; `None` for a null key.
     pub key: Option<&'a [u8]>,
-    /// `None` is null.
+    /// The value; `None` for a null value.
     pub value: Option<&'a [u8]>,
     crc: u32,
     bytes: &'a [u8],

@@ -37,7 +37,7 @@ pub(crate) enum FieldType {
     Struct(String, Vec<SchemaField>),
 }
 
-/// `first..=last`; none when `last` is smaller.
+/// The version range `first..=last`; empty if `last` is smaller than `first`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Versions {
     pub(crate) first: i16,
