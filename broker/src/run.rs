@@ -17,9 +17,10 @@ use crate::disk_pool::BLOCKING_THREADS;
 use crate::start::{BrokerError, start_cancellable};
 use crate::{logging, ready_lines};
 
-/// Schema processing needs the deepest stack.
+/// The stack size of the runtime's threads. It is sized for schema processing, which needs the deepest stack.
 const THREAD_STACK_BYTES: usize = schemas::STACK_BYTES;
-/// Workers beyond the processor count, because one may always be blocked on the disk (see `disk_pool`).
+/// Tokio worker threads beyond the processor count, because one worker may always be blocked on the disk (see
+/// `disk_pool`).
 const EXTRA_WORKERS: usize = 1;
 /// How long a shutdown may wait for a stuck disk before the process ends anyway.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -63,7 +64,7 @@ pub fn run(input: ConfigInput) -> ExitCode {
 /// Why a node stopped cleanly.
 enum ExitReason {
     Stopped,
-    /// It was standalone, and another node requested to join it.
+    /// The node was standalone, and another node requested to join it in a cluster.
     JoinRequested,
 }
 

@@ -42,7 +42,8 @@ use registration::{bootstrap_address, register};
 /// The interval for expiring the state of idle clients.
 const IDLE_CLIENT_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The broker epoch of a controller-only node. No registration has it, so no image gives the node a partition.
+/// The broker epoch of a controller-only node. No broker registration has this epoch, so the cluster metadata never
+/// gives the node a partition.
 const UNREGISTERED_EPOCH: i64 = i64::MIN;
 
 /// Why a broker did not start, or had to stop.
@@ -79,7 +80,7 @@ pub enum BrokerError {
     ForeignDataDir {
         /// The directory.
         path: PathBuf,
-        /// A partition in it.
+        /// One of the partitions in the directory.
         partition: String,
     },
     /// The metadata quorum failed to start.
@@ -103,7 +104,7 @@ pub enum BrokerError {
 pub struct RunningBroker {
     broker: Arc<Broker>,
     addresses: Vec<SocketAddr>,
-    /// Whether it is standalone and the only voter of a quorum that other nodes may join.
+    /// Whether this node is standalone and the only voter of a quorum that other nodes may join.
     is_joinable: bool,
     stop: watch::Sender<bool>,
     /// None on a standalone or controller-only node.
@@ -253,7 +254,7 @@ async fn join_cluster(
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
     let quorum = start_quorum(config.quorum(multi_node), health).await?;
-    // As at runtime, an invalid dynamic setting is not fatal. It could not be removed if it prevented startup.
+    // As at runtime, an invalid dynamic setting is not fatal: deleting the setting requires a running broker.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
         error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
@@ -272,7 +273,8 @@ async fn join_cluster(
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
     partitions.set_broker_epoch(broker_epoch);
     if needs_session {
-        // Start without a lease: other brokers may lead this broker's partitions until the controller unfences it.
+        // Start without a leadership lease: other brokers may lead this broker's partitions until the controller
+        // unfences this broker.
         partitions.renew_lease(0);
     }
     let mut session_seed = [0; 4];
@@ -311,7 +313,7 @@ async fn join_cluster(
     Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop })
 }
 
-/// Starts the metadata quorum. Meanwhile `/readyz` reports what it is waiting for.
+/// Starts the metadata quorum. Meanwhile `/readyz` reports what the quorum is waiting for.
 async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, BrokerError> {
     let mut reasons = config.wait_reason.subscribe();
     let publish = async {
@@ -376,11 +378,12 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
     }
 }
 
-/// Rejects a directory with partitions but no metadata. Every partition would otherwise be set aside as a stray, where
-/// the program that wrote it could not find it.
+/// Rejects a data directory with partitions but no metadata log. The broker would otherwise move every partition aside
+/// as a stray, and the program that wrote the directory could no longer find them.
 fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
-    // A member of a cluster fetches lost metadata from its peers. Apache Kafka does not write the format file.
+    // A cluster member may lack the metadata log, because it fetches the log from its peers. The format version file
+    // shows that the directory is Ottla's, because Apache Kafka does not write that file.
     if path.join(METADATA_DIR).exists()
         || config.membership.is_some() && path.join(storage::format_version::FILE_NAME).exists()
     {
@@ -419,7 +422,8 @@ impl RunningBroker {
         self.registry.as_ref().map(HttpServer::address)
     }
 
-    /// Resolves when another node has requested to join this standalone node, which must then be restarted to admit it.
+    /// Resolves when another node has requested to join this standalone node. This node must then be restarted to admit
+    /// the other.
     pub(crate) async fn join_requested(&self) {
         if !self.is_joinable {
             return pending().await;

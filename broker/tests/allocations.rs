@@ -27,18 +27,18 @@ use tokio_rustls::rustls::{ClientConnection, StreamOwned};
 
 /// Maximum heap allocations per request.
 const ALLOCATIONS_MAX: f64 = 8.0;
-/// Tolerance for buffer doubling, the flusher and fragmented network reads.
+/// Extra allocations per request tolerated for buffer doubling, the log flusher and fragmented network reads.
 const NOISE_TOLERANCE: f64 = 0.5;
-/// Tolerance for frames larger than a thread's read block. They may arrive in several pieces, more on a busy machine,
-/// and each needs a wait.
+/// Extra allocations per request tolerated for frames larger than the per-thread read buffer. Such a frame may arrive
+/// in several pieces, more on a busy machine, and the broker waits for each piece.
 const FRAGMENTATION_TOLERANCE: f64 = 1.5;
-/// The allowed difference between a batch of one record and a batch of 1,000. A per-record allocation would make it at
-/// least 999.
+/// The allowed difference in allocations per request between a batch of one record and a batch of 1,000. A per-record
+/// allocation would make the difference at least 999.
 const BATCH_SIZE_TOLERANCE: f64 = 2.0;
 const WARM_UP: usize = 100;
 const REQUESTS: usize = 500;
 const ROUNDS: usize = 3;
-/// The last two have the same size on the wire.
+/// The batch shapes to measure. The last two have the same size on the wire.
 const BATCHES: [BatchShape; 3] = [
     BatchShape { records: 1, value_bytes: 20 },
     BatchShape { records: 1, value_bytes: 28_000 },
@@ -218,7 +218,7 @@ impl Client {
         response.topics[0].topic_id
     }
 
-    /// Returns the allocations per request in the least disturbed of several rounds.
+    /// Returns the allocations per request in the lowest of several rounds, which background work disturbed least.
     fn allocations_per_request(&mut self, requests: &[Bytes]) -> f64 {
         let (warm_up, measured) = requests.split_at(WARM_UP);
         let size = self.round_trip(&warm_up[0]);

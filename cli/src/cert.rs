@@ -20,7 +20,7 @@ use crate::small_file::read_text;
 
 const CA_FILE_STEM: &str = "ca";
 const CA_NAME: &str = "Ottla CA";
-/// Ten years, because replacing the CA means updating every truststore by hand.
+/// The CA certificate is valid for ten years, because replacing the CA means updating every truststore by hand.
 const CA_DAYS: u32 = 3650;
 /// The conventional keystore password. The file is protected by its permissions, not by the password.
 const P12_PASSWORD: &str = "changeit";

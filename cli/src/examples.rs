@@ -134,8 +134,8 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("ottla log dump", &["ottla log dump ottla-data/orders-0 --records"]),
 ];
 
-/// Adds examples to `command`, which is invoked as `path`, and to its subcommands. A command that declares its own keeps
-/// them, and one that only groups subcommands shows the first example of each.
+/// Adds examples to `command`, which is invoked as `path`, and to its subcommands. A command that declares its own
+/// examples keeps them. A command that only groups subcommands shows the first example of each subcommand.
 pub(crate) fn attach(command: Command, path: &str) -> Command {
     let command = command.mut_subcommands(|child| {
         let path = format!("{path} {}", child.get_name());

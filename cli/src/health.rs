@@ -86,7 +86,8 @@ pub(crate) async fn partition_risks(
     health::problem_groups(metadata, &min_isrs, ms_since_contact)
 }
 
-/// `min.insync.replicas` of the topics that have a matching partition. Topics whose value cannot be read are left out.
+/// Returns `min.insync.replicas` of each topic that has a partition for which `matches` is true. Topics whose value
+/// cannot be read are left out.
 pub(crate) async fn min_isrs(
     connection: &Connection,
     metadata: &MetadataResponse,

@@ -162,7 +162,7 @@ fn needs_controller(subcommand: &NativeCommand) -> bool {
 async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target, properties: &Properties) -> Outcome {
     match subcommand {
         NativeCommand::Topic(subcommand) => topic::run(cluster, subcommand).await,
-        // The registry is needed only if a schema is given, regardless of the environment.
+        // Look up the registry only with `--schema`, even if the environment names a registry.
         NativeCommand::Produce(args) => {
             let locate = || schema::locate(args.registry.registry.as_deref(), properties, target);
             let registry = if args.schema.is_some() { locate()? } else { None };

@@ -47,7 +47,7 @@ impl Properties {
                 Some(resolved) => resolved.value,
                 None => value.clone(),
             };
-            // This is a librdkafka key, and librdkafka preserves whitespace.
+            // Do not trim `sasl.password`: it is a librdkafka key, and librdkafka preserves whitespace.
             let value = if key == "sasl.password" { &value } else { value.trim_matches(|c| c <= ' ') };
             settings.insert(key.clone(), value.to_owned());
         }
@@ -60,7 +60,8 @@ impl Properties {
         if let Some(path) = path {
             let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
             let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
-            // Without this check, every key in a garbled file would be unknown and ignored.
+            // Reject keys that contain NUL bytes. Otherwise every key of a wrongly encoded file would be ignored as
+            // unknown.
             if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
                 return Err(invalid(format!("line {} is not valid UTF-8: save the file as UTF-8", garbled.line)));
             }

@@ -10,7 +10,8 @@ use crate::CLIENT_ID;
 use crate::admin::quorum::{is_metadata_stale, lacks_controller};
 use crate::failure::{Failure, Outcome};
 
-/// Longer than a controller election, so that a failover is not mistaken for a lost quorum.
+/// The quorum counts as lost after this long without a controller. This is longer than a controller election, so that a
+/// failover is not mistaken for a lost quorum.
 const QUORUM_LOST_AFTER: Duration = Duration::from_secs(5);
 /// How long a controller that lost its majority may take to resign.
 pub(crate) const RESIGN_TIME: Duration = Duration::from_secs(3);
@@ -35,7 +36,8 @@ pub(crate) async fn with_quorum_check(target: &Target, command: impl Future<Outp
         () = wait_for_quorum_loss(target) => return Err(Failure::no_quorum()),
     };
     match outcome {
-        // Stale metadata can name a dead broker as the controller.
+        // A lost quorum can show up as a connection error, because stale metadata can name a dead broker as the
+        // controller.
         Err(Failure::Client(error)) if suggests_outage(&error) && confirms_quorum_loss(target).await => {
             Err(Failure::no_quorum())
         }

@@ -42,7 +42,7 @@ struct PartitionReport {
     partition: i32,
     start_offset: i64,
     end_offset: i64,
-    /// Empty if nothing is known to be missing.
+    /// The risks of recovering this partition, such as lost records. Empty if nothing is known to be missing.
     risks: Vec<String>,
 }
 

@@ -15,7 +15,8 @@ const CHUNK_LINES: usize = 10_000;
 /// The number of chunks to read ahead.
 const CHUNKS_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
-/// A longer line of spaces is never treated as blank. This bounds the memory for lines that are held back.
+/// A longer line of spaces is never treated as blank. This bounds the memory for blank lines, which are held back in
+/// case they are the end of the input.
 const BLANK_MAX_BYTES: usize = 256;
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
@@ -55,7 +56,8 @@ impl Lines {
         Lines { input, is_interactive, has_started: false, has_content: false, pending_blank: Vec::new() }
     }
 
-    /// Returns the lines available without blocking a second time. An empty chunk means the end of the input.
+    /// Waits for a line, then returns it with the lines that are already buffered. An empty chunk means the end of the
+    /// input.
     fn next_chunk(&mut self) -> Chunk {
         let (mut lines, mut bytes) = (Vec::new(), 0);
         while let Some(line) = self.next_line()? {

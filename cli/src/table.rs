@@ -40,7 +40,7 @@ impl Table {
 }
 
 struct Column {
-    /// In characters.
+    /// The column's width in characters.
     width: usize,
     is_number: bool,
 }

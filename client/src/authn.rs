@@ -122,7 +122,8 @@ impl Socket {
             return Ok((socket, None));
         }
         let mut setup = ConnectionSetup::new(socket, address, client_id);
-        // Only the first response confirms that the broker accepted the client certificate.
+        // Send a request even without SASL: only a response confirms that the broker accepted the TLS client
+        // certificate.
         let versions = setup.negotiate().await?;
         let session = setup.authenticate(security, &versions).await?;
         Ok((setup.into_socket().0, session))

@@ -95,8 +95,8 @@ impl Cluster {
         Err(ClientError::NoBroker { reason })
     }
 
-    /// Returns the broker addresses, rotated after each stale-metadata error: a partitioned broker keeps serving stale
-    /// metadata.
+    /// Returns the broker addresses. Each stale-metadata error rotates the order, because a broker that is cut off by a
+    /// network partition keeps serving stale metadata.
     fn known_addresses(&self) -> Vec<String> {
         let state = self.state();
         let mut known: Vec<String> = state.addresses.values().cloned().collect();

@@ -18,8 +18,8 @@ pub struct CommitHistory {
 #[derive(Debug)]
 struct PartitionHistory {
     current: i64,
-    /// For each sample time, the last commit since the previous one. Empty if no commit was seen, in which case the
-    /// offset has always been `current`.
+    /// For each sample time, the last offset committed since the previous sample time. Empty if no commit was seen, in
+    /// which case the offset has always been `current`.
     commits: Vec<Option<i64>>,
 }
 
@@ -59,8 +59,8 @@ impl CommitHistory {
         }
     }
 
-    /// Returns the total lag at each sample time, given each partition's end offset at that time from `end`. The lag
-    /// is `None` until every partition has a known committed offset.
+    /// Returns the total lag at each sample time. `end` returns a partition's end offset for a sample index. The lag is
+    /// `None` until every partition has a known committed offset.
     pub fn lags(&self, end: impl Fn(usize, &TopicPartition) -> Option<i64>) -> Vec<Option<i64>> {
         let mut lags = vec![Some(0); self.sample_times_ms.len()];
         for (topic_partition, history) in &self.partitions {

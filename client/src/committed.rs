@@ -10,7 +10,8 @@ use protocol::messages::offset_fetch::{
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, TopicPartition};
 
-/// Earlier versions read offsets from ZooKeeper or cannot request all partitions.
+/// The oldest usable OffsetFetch version. Earlier versions read offsets from ZooKeeper or cannot request all
+/// partitions.
 const FIRST_VERSION: i16 = 2;
 /// The last version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 9;

@@ -166,7 +166,7 @@ impl Connection {
         max_wait: Duration,
     ) -> Result<R::Response, ClientError> {
         let Ok(response) = timeout(RESPONSE_TIMEOUT.saturating_add(max_wait), receiver).await else {
-            // Responses arrive in order, so all later requests are blocked too.
+            // Close the connection: responses arrive in order, so all later requests are blocked too.
             self.close();
             return Err(self.send_half.no_response("the request timed out"));
         };
@@ -311,8 +311,8 @@ impl PendingRequests {
         self.with(|pending| pending.is_some())
     }
 
-    /// Registers a pending request. Returns false if the connection is closed; otherwise the sender is eventually used
-    /// or dropped.
+    /// Registers a pending request. Returns false if the connection is closed. Otherwise `sender` eventually delivers
+    /// the response, or is dropped when the connection closes.
     fn register(&self, id: i32, sender: Option<oneshot::Sender<Bytes>>) -> bool {
         self.with(|pending| {
             let Some(pending) = pending else { return false };

@@ -34,7 +34,7 @@ pub struct Consumer {
 struct Position {
     /// The offset of the next fetch.
     fetch_offset: i64,
-    /// The readable end offset from the last fetch response.
+    /// The end offset from the last fetch response: the high watermark, or the last stable offset with read_committed.
     end_offset: Option<i64>,
 }
 

@@ -19,7 +19,7 @@ use crate::{ClientError, TopicPartition};
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 const STATIC_LEAVE_EPOCH: i32 = -2;
-/// In version 0 the coordinator generates the member ids.
+/// The ConsumerGroupHeartbeat version to send. In version 0 the coordinator generates the member ids.
 const VERSION: i16 = 0;
 /// The maximum number of heartbeats spent waiting for a stable assignment. It is reached only while membership keeps
 /// changing; later changes arrive with regular heartbeats.

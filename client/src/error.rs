@@ -7,7 +7,8 @@ use protocol::wire::DecodeError;
 
 use crate::TopicPartition;
 
-/// A reason for [`ClientError::NoAnswer`]. The public variant carries only text; only this crate matches on it.
+/// The `reason` of [`ClientError::NoAnswer`] when the broker closed the connection. The public variant carries only
+/// text, so this crate compares the reason with this constant.
 pub(crate) const CONNECTION_CLOSED: &str = "it closed the connection; check the broker log";
 
 /// The reason that a request failed.

@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
 use crate::quota::ReplicationQuota;
 
-/// This broker's side of the replication.
+/// This broker's role in the throttled replication: leader or follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReplicationSide {
     Leader,
@@ -54,7 +54,7 @@ impl ReplicaThrottle<'_> {
         })
     }
 
-    /// Records replicated bytes.
+    /// Counts replicated bytes against the throttle's rate limit.
     pub(crate) fn record(&self, bytes: usize) {
         self.quota.record(bytes, self.now_ms);
     }

@@ -13,14 +13,15 @@ use super::SchemaRegistry;
 use crate::error::AppendFailure;
 use crate::memory::{Memory, StateAccount};
 
-/// Parsing, normalizing and comparing a schema take up to this many times its text.
+/// Parsing, normalizing and comparing a schema need up to this many bytes of memory per byte of schema text.
 const PARSED_FACTOR: usize = 40;
-/// A request up to this size is handled however little memory is left.
+/// A request body up to this size is never rejected for lack of memory to parse it.
 const UNCHECKED_BODY_BYTES: usize = 64 << 10;
 /// The estimated size of the index entries for one record of `_schemas`.
 const RECORD_OVERHEAD_BYTES: usize = 512;
 
-/// Handles a request within the state budget, and logs a write that is rejected for lack of it.
+/// Runs a registry request within the broker's memory limits. Logs a warning if the request is rejected because it
+/// would exceed them.
 pub(super) fn handle(
     registry: &Registry,
     request: &Request<'_>,
@@ -47,8 +48,9 @@ pub(super) fn handle(
 }
 
 impl SchemaRegistry {
-    /// Checks a batch that a client, such as MirrorMaker or another registry, produces to `_schemas`. The registry loads every
-    /// committed record, so the budget must apply before the append. Tombstones are always accepted.
+    /// Checks that a batch that a client, such as MirrorMaker or another registry, produces to `_schemas` fits the
+    /// state budget (the memory limit for long-lived broker state). The registry loads every committed record, so the
+    /// budget must apply before the append. Tombstones are always accepted.
     ///
     /// # Errors
     /// `POLICY_VIOLATION` if the records would exceed the state budget, or another error if their size cannot be

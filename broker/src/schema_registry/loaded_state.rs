@@ -20,7 +20,7 @@ use crate::partition::Partition;
 /// The maximum bytes read from the log at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// The state loaded from one incarnation of `_schemas`. The log is read only on demand.
+/// The registry state loaded from `_schemas`. A recreated topic gets a new state. The log is read only on demand.
 pub(super) struct LoadedState {
     pub(super) topic_id: Uuid,
     registry: RwLock<Registry>,
@@ -143,7 +143,7 @@ fn apply_batch(
 ) -> Result<(), StorageError> {
     let set = match memory.decompress(batch) {
         Ok(set) => set,
-        // Skipping valid records would let their ids be issued again.
+        // Fail instead of skipping the batch: its records may be valid, and their schema ids could be issued again.
         Err(DecompressError::Spill(source)) => {
             return Err(StorageError::Io { operation: "spill to", path: memory.spill_dir().to_owned(), source });
         }

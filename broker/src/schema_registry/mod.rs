@@ -72,7 +72,7 @@ impl SchemaLookup {
         self.0.registry().schema(id)
     }
 
-    /// Whether the caller may read that schema, as it would over the registry's API.
+    /// Whether the caller may read the schema with this id. Applies the same ACL check as the registry's HTTP API.
     pub(crate) fn may_read(&self, id: SchemaId, authorizer: &AccessControl, caller: Caller<'_>) -> bool {
         if authorizer.is_disabled() {
             return true;
@@ -90,7 +90,8 @@ impl SchemaLookup {
     }
 }
 
-/// Whether a request may produce records. Only the leader of `_schemas` allows it, while it holds the write lock.
+/// Whether a request may append records to `_schemas`. Only the topic's leader allows writes, and only while it holds
+/// the write lock.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Access {
     ReadOnly,
@@ -169,7 +170,8 @@ impl SchemaRegistry {
         let leader = topic.partition(0).map_or(NO_LEADER, |partition| partition.leader);
         let forward_timeout = if local_response.is_some() { REQUEST_TIMEOUT / 4 } else { REQUEST_TIMEOUT };
         let leader_response = self.forward(leader, raw_request, caller, forward_timeout).await;
-        // A local error is not final: the leader may have what this replica lacks.
+        // Fall back to the local response only if it is a success. After a local error, retry: the leader may have
+        // records that this replica lacks.
         leader_response.or(local_response.filter(|response| response.status < 400)).ok_or(RetryLater)
     }
 
@@ -234,12 +236,12 @@ impl SchemaRegistry {
         }
         let write_guard = Arc::clone(&self.write_lock).lock_owned().await;
         let leader_epoch = partition.leader_epoch();
-        // Include the previous leader's last writes.
+        // Wait for the previous leader's last writes to be committed, so that the loaded state includes them.
         self.wait_until_committed(partition).await?;
         loaded.catch_up(partition).await?;
         let next_offset = loaded.next_offset();
-        // A registry that becomes the writer after this check writes a record before it decides anything, so the
-        // append at `next_offset` then fails.
+        // Another registry may become the writer after this check. That is safe: it appends a record before it decides
+        // anything, so this broker's append at `next_offset` then fails.
         if let Some(other) = uncontained(self.other_writer()).await? {
             let reason = format!(
                 "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \

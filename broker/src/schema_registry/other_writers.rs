@@ -12,11 +12,11 @@ use state::group::{GroupRequest, GroupResponse};
 use super::{RetryLater, SchemaRegistry};
 use crate::cluster::LatencyClass;
 
-/// The group in which other registries elect their leader, and its protocol type.
+/// The id and the protocol type of the Kafka group in which other registries elect their leader.
 const GROUP: &str = "schema-registry";
 const PROTOCOL_TYPE: &str = "sr";
 
-/// The metadata of a member of that group.
+/// The metadata of a member of the registries' leader election group.
 #[derive(Deserialize)]
 struct RegistryMember {
     host: String,
@@ -66,7 +66,7 @@ impl SchemaRegistry {
 
 fn writer_url(metadata: &Bytes) -> Option<String> {
     if metadata.is_empty() {
-        // The group is rebalancing.
+        // A member's metadata is empty while the group is rebalancing, so assume that the member may write.
         return Some("an unknown address".to_owned());
     }
     let member: RegistryMember = serde_json::from_slice(metadata).ok()?;

@@ -29,7 +29,7 @@ pub(super) fn is_authorized(authorizer: &AccessControl, caller: Caller<'_>, perm
     };
     match permission.subjects.first() {
         None => authorizer.authorize(caller, cluster_operation, Resource::CLUSTER),
-        // Access to any subject is enough. A denial is logged once, for the first subject.
+        // Access to any one of the listed subjects is enough. A denial is logged once, for the first subject.
         Some(first) => {
             permission.subjects.iter().any(is_allowed)
                 || authorizer.authorize(caller, topic_operation, Resource::topic(subject_topic(first)))

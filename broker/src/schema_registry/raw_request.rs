@@ -5,7 +5,7 @@ use protocol::messages::EnvelopeResponse;
 use registry::{MEDIA_TYPE, Request, Response};
 use serde::{Deserialize, Serialize};
 
-/// An HTTP request to the Schema Registry. All of its API's bodies are text.
+/// An HTTP request to the Schema Registry. Every body in the registry's API is text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RawRequest {
     pub(crate) method: String,

@@ -162,7 +162,8 @@ fn schema_references(
         DecompressError::Batch(error) => corrupt(error),
         DecompressError::Spill(_) => AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, error.to_string()),
     })?;
-    // A batch can hold millions of small records, and a few per schema id are enough to reject it.
+    // A batch can hold millions of small records, so keep only the first few references to each schema id. Those are
+    // enough to reject the batch.
     let mut seen: HashMap<(RecordPart, Option<SchemaId>), usize> = HashMap::new();
     let mut references = Vec::new();
     let mut add = |index, part, id| {

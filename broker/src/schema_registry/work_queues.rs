@@ -1,4 +1,5 @@
-//! Keeps the registry's CPU work off the async workers, and limits how much of it runs, and holds memory, at a time.
+//! Keeps the registry's CPU work off the async workers, and limits how many requests run, and so hold memory, at a
+//! time.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -23,7 +24,7 @@ pub(super) struct WorkQueues {
     submissions: Semaphore,
     /// Large schemas, and listings of all schemas.
     large: Semaphore,
-    /// Hashes of the paths that have had a large response, which is the only way to know of one in advance.
+    /// Hashes of the request paths that have had a large response. Only this history can predict a response's size.
     large_response_paths: Mutex<HashSet<u32>>,
 }
 
@@ -52,7 +53,8 @@ impl WorkQueues {
         let is_large = request.body.len() > SMALL_BODY_MAX_BYTES || self.has_large_response(&request.path);
         let queue = match request.method.as_str() {
             _ if is_large => Some(&self.large),
-            // The consumers' hot path copies one short text, which costs less than a thread handoff.
+            // Run a lookup by id inline. It is the consumers' hot path and only copies a short schema text, which costs
+            // less than a thread handoff.
             "GET" if request.is_id_lookup() && !request.query.contains("format") && loaded.is_readable() => None,
             "GET" => Some(&self.reads),
             _ => Some(&self.submissions),
@@ -71,7 +73,7 @@ impl WorkQueues {
             }
             paths.insert(crc32c::crc32c(request.path.as_bytes()));
         }
-        // A broken state may have produced a wrong response, such as an id that is already taken.
+        // Discard the response if a panic has poisoned the state: it may be wrong, such as an id that is already taken.
         outcome.ok().filter(|_| !loaded.is_poisoned()).unwrap_or_else(|| Outcome::Respond(internal_error()))
     }
 }

@@ -187,7 +187,7 @@ async fn admit<R: ReadHalf, W: WriteHalf + Send>(
     if !info.is_unauthenticated() {
         return authenticating.await;
     }
-    // An idle unauthenticated client occupies a connection slot.
+    // Enforce the deadline, because an idle unauthenticated client occupies a connection slot.
     timeout_at(deadline, authenticating).await.unwrap_or_else(|_| {
         info.authenticator.reject(info.peer, "the client did not authenticate within 10 s");
         Ok(false)
@@ -323,7 +323,7 @@ async fn wait_out_throttle<W: WriteHalf + Send>(
     Ok(())
 }
 
-/// Starts a request, and keeps sending earlier responses while it does.
+/// Starts handling a request, and meanwhile keeps sending the responses to earlier requests.
 async fn start_request<W: WriteHalf + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,

@@ -1,13 +1,13 @@
 //! Splits a socket's byte stream into request frames.
 //!
-//! A buffer grows with the bytes received, never with the announced size, and growing past the first step needs a
-//! permit from the byte budget. An idle connection holds no buffer.
+//! A buffer grows with the bytes received, never with the announced size, and growing past `FIRST_STEP_BYTES` needs a
+//! permit from the byte budget, which limits the memory of all request buffers. An idle connection holds no buffer.
 //!
-//! A request that exceeds the budget, or finds it exhausted, is received into a spill file. A connection that stalls
-//! mid-request therefore delays no other.
+//! A request that exceeds the budget, or finds it exhausted, is received into a spill file (a temporary file on disk).
+//! A connection that stalls mid-request therefore delays no other.
 //!
-//! Most requests are small and short-lived. They are sliced from a per-thread block, which is reused once they are
-//! dropped.
+//! Most requests are small and short-lived. They are sliced from a small per-thread buffer, the block, which is reused
+//! once they are dropped.
 
 use std::cell::Cell;
 use std::future::{Future, pending, poll_fn};
@@ -23,12 +23,12 @@ use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
 use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
-/// The smallest buffer for a request that does not fit into a block. For an unauthenticated connection it is not
-/// charged to the budget, because there is no spill file to fall back on.
+/// The smallest buffer for a request that does not fit into the per-thread block. For an unauthenticated connection
+/// this buffer is not charged to the memory budget, because there is no spill file to fall back on.
 const FIRST_STEP_BYTES: usize = 16 * 1024;
 /// The size of the per-thread block, which is every request's first buffer. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
-/// A block with less space left than this is reclaimed or replaced.
+/// A per-thread block with less free space than this is reclaimed or replaced.
 const BLOCK_MIN_FREE_BYTES: usize = 2 * 1024;
 /// A buffer may grow to this multiple of the bytes received so far.
 const GROWTH_FACTOR: usize = 8;
@@ -54,12 +54,12 @@ pub(crate) struct FrameReader<S> {
     last_bytes: usize,
     /// Set once the peer has authenticated. Only then may it use spill files.
     memory: Option<Arc<Memory>>,
-    /// The frame that is arriving, if it is not in `buffer`.
+    /// The partially received frame, if it is going to a spill file instead of `buffer`.
     spilled: Option<Box<SpilledFrame>>,
 }
 
 impl<S: ReadHalf> FrameReader<S> {
-    /// `limit` is the maximum frame size.
+    /// Creates a reader that accepts frames of at most `limit` bytes.
     pub(crate) fn new(stream: S, budget: Arc<ByteBudget>, limit: usize) -> FrameReader<S> {
         FrameReader {
             stream,
@@ -75,7 +75,8 @@ impl<S: ReadHalf> FrameReader<S> {
         }
     }
 
-    /// Switches to the regular request budget and size limit once the peer is admitted.
+    /// Switches to the regular request memory budget and size limit, once the peer has passed any required
+    /// authentication.
     pub(crate) fn admit(&mut self, memory: &Arc<Memory>, limit: usize) {
         (self.budget, self.memory, self.limit) = (Arc::clone(&memory.requests), Some(Arc::clone(memory)), limit);
         // Any buffered part of the next frame is charged to the new budget as it grows.
@@ -234,7 +235,7 @@ impl<S: ReadHalf> FrameReader<S> {
         }
     }
 
-    /// Continues in the unused part of the thread's block, or in a new block.
+    /// Takes the unused part of this thread's block, or a new block, as the read buffer.
     fn use_block(&mut self) {
         let mut block = BLOCK.take();
         // The block can be reused if all frames sliced from it have been dropped.

@@ -77,9 +77,9 @@ fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
         socket.set_only_v6(true)?;
     }
     if address.ip().is_loopback() {
-        // Loopback has no congestion, yet BBR sets a timer per packet, a third of the cost of serving many consumers.
-        // Reno is available on every Linux. Set it before listening, because a connection that has started pacing
-        // keeps doing so.
+        // Use Reno congestion control, which every Linux has. Loopback has no congestion, yet BBR sets a pacing timer
+        // per packet, which is a third of the cost of serving many consumers. Set Reno before listening, because a
+        // connection that has started pacing keeps doing so.
         let _ = socket.set_tcp_congestion(b"reno");
     }
     socket.bind(&address.into())?;

@@ -28,8 +28,8 @@ pub(crate) fn sniff(first: [u8; 4]) -> Option<ProtocolMismatch> {
     }
 }
 
-/// Detects a mismatch on a TLS listener. One byte suffices, because no initial Kafka frame is large enough for its
-/// length to start with a letter.
+/// Detects a mismatch on a TLS listener from the connection's first byte. An ASCII capital letter means HTTP, because
+/// no initial Kafka frame is large enough for its length prefix to start with such a byte.
 pub(crate) fn sniff_tls(first: u8) -> Option<ProtocolMismatch> {
     match first {
         TLS_HANDSHAKE => None,

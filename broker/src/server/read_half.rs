@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::io::AsyncRead;
 use tokio::net::tcp::OwnedReadHalf;
 
-/// How long a partially received frame may stall. It holds budget that other connections need.
+/// How long a partially received frame may stall. Its buffer holds memory budget that other connections need.
 pub(super) const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The read half of a connection. Reading and all methods below must be cancel-safe.

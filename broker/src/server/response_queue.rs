@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout_at};
 use super::poll_once::now_or_never;
 use super::socket_writer::{MAX_SLICES, WriteHalf};
 
-/// The chunks of an encoded response. Empty if it had to be dropped, which closes the connection.
+/// The chunks of an encoded response. Empty if the response had to be dropped, which closes the connection.
 pub(crate) type EncodedResponse = Vec<Bytes>;
 /// A response that is not ready yet.
 pub(crate) type PendingResponse = Pin<Box<dyn Future<Output = EncodedResponse> + Send>>;
@@ -28,8 +28,8 @@ pub(crate) enum QueuedResponse {
 const MAX_IN_FLIGHT: usize = 16;
 /// Once this much output is buffered, it is sent before the next request starts.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
-/// Responses are no longer held back for batching after this many request bytes, which take a fraction of a
-/// millisecond to handle.
+/// Ready responses are held back to share one write only until this many request bytes have arrived. Handling that much
+/// takes a fraction of a millisecond.
 const COALESCE_MAX_BYTES: usize = 256 << 10;
 
 /// A connection's outstanding responses and the write half of its socket.
@@ -68,8 +68,8 @@ impl<W: WriteHalf> ResponseQueue<W> {
         self.request_bytes = self.request_bytes.saturating_add(bytes);
     }
 
-    /// Whether ready responses may be held back to share a write with the response to an already received request. For
-    /// small responses, sending is a quarter of the broker's work and costs the client as much again.
+    /// Whether ready responses may be held back to share a write with the response to an already received request.
+    /// Sending small responses is a quarter of the broker's work, and receiving them costs the client as much.
     pub(crate) fn may_coalesce(&self) -> bool {
         self.queue.is_empty() && !self.out.chunks.is_empty() && self.request_bytes < COALESCE_MAX_BYTES
     }
@@ -113,7 +113,7 @@ impl<W: WriteHalf> ResponseQueue<W> {
             }
             let response = match self.queue.front_mut() {
                 Some(QueuedResponse::Pending(pending)) => pending.await,
-                // It did not fit into the output buffer earlier.
+                // This response did not fit into the output buffer earlier; the next iteration moves it there.
                 Some(QueuedResponse::Ready(_)) => continue,
                 None => return Ok(()),
             };

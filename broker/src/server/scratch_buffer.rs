@@ -1,4 +1,5 @@
-//! A per-thread scratch buffer for TLS encryption and decryption. Faulting in fresh pages would cost more than either.
+//! A per-thread scratch buffer for TLS encryption and decryption. The page faults of a fresh buffer would cost more
+//! than the cryptography.
 
 use std::cell::Cell;
 

@@ -59,7 +59,8 @@ impl SpilledFrame {
             }
             let piece = piece.into_inner();
             if piece.is_empty() {
-                // The read may have failed only because this task has used up its time slice.
+                // The read may have been pending only because this task has used up its Tokio time slice, so yield
+                // before retrying.
                 tokio::task::yield_now().await;
                 continue;
             }

@@ -35,7 +35,7 @@ pub(super) struct TlsReader(Shared);
 /// The write half.
 pub(super) struct TlsWriter {
     stream: Shared,
-    /// The plaintext size of the piece that is encrypted but not yet fully sent.
+    /// The plaintext size of the data that has been encrypted but not yet fully sent.
     unsent_bytes: usize,
 }
 
@@ -62,7 +62,7 @@ impl ReadHalf for TlsReader {
 }
 
 impl WriteHalf for TlsWriter {
-    /// Encrypts and sends one piece. After cancellation, the next call resumes the same piece.
+    /// Encrypts and sends a prefix of `chunks`. After cancellation, the next call resumes sending the same prefix.
     async fn send(&mut self, chunks: &VecDeque<Bytes>) -> io::Result<usize> {
         if self.unsent_bytes == 0 {
             self.unsent_bytes = self.encrypt(chunks).await?;

@@ -82,7 +82,7 @@ impl TlsReadBuffer {
             }
             not_read => {
                 return_scratch(scratch);
-                // EOF without close_notify may be a truncation by a third party.
+                // Report EOF without close_notify as an error, because a third party may have truncated the stream.
                 ready!(not_read)?;
                 Poll::Ready(Err(ErrorKind::UnexpectedEof.into()))
             }

@@ -10,9 +10,9 @@ use tokio::net::TcpStream;
 
 use super::tls_read_buffer::TlsReadBuffer;
 
-/// The plaintext encrypted at a time. No more is accepted until it has been sent.
+/// The maximum plaintext encrypted at a time. No more is accepted until that piece has been sent.
 pub(super) const PIECE_BYTES: usize = 64 << 10;
-/// TLS records per system call: enough for one piece plus control messages.
+/// TLS records per system call: enough for `PIECE_BYTES` of data plus control messages.
 const MAX_RECORDS_PER_WRITE: usize = 8;
 
 /// Reads and writes plaintext over a TLS session.

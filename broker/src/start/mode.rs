@@ -1,4 +1,5 @@
-//! Decides at startup whether a node is standalone or a member, and lets a sole voter switch modes.
+//! Decides at startup whether a node is standalone or a cluster member, and lets the only voter of a quorum switch from
+//! standalone to member.
 
 use std::future::pending;
 use std::io;
@@ -21,11 +22,12 @@ const JOINED_FILE: &str = "ottla-joined";
 pub(super) struct StartupMode {
     pub(super) source: ConfigSource,
     pub(super) config: BrokerConfig,
-    /// Whether it starts standalone, and other nodes may join it later.
+    /// Whether the node starts standalone, and other nodes may join it later.
     pub(super) is_joinable: bool,
 }
 
-/// Chooses the mode. Reads the metadata log only if the node has one role, names another node, or has been joined.
+/// Chooses between standalone and cluster mode. Reads the metadata log only if the node is broker-only or
+/// controller-only, its controller list names only another node, or another node has requested to join it.
 pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     let config = resolve(&source)?;
     let (source, config, layout) = blocking(move || {
@@ -44,7 +46,7 @@ pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerEr
     let loaded = config;
     let config = resolve(&source)?;
     if config.membership.is_some() != loaded.membership.is_some() {
-        // The settings were checked for the other mode when they were loaded.
+        // The mode changed after the settings were loaded, so log the warnings that apply only to the new mode.
         let logged = loaded.warnings();
         config.warnings().iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
     }
@@ -65,7 +67,8 @@ async fn reconcile(
     quorum.node_id = config.configured_or_stored_node_id();
     let node_id = quorum.node_id;
     let stored = match raft::stored_members(quorum).await {
-        // The quorum repairs a damaged log from the other members, or reports it.
+        // Ignore corruption here. When the quorum starts, it repairs the log from the other members or reports the
+        // damage.
         Err(RaftError::Corrupt { .. }) => None,
         stored => stored?,
     };
@@ -78,7 +81,7 @@ async fn reconcile(
     if source.is_standalone() { Ok(source) } else { identify_local_node(source).await }
 }
 
-/// Partitions on a controller-only node would never be served or deleted.
+/// Fails if the data directory holds partitions, which a controller-only node would never serve or delete.
 fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
     let Some(partition) = LogDir::any_partition(&OsDisk, path)? else { return Ok(()) };
     Err(BrokerError::Config(format!(
@@ -88,8 +91,8 @@ fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
     )))
 }
 
-/// Resolves once another node's request to join this standalone node is recorded, so that it next starts as a
-/// member. If the node cannot be joined, this logs why and never resolves: it must keep serving in any case.
+/// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
+/// cluster member. If joining is impossible, logs why and never resolves, because this node must keep serving.
 pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: bool) {
     match listen_for_joiner(source, has_observers).await {
         Ok(()) => info!("another node is joining; restarting as a member of the cluster"),

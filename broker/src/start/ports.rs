@@ -44,7 +44,8 @@ pub(super) fn bind_controllers(
         }
         let mut bound = server::bind_tcp(&listener);
         if membership.own_node.is_none() && !membership.has_listeners() && bound.is_err() {
-            // No node expects this port, so use any free one and advertise it.
+            // This node is not in the controller list, so no other node expects a particular port. Bind any free port
+            // and advertise it.
             listener.port = 0;
             bound = server::bind_tcp(&listener);
         }
@@ -87,7 +88,8 @@ fn member_tls(
     }))
 }
 
-/// Accepts and closes client connections while it is polled, so that clients try another node instead of waiting.
+/// Accepts and closes client connections for as long as the future is polled, so that clients try another node instead
+/// of waiting.
 pub(super) async fn reject_connections(listeners: &[BoundListener]) {
     poll_fn(|context| {
         for socket in listeners.iter().flat_map(|bound| &bound.sockets) {

@@ -1,4 +1,4 @@
-//! Registers the broker with the cluster at startup and reports any data loss since its last incarnation.
+//! Registers the broker with the cluster at startup, and reports any data loss since the broker last ran.
 
 use std::io;
 
@@ -36,7 +36,8 @@ pub(super) async fn register(
     log_dir: &LogDir,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
-    // No other replica depends on a single node's records.
+    // Only a cluster member stores incarnation ids to detect lost data, because no other replica depends on a single
+    // node's records.
     let is_cluster_member = config.membership.is_some();
     let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
     if is_cluster_member {
@@ -100,7 +101,8 @@ pub(super) async fn register(
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
 }
 
-/// Reports the replicas that acknowledge records before flushing them. The others have lost nothing that was committed.
+/// After a power loss, reports to the controller which of this broker's replicas may have lost records: those of topics
+/// that acknowledge before flushing. The other replicas have lost nothing that was committed.
 async fn report_power_loss(
     quorum: &Quorum,
     config: &BrokerConfig,
@@ -125,7 +127,8 @@ async fn report_power_loss(
 /// Whether the data directory is older than the broker's last registered incarnation.
 fn is_stale_data_dir(last: &BrokerRegistration, incarnations: &[Uuid], log_dir: &LogDir) -> bool {
     let is_unknown = !incarnations.is_empty() && !incarnations.contains(&last.incarnation_id);
-    // A copy taken while the broker was running lacks the clean shutdown marker.
+    // A copy of the directory taken while the broker was running lacks the clean shutdown marker, even if the broker
+    // later shut down cleanly.
     is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
 }
 

@@ -36,7 +36,7 @@ pub(crate) use subscription::{Client, Subscription};
 const TERMINATING_RETENTION_MS: u64 = 120_000;
 /// Kafka reserves IDs whose first 15 bytes are zero and whose last byte is below this value.
 const RESERVED_IDS: u8 = 100;
-/// A push with more data points is rejected. At most a fifth of this number of series is stored per client.
+/// A push with more data points is rejected. This is five times the number of series stored per client.
 const POINTS_MAX: usize = 10_000;
 /// Accepted compression codecs in order of preference, as Kafka lists them.
 pub(crate) const ACCEPTED_CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
@@ -56,7 +56,7 @@ pub(crate) struct AdmittedPush {
     client_instance_id: Uuid,
     codec: Codec,
     payload: Bytes,
-    /// When its series stop being exported.
+    /// When the series in this push stop being exported.
     expires_ms: u64,
 }
 
@@ -70,7 +70,7 @@ pub(crate) struct Usage {
     pub(crate) dropped: Dropped,
 }
 
-/// The subscriptions of the last applied image.
+/// The subscriptions in the last applied metadata image.
 #[derive(Debug, Default)]
 struct Subscriptions {
     /// Incremented on every change.
@@ -228,7 +228,7 @@ impl Telemetry {
         otlp::read(metrics, &mut sink).map_err(|_| ErrorCode::INVALID_RECORD)
     }
 
-    /// Removes the instance when its connection closes. The client is treated as new on its next connection.
+    /// Removes a client instance when its connection closes. The client is treated as new on its next connection.
     pub(crate) fn remove_instance(&self, id: Uuid) {
         lock(&self.state).instances.remove(id);
     }

@@ -121,7 +121,7 @@ impl SeriesStore {
             let id_label = (CLIENT_LABELS[1], Attribute::Text(&id.to_string()));
             let labels = Arc::from(label_text(&[(CLIENT_LABELS[0], Attribute::Text(client_id)), id_label], &[]));
             let bytes = CLIENT_BYTES + str::len(&labels);
-            // If the client entry does not fit, its points are dropped too.
+            // If the client's own entry does not fit into the budget, the client's points are dropped too.
             if self.evict_to_fit(bytes, id) {
                 self.used_bytes += bytes;
                 self.clients.insert(

@@ -15,7 +15,8 @@ pub(super) const DEFAULT_INTERVAL_MS: u32 = 300_000;
 const ALL_METRICS: &str = "*";
 /// Size limit of a compiled regex. With the maximum number of subscriptions, all regexes take about 24 MiB.
 const PATTERN_BYTES_MAX: usize = 16 << 10;
-/// Longer client-supplied strings match nothing, because the regexes run sequentially under a lock.
+/// A longer client attribute, such as a client ID, matches no pattern. This bounds the time spent in the regexes, which
+/// run sequentially under a lock.
 const MATCHED_BYTES_MAX: usize = 256;
 /// Kafka's value for clients that do not report their software.
 const UNKNOWN: &str = "unknown";
@@ -110,7 +111,7 @@ fn parse_match(entry: &str) -> Option<(Selector, Regex)> {
     }
     let build = |pattern: &str| RegexBuilder::new(pattern).size_limit(PATTERN_BYTES_MAX).build().ok();
     let (selector, pattern) = (Selector::from_name(name.trim())?, pattern.trim());
-    // Compile the bare pattern first, because the anchoring wrapper could make an invalid pattern valid.
+    // Compile the bare pattern first, because wrapping it in a group with anchors could make an invalid pattern valid.
     build(pattern)?;
     Some((selector, build(&format!("^(?:{pattern})$"))?))
 }

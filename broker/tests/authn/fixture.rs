@@ -22,7 +22,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const USER: &str = "alice";
 pub(crate) const PASSWORD: &str = "alice's secret";
 
-/// In the order of `listeners`.
+/// The security protocols, in the order of the broker's `listeners` setting.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protocol {
     Plaintext,

@@ -41,7 +41,8 @@ fn applies_to(entry: &AccessControlEntry, access: &AccessRequest<'_>) -> bool {
     (is_wildcard || entry.principal == access.principal) && host_matches(&entry.host, access.host)
 }
 
-/// Compares parsed addresses too, because an IP address has several textual forms.
+/// Whether an ACL's host matches the client's. Compares parsed addresses too, because an IP address has several textual
+/// forms.
 fn host_matches(acl_host: &str, host: Option<&str>) -> bool {
     let address = |text: &str| text.parse::<IpAddr>().ok().map(|address| address.to_canonical());
     acl_host == WILDCARD

@@ -318,7 +318,7 @@ async fn fetch_authorizer_settings(cluster: &Cluster) -> Result<AuthorizerSettin
     };
     let is_set =
         described.configs.iter().any(|config| config.name == "super.users" && config.config_source != source::DEFAULT);
-    // The users of OTTLA_USERS are the super users unless `super.users` is set.
+    // The users defined in `OTTLA_USERS` are the super users, unless `super.users` is set.
     let super_users = match is_set {
         true => static_users::split(&value("super.users")).map(str::to_owned).collect(),
         false => static_users::split(&value(static_users::NAMES_KEY)).map(|name| format!("User:{name}")).collect(),

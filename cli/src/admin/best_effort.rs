@@ -103,7 +103,7 @@ pub(crate) struct PartialGroups {
     pub(crate) found: Vec<ListedGroup>,
     /// Why groups may be missing. Empty if the list is complete.
     pub(crate) gaps: Vec<String>,
-    /// Why completeness could not be checked.
+    /// Why it was not possible to check that the list is complete.
     pub(crate) caveat: Option<String>,
 }
 
@@ -157,7 +157,8 @@ async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
     Ok(groups)
 }
 
-/// For a user who cannot see the offsets topic, a fenced broker is the only sign of a missing coordinator.
+/// Returns a warning if a broker is fenced. For a user who may not describe `__consumer_offsets`, that is the only sign
+/// that a group coordinator may be missing.
 async fn fenced_broker_caveat(cluster: &Cluster) -> Option<String> {
     let request = protocol::messages::DescribeClusterRequest { include_fenced_brokers: true, ..Default::default() };
     let response = cluster.any().await.ok()?.send(&request).await.ok()?;

@@ -128,7 +128,7 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Clien
             found => return found,
         };
         match describe_classic(coordinator, id).await {
-            // The first error has the more helpful message.
+            // Both APIs report a missing group. ConsumerGroupDescribe's error has the more helpful message.
             Err(error) if is_not_found(&error) && is_not_found(&first_error) => Err(first_error),
             found => found,
         }

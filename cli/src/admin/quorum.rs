@@ -64,7 +64,7 @@ pub(crate) async fn lacks_controller(cluster: &Cluster) -> bool {
     }
 }
 
-/// Whether leaders and ISRs are only the last known ones, because no controller updates them.
+/// Whether the cluster has no active controller, so that the leaders and ISRs in its metadata may be out of date.
 pub(crate) async fn is_metadata_stale(cluster: &Cluster) -> bool {
     !cluster.is_one_broker() && lacks_controller(cluster).await
 }

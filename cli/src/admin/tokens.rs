@@ -33,7 +33,7 @@ pub(crate) struct Token {
     pub(crate) max_timestamp_ms: i64,
 }
 
-/// The subject of error messages.
+/// How error messages refer to the token.
 const ERROR_SUBJECT: &str = "the delegation token";
 
 /// Creates a token for `owner`, or for the caller if `None`. A lifetime of -1 selects the broker's maximum.

@@ -73,7 +73,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
     let mut read_args = args.read.clone();
     read_args.settings.isolation = args.isolation();
     if args.exit_at_end {
-        // A group member cannot skip a partition, so it does not join if one is unavailable.
+        // A group member cannot skip a partition, so fail before joining the group if any partition is unavailable.
         let (_, partitions) = Subscription::open(cluster, &read_args).await?;
         range::require_all_available(
             &best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
@@ -121,8 +121,8 @@ async fn read_counting(cluster: &Cluster, args: &ReadArgs, write: WriteRecord<'_
     outcome.and(source.close().await)
 }
 
-/// Opens the source. With `waits_for_cluster`, waits for unavailable brokers and topics, and returns `None` if the record
-/// timeout expires first.
+/// Creates the consumer. With `waits_for_cluster`, waits for unavailable brokers and topics, and returns `None` if
+/// `--timeout-ms` expires first.
 async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, ClientError> {
     let deadline = args.timeout_ms.map(|timeout_ms| Instant::now() + Duration::from_millis(timeout_ms));
     loop {
@@ -171,7 +171,7 @@ async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<
     Ok(out.flush()?)
 }
 
-/// Waits for `record` until the deadline `deadline`, so that an unreachable coordinator cannot block past the timeout.
+/// Waits for `record` until `deadline`, so that an unreachable coordinator cannot block past the timeout.
 async fn with_deadline(
     deadline: Option<Instant>,
     record: impl Future<Output = Result<Option<FetchedRecord>, ClientError>>,

@@ -17,7 +17,7 @@ use super::subscription::Subscription;
 use crate::admin::best_effort;
 use crate::failure::{Failure, Outcome};
 
-/// The initial number of offsets per partition and round. The window grows while few records match.
+/// The initial number of offsets read from each partition per round. The number grows while few records match.
 const INITIAL_WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
 /// The largest record limit for which output is sorted. Sorting holds a whole round in memory.
@@ -135,7 +135,7 @@ impl RangeReader {
 
     async fn read_in_rounds(&mut self, mut remaining: usize, direction: Direction, write: WriteRecord<'_>) -> Outcome {
         let mut ranges = std::mem::take(&mut self.ranges);
-        // Within one partition, offsets give the order.
+        // The records of a single partition are sorted by offset, not by timestamp.
         let is_single_partition = ranges.len() == 1;
         let mut width = INITIAL_WINDOW.min(i64::try_from(remaining).unwrap_or(INITIAL_WINDOW));
         let mut out = crate::output::data_writer();

@@ -62,7 +62,8 @@ pub(super) async fn reach(
     for peer in &resolved {
         let stream = match connect(*peer, step_timeout).await {
             Ok(stream) if expects_tls => {
-                // Brokers log the probe's minimal ClientHello as a failed handshake, so try the real settings first.
+                // Brokers log the protocol probe's minimal ClientHello as a failed handshake, so first try a real
+                // handshake with the configured TLS settings.
                 drop(stream);
                 if tls_works(address, security, step_timeout).await {
                     return Ok(ReachedBroker {

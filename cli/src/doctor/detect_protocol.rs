@@ -27,7 +27,7 @@ const RESPONSE_MAX_BYTES: usize = 1 << 20;
 const SHOWN_BYTES: usize = 24;
 /// The ApiVersions version that every Kafka release since 0.10 supports.
 const API_VERSIONS_VERSION: i16 = 0;
-/// Echoed in the response, and unlikely to appear there by chance.
+/// The probe's correlation ID. A Kafka broker echoes it, and another server is unlikely to send it by chance.
 const CORRELATION_ID: i32 = 0x0771_a001;
 
 /// A request that any HTTP server responds to.

@@ -6,8 +6,8 @@ use super::advertised::ConnectedBroker;
 use super::report::Finding;
 use crate::health::broker_settings;
 
-/// Returns a failure if a broker reports that it identifies other nodes only by address. The setting is absent on
-/// other brokers, and hidden from users who are not authorized to describe the cluster's configuration.
+/// Returns a failure if a broker authenticates other nodes only by address. Only such a broker reports the
+/// `ottla.cluster.authentication` config, and only to users who may describe the cluster's configuration.
 pub(super) async fn check(brokers: &[ConnectedBroker]) -> Option<Finding> {
     let mut exposed = Vec::new();
     for broker in brokers {

@@ -13,7 +13,8 @@ use tokio::time::timeout;
 use super::advertised::ConnectedBroker;
 use super::report::Finding;
 
-/// A v1 cgroup without a limit reports a value close to `i64::MAX`.
+/// The threshold for treating a memory limit as unlimited. A v1 cgroup without a limit reports a value close to
+/// `i64::MAX`.
 const UNLIMITED: u64 = 1 << 60;
 
 /// Reports the cgroup memory limit of this process and any OOM kills. `root` is the filesystem root.

@@ -55,7 +55,8 @@ pub(super) async fn check(cluster: &Cluster, check_timeout: Duration) -> Vec<Fin
             vec![Finding::fail(CHECK, format!("timed out after {} ms", check_timeout.as_millis()), remedy)]
         }
     };
-    // After any other failure, such as a timeout, the topic may exist.
+    // Skip the deletion only if creating the topic was denied. After any other failure, such as a timeout, the topic
+    // may exist.
     if create_denied {
         return findings;
     }
@@ -97,7 +98,8 @@ async fn produce_and_consume(cluster: &Cluster, topic: &str, started: Instant) -
     })
 }
 
-/// Returns the signed distance of `broker_ms` from the local interval, or 0 if it lies within the interval.
+/// Returns how far `broker_ms` is after `after_ms` (positive) or before `before_ms` (negative), or 0 if it lies between
+/// those two local times.
 fn ahead_ms(broker_ms: i64, before_ms: i64, after_ms: i64) -> i64 {
     if broker_ms < before_ms { broker_ms - before_ms } else { (broker_ms - after_ms).max(0) }
 }

@@ -42,12 +42,12 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
     let now_ms = now_ms();
     let sample_times_ms: Vec<i64> = SAMPLE_MINUTES_AGO.iter().map(|minutes| now_ms - minutes * MINUTE_MS).collect();
     let mut history = CommitHistory::new(&args.group, current_offsets, sample_times_ms.clone());
-    // The position at the first sample comes from an earlier commit.
+    // Start five minutes early, because the group's offset at the first sample time comes from an earlier commit.
     read_commits(cluster, &args.group, sample_times_ms[0] - 5 * MINUTE_MS, &mut history).await?;
     let mut ends = Vec::with_capacity(sample_times_ms.len());
     for sample_ms in &sample_times_ms {
-        // The end offset at a past time is that of the first later record. The present uses the actual end offset,
-        // regardless of clock skew.
+        // The end offset at a past time is the offset of the first later record. The sample for the current time uses
+        // the actual end offset, which clock skew cannot affect.
         let start = if *sample_ms == now_ms { StartOffset::Latest } else { StartOffset::Time(*sample_ms) };
         ends.push(list_offsets(cluster, &partitions, start).await?);
     }

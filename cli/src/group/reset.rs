@@ -33,7 +33,7 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     let GroupResetArgs { group, to, topics, dry_run, output } = args;
     let member_count = match groups::describe(cluster, group).await {
         Ok(found) => found.members.len(),
-        // With explicit topics, the starting offsets of a group that does not exist yet can be set.
+        // If topics are named, the group need not exist: this sets the starting offsets of a future group.
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && !topics.is_empty() => 0,
         Err(error) => return Err(error.into()),
     };
@@ -113,7 +113,7 @@ async fn plan(
 
 fn out_of_range_warning(target: ResetTarget, requested: i64, start: i64, end: i64) -> Option<String> {
     match target {
-        // These targets are always valid, even if the log has changed between two lookups.
+        // Earliest and latest never need a warning, even if the log has changed between two offset lookups.
         ResetTarget::Absolute(StartOffset::Earliest | StartOffset::Latest) => None,
         ResetTarget::Absolute(StartOffset::Time(_)) => {
             (requested >= end).then(|| format!("no record at or after that time; using the log end offset {end}"))

@@ -7,7 +7,7 @@ use super::{
     server_start, storage, topics, transactions, verifiable_consumer, verifiable_producer,
 };
 
-/// Declares a stub for an unimplemented tool. The stub fails and prints `alternative`, which names the alternative.
+/// Declares a stub for an unimplemented tool. The stub fails and prints `alternative`, which says what to use instead.
 const fn stub(name: &'static str, alternative: &'static str) -> KafkaTool {
     KafkaTool { name, purpose: alternative, flags: &[], runner: Runner::Unimplemented(alternative) }
 }

@@ -120,7 +120,7 @@ fn levels(parsed: &ParsedArgs, upgrade_type: UpgradeType) -> Result<Vec<(String,
         let metadata = release_features::metadata_level(release, HIGHEST_KNOWN_LEVEL)?;
         levels.push((METADATA_VERSION.to_string(), metadata));
         let all = FEATURES.iter().map(|feature| (feature.name.to_string(), feature.default_level(metadata)));
-        // There is no upgrade to level 0.
+        // An upgrade skips the features whose target level is 0, because nothing can be upgraded to that level.
         levels.extend(all.filter(|(_, level)| upgrade_type != UpgradeType::Upgrade || *level > 0));
         return Ok(levels);
     }

@@ -159,7 +159,7 @@ pub(crate) enum BrokerLaunch {
     Foreground { config: PathBuf, overrides: Vec<String> },
     /// The broker was started in another process.
     Background,
-    /// The error has already been printed.
+    /// Starting the broker failed, and the error has already been printed.
     Failed,
 }
 

@@ -22,8 +22,8 @@ pub(super) struct Feature {
     pub(super) name: &'static str,
     /// The highest level.
     max_level: i16,
-    /// The first `metadata.version` at which a new cluster defaults to the highest level. Earlier versions default to
-    /// level 0.
+    /// The first `metadata.version` at which a new cluster defaults to this feature's highest level. Earlier versions
+    /// default to level 0.
     default_from: i16,
     /// The `metadata.version` that the highest level requires.
     required_metadata_level: Option<i16>,
@@ -33,7 +33,7 @@ const fn feature(name: &'static str, max_level: i16, default_from: i16) -> Featu
     Feature { name, max_level, default_from, required_metadata_level: None }
 }
 
-/// In the order in which Kafka's tools print them.
+/// The features, in the order in which Kafka's tools print them.
 pub(super) const FEATURES: [Feature; 6] = [
     feature("kraft.version", 1, 21),
     feature("transaction.version", 2, 24),

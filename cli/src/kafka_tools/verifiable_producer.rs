@@ -169,7 +169,7 @@ impl Workload {
             None => self.next_number.to_string(),
         };
         let timestamp_ms = self.create_time_ms.unwrap_or(now_ms);
-        // Like Kafka's tool, add the total elapsed time after every record.
+        // Like Kafka's tool, advance the create time after every record by the whole time elapsed since the start.
         self.create_time_ms = self.create_time_ms.map(|time_ms| time_ms.saturating_add(now_ms - self.started_ms));
         self.next_number += 1;
         PendingRecord { key, value, timestamp_ms }

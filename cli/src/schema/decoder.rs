@@ -80,7 +80,8 @@ impl Decoder {
         self.decode(record, part, None)
     }
 
-    /// Without a `scope`, Avro logical types keep their raw form, as in Confluent's console consumer.
+    /// Returns the schema ID and JSON of the key or value. Without a `scope`, Avro logical types keep their raw form,
+    /// as in Confluent's console consumer.
     fn decode(
         &mut self,
         record: &FetchedRecord,
@@ -147,7 +148,8 @@ impl Decoder {
                 if registry.is_explicit {
                     return Err(io::Error::other(failure.with_remedy()));
                 }
-                // The registry was not configured explicitly, so warn only if one is known to exist.
+                // The registry was not configured explicitly, so warn only if it has responded and is thus known to
+                // exist.
                 if !is_unreachable || !self.schemas.is_empty() {
                     self.warn_once(&failure.with_remedy());
                 }

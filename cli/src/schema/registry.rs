@@ -27,7 +27,8 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The request timeout for a registry that was not configured explicitly.
 const IMPLICIT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of schemas per page. An Ottla response is at most 64 MB, but other registries may add more overhead.
+/// The number of schemas per page. A page from Ottla is at most 64 MB; the response limit below is higher, because
+/// other registries may add more overhead.
 const PAGE_SIZE: usize = 50;
 const RESPONSE_MAX_BYTES: u64 = 256 << 20;
 

@@ -66,7 +66,7 @@ pub(super) fn export(registry: &RegistryClient, to: &str) -> Outcome {
     print_text(&format!("exported {versions} versions to {to}\n"))
 }
 
-/// Fetches all versions, with `deleted` always set.
+/// Fetches all versions, including soft-deleted ones. Fills in the `deleted` field if the registry omits it.
 fn all_versions(registry: &RegistryClient) -> Result<Vec<SchemaVersion>, Failure> {
     let mut versions = registry.versions(true)?;
     if versions.iter().any(|version| version.deleted.is_none()) {
@@ -125,7 +125,8 @@ fn read(from: &str) -> Result<Vec<Scope>, Failure> {
     files(Path::new(from))?.into_iter().map(scope).collect()
 }
 
-/// PowerShell's `>` saves an export as UTF-16, and editors add byte-order marks.
+/// Parses an export file in any Unicode encoding: PowerShell's `>` saves it as UTF-16, and editors add byte-order
+/// marks.
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T, Failure> {
     let text = declared::decode(bytes).map_err(|cause| Failure::Input(format!("{name}: {cause}")))?;
     serde_json::from_str(&text).map_err(|error| Failure::Input(format!("{name}: not a valid schema export: {error}")))
@@ -212,7 +213,8 @@ fn write(registry: &RegistryClient, versions: &[SchemaVersion]) -> Outcome {
     Ok(())
 }
 
-/// Ignores whitespace, which differs between registry implementations.
+/// Whether two versions have the same ID, type and text. Ignores whitespace, which differs between registry
+/// implementations.
 fn is_same(one: &SchemaVersion, other: &SchemaVersion) -> bool {
     let text = |version: &SchemaVersion| version.schema.split_whitespace().collect::<String>();
     one.id == other.id && one.kind_name() == other.kind_name() && text(one) == text(other)

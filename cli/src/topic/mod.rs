@@ -187,7 +187,7 @@ struct ListedTopic {
     internal: bool,
     offline_partitions: usize,
     under_replicated_partitions: usize,
-    /// True if the cluster has no active controller, so the two counts may be out of date.
+    /// True if the cluster has no active controller, so the offline and under-replicated counts may be out of date.
     stale: bool,
 }
 

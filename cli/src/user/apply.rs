@@ -168,7 +168,7 @@ async fn apply_credentials(
 fn decode_password(secret: &str, password: &SecretText) -> Result<Secret, Failure> {
     let text = match password {
         SecretText::Plain(text) => Some(text.clone()),
-        // The `base64` command wraps its output.
+        // Remove whitespace first, because the `base64` command breaks its output into lines.
         SecretText::Base64(text) => {
             base64::decode(&text.split_whitespace().collect::<String>()).and_then(|bytes| String::from_utf8(bytes).ok())
         }

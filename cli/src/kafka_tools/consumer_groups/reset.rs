@@ -202,7 +202,8 @@ async fn check_partitions(cluster: &Cluster, partitions: &[TopicPartition]) -> R
     Ok(())
 }
 
-/// Wraps the message in an `ExecutionException`, as Kafka's tool does for errors from an auxiliary request.
+/// Wraps the message in an `ExecutionException`, as Kafka's tool does when a supporting request, such as a topic
+/// lookup, fails.
 fn wrap_in_execution_exception(error: ClientError) -> ClientError {
     let message = format!("java.util.concurrent.ExecutionException: {}", exception(&error));
     match error {

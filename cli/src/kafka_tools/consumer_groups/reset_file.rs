@@ -62,8 +62,8 @@ pub(super) fn read(text: &str, only_group: Option<&str>) -> Result<BTreeMap<Stri
     Ok(plans)
 }
 
-/// Returns the separator that splits a row into enough cells. The comma is tried last, because it may also group
-/// digits.
+/// Returns the separator that splits a row into at least three cells. The comma is tried last, because it may also be a
+/// thousands separator.
 fn detect_separator(line: &str) -> char {
     let fits = |separator: &char| cells(line, *separator).is_some_and(|cells| cells.len() >= 3);
     SEPARATORS.into_iter().rev().find(fits).unwrap_or(',')

@@ -22,7 +22,7 @@ const INDEX_MAX_BYTES: u64 = i32::MAX as u64;
 pub(super) struct IndexCheck {
     pub(super) sanity_only: bool,
     pub(super) verify_only: bool,
-    /// A larger batch is treated as missing.
+    /// `--max-message-size`. An index entry that points to a larger batch is treated as pointing to no batch.
     pub(super) max_message_bytes: u64,
 }
 
@@ -260,7 +260,7 @@ fn number(bytes: &[u8]) -> i64 {
 mod tests {
     use super::*;
 
-    /// Offsets come from the file name and from untrusted bytes.
+    /// An entry's offset is the sum of the file name's base offset and untrusted bytes, so it could overflow.
     #[test]
     fn index_offsets_saturate_instead_of_overflowing() {
         let bytes = [0x7f; OFFSET_ENTRY_BYTES + TIME_ENTRY_BYTES];

@@ -83,7 +83,7 @@ fn dump(
         Some("timeindex") => indexes::dump_time_index(out, path, check, problems),
         Some("txnindex") => state_files::dump_aborted_transactions(out, path),
         Some("snapshot") => state_files::dump_producers(out, path, problems),
-        // Kafka's tool ignores this file.
+        // Dumping this file is an extension; Kafka's tool ignores it.
         None if name == "leader-epoch-checkpoint" => state_files::dump_epochs(out, path),
         _ => {
             problems.push(format!("Ignoring unknown file {file}\n"));

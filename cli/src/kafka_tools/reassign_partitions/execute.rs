@@ -131,7 +131,8 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
             joined(ongoing.keys(), ",")
         ))?;
     }
-    // Log directory moves are never active. Kafka's tool prints no newline after this message.
+    // This tool never moves replicas between log directories, so there is no such move to cancel. Kafka's tool prints
+    // no newline after this message.
     print_text("None of the specified partition moves are active.")?;
     match parsed.has("preserve-throttles") {
         true => Ok(()),

@@ -48,8 +48,8 @@ pub(super) async fn set(
     print_text(&format!("The inter-broker throttle limit was set to {bytes_per_second} B/s\n"))
 }
 
-/// Sets the log directory throttle on brokers whose replicas have an explicit directory. Those replicas never move,
-/// but the brokers store the setting as Kafka's do.
+/// Sets the log directory throttle on brokers whose replicas have an explicit directory in the plan. Those replicas
+/// never change directory, but the brokers store the setting as Kafka's brokers do.
 pub(super) async fn set_for_log_dirs(
     cluster: &Cluster,
     bytes_per_second: i64,

@@ -154,7 +154,8 @@ fn check_quorum(parsed: &ParsedArgs, config: &BrokerConfig) -> Outcome {
     }
 }
 
-/// Checks the configured cluster ID, because a broker does not start on another cluster's directory.
+/// Checks that any configured cluster ID equals `cluster_id`, because a broker does not start on another cluster's
+/// directory.
 fn check_cluster_id(config: &BrokerConfig, cluster_id: &str) -> Outcome {
     match config.text("ottla.cluster.id").filter(|configured| *configured != cluster_id) {
         None => Ok(()),
