@@ -23,7 +23,8 @@ const RECOVERY: &str = "ottla.quorum.recovery";
 /// The number of leading bytes that every member id of a directory shares with its directory.id.
 const DIRECTORY_PREFIX_BYTES: usize = 10;
 
-/// The last `ottla cluster recover` that a directory descends from. Nodes with different ids reject each other.
+/// Identifies the last `ottla cluster recover` in a data directory's history. Nodes with different ids reject each
+/// other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RecoveryId {
     /// The number of recoveries so far; 0 for most clusters.
@@ -80,7 +81,7 @@ impl MetaProperties {
         Ok(id)
     }
 
-    /// Parses the properties of any node.
+    /// Parses the file's text, accepting any node id.
     pub(crate) fn from_text(text: &str) -> Option<MetaProperties> {
         let found = parse(text);
         Self::check(Path::new(FILE_NAME), &found, found.get("node.id")?.parse().ok()?, None).ok()
@@ -90,7 +91,7 @@ impl MetaProperties {
         self.render(&BTreeMap::new())
     }
 
-    /// Reads the file of any node. `None` if it is missing or damaged.
+    /// Reads the file, accepting any node id. `None` if the file is missing or damaged.
     pub(crate) fn read_any(disk: &dyn Disk, dir: &Path) -> Result<Option<MetaProperties>, RaftError> {
         let path = dir.join(FILE_NAME);
         let found = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
@@ -266,7 +267,7 @@ fn parse(text: &str) -> BTreeMap<&str, &str> {
         .collect()
 }
 
-/// Java escapes `=` as `\=` in properties files, and ids in standard base64 end with `=`.
+/// Removes escapes. Java writes `=` as `\=` in properties files, and ids in standard base64 end with `=`.
 fn unescape(value: &str) -> String {
     value.replace('\\', "")
 }

@@ -1,8 +1,8 @@
 //! `ottla-metadata/node.state`: whether this node's data directory is intact, stale or restored.
 //!
-//! The file holds a checksummed copy of `meta.properties`, which has no checksum, and its own file system identity. In
-//! a directory that was copied file by file the identity differs, so the copy is detected even without evidence from
-//! other nodes.
+//! The file holds a checksummed copy of `meta.properties`, which has no checksum. It also records its own identity in
+//! the file system. Copying a directory file by file changes that identity, so the copy is detected even without
+//! evidence from other nodes.
 
 use std::path::{Path, PathBuf};
 

@@ -103,7 +103,8 @@ impl Quorum {
                 handles.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
             node.catch_up(handles).await?;
-            // Always written, so that the file has a new identity: an older copy that overwrites it in place is then detected.
+            // Always rewrite `node.state`, which gives it a new file system identity. An older copy that later
+            // overwrites the file in place is then detected.
             quorum.write_node_state(quorum.0.was_restored).await?;
             node.mark_intact();
             // A node that joins an existing cluster must not add initial users.
@@ -302,7 +303,7 @@ impl Quorum {
         Quorum::start_raft(config, opened, network, None, watch::Sender::new(false)).await
     }
 
-    /// Commits the initial users that the directory was formatted with if `should_commit`, then deletes their file.
+    /// If `should_commit`, commits the initial users that the directory was formatted with. Then deletes their file.
     async fn commit_initial_users(&self, config: &Arc<QuorumConfig>, should_commit: bool) -> Result<(), RaftError> {
         let users = run_blocking(config, initial_users::read).await?;
         if users.is_empty() {
@@ -426,7 +427,8 @@ impl Quorum {
             unclean_leader_election: self.0.config.unclean_leader_election,
         };
         let upgrade = async {
-            // Observers may run an older release, and only a controller that is connected to them can tell.
+            // Do not raise the metadata version if there are observers. They may run an older release, which only a
+            // controller that is connected to them can find out.
             if self.image().metadata_version() < MetadataVersion::LATEST && self.status().observers.is_empty() {
                 self.propose(Command::RaiseMetadataVersion(MetadataVersion::LATEST)).await?;
             }

@@ -1,8 +1,7 @@
 //! `ottla cluster recover`: restarts a cluster from one data directory, offline.
 //!
 //! The readable metadata becomes a new snapshot in which this node is the only voter. The directory gets a new
-//! [`RecoveryId`](crate::meta_properties::Recovery) id, which fences the other members. Nothing is deleted, and an interrupted
-//! recovery can be run again.
+//! `RecoveryId`, which fences the other members. Nothing is deleted, and an interrupted recovery can be run again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -106,7 +105,8 @@ impl SalvagedMetadata {
         let lock = directory::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;
         let (file, copy) = (MetaProperties::read_any(disk, data_dir)?, NodeState::read(disk, data_dir)?);
-        // The metadata may have been copied from another node.
+        // Ignore the identity in `node.state` if it names another node: the metadata directory may have been copied
+        // from there.
         let copy =
             copy.map(|state| state.meta).filter(|copy| file.as_ref().is_none_or(|file| file.node_id == copy.node_id));
         let meta =
@@ -181,7 +181,7 @@ impl SalvagedMetadata {
     /// Replaces the log with a recovery snapshot. Returns the directory that the old log was moved to.
     fn rewrite(mut self, disk: &dyn Disk, data_dir: &Path) -> Result<PathBuf, RaftError> {
         let (dir, id, voters) = (data_dir.join(METADATA_DIR), self.meta.raft_id(), self.voters());
-        // Write the recovery id first, so that the new history never appears under the old one.
+        // Write the new recovery id first, so that the rewritten log never appears under the old id.
         self.meta.recovery = RecoveryId { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
         format_version::upgrade(disk, data_dir)?;
@@ -201,7 +201,7 @@ impl SalvagedMetadata {
             last_membership: Membership::new(Some(last), members),
             snapshot_id: snapshot::snapshot_id(Some(&last)),
         };
-        // Written before the old log moves, so that one of the two is always in place.
+        // Write the snapshot before moving the old log, so that one of the two is always in place.
         let snapshot = snapshot::write_without_cleanup(disk, &dir, &meta, &self.image)
             .map_err(RaftError::io("write a snapshot to", &dir))?;
         let old_log_dir = set_aside(disk, &dir, Some(&snapshot))?;

@@ -10,7 +10,8 @@ use crate::error::RaftError;
 const PREFIX: &str = "set-aside-";
 /// The number of set-aside logs to keep, so that repeated restores do not fill the disk.
 const RETAINED_LOGS: usize = 3;
-/// The files of a log and its snapshots. The checkpoint is last: until it has moved, a partly moved log is recognised as damaged.
+/// The file suffixes of a log and its snapshots. The checkpoint is moved last: while it remains, a partly moved log is
+/// recognised as damaged.
 const LOG_SUFFIXES: [&str; 4] = [".log", ".snapshot", ".corrupt", ".checkpoint"];
 
 /// Moves the log and snapshots of `dir` into a new subdirectory, durably, and returns that subdirectory.

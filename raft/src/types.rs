@@ -31,13 +31,14 @@ pub(crate) fn node_id(raft_id: RaftId) -> i32 {
     i32::try_from(raft_id & 0xffff_ffff).unwrap_or(i32::MAX)
 }
 
-/// Whether the voters that are `included` are a majority of every configuration. There are two while the voters change.
+/// Whether the voters that are `included` are a majority of every configuration. There are two configurations during a
+/// voter change.
 pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) -> bool) -> bool {
     let has_majority = |voters: &BTreeSet<RaftId>| voters.iter().filter(|id| included(**id)).count() > voters.len() / 2;
     !configs.is_empty() && configs.iter().all(has_majority)
 }
 
-/// Whether two entries cannot be in the same log, in which terms never decrease.
+/// Whether two entries cannot be in the same log, given that terms never decrease along a log.
 pub(crate) fn log_ids_conflict(first: LogId, other: LogId) -> bool {
     (first.index <= other.index && first.leader_id > other.leader_id)
         || (other.index <= first.index && other.leader_id > first.leader_id)
@@ -145,7 +146,7 @@ impl<'de> Deserialize<'de> for Proposal {
 
 impl fmt::Debug for Proposal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Configs may hold secrets, and openraft prints entries.
+        // Print only the count: openraft logs entries, and the configs in commands may hold secrets.
         write!(f, "{} commands", self.0.len())
     }
 }

@@ -475,7 +475,7 @@ async fn controller_fences_brokers_without_heartbeats_and_unfences_them_on_retur
 async fn large_command_commits_from_any_node() {
     let mut cluster = Cluster::new(1..=3);
     cluster.start(1..=3).await;
-    // In an unoptimized build, this takes longer than openraft's timeout for a message.
+    // In an unoptimized build, replicating a value of this size takes longer than openraft's timeout for a message.
     let value = "9".repeat(1 << 20);
     for quorum in cluster.nodes.values() {
         let proposed = async {

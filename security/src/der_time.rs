@@ -26,7 +26,7 @@ pub(crate) fn read_time(element: Element<'_>) -> Option<i64> {
         text.get(year_digits + 2 * index..year_digits + 2 * index + 2).map_or(Some(0), |pair| pair.parse().ok())
     };
     let minute = NaiveDate::from_ymd_opt(year, pair(0)?, pair(1)?)?.and_hms_opt(pair(2)?, pair(3)?, 0)?;
-    // Added separately, because a leap second is written as 60.
+    // Add the seconds separately, because a leap second is written as second 60.
     Some(minute.and_utc().timestamp() + i64::from(pair(4)?))
 }
 

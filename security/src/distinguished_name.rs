@@ -115,7 +115,7 @@ pub(crate) fn dotted(oid: &[u8]) -> String {
 mod tests {
     use super::*;
 
-    /// Type, tag and value.
+    /// One attribute of a name: its type OID, the DER tag of its value, and the value.
     type Assertion<'a> = (&'a [u8], u8, &'a [u8]);
 
     fn name(parts: &[&[Assertion<'_>]]) -> Vec<u8> {

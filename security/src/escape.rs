@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::fmt::{self, Display, Write};
 
-/// Control characters, line and paragraph separators, and the characters that reorder bidirectional text.
+/// Whether `c` is a control character, a line or paragraph separator, or a character that reorders bidirectional text.
 fn is_unsafe(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
@@ -74,7 +74,8 @@ impl Display for ShellWord<'_> {
     }
 }
 
-/// Displays a command's first positional argument, after `--` if it would be taken for an option. Options go before it.
+/// Displays a command's first positional argument, preceded by `--` if it would be taken for an option. All options
+/// must come before this argument.
 #[derive(Clone, Copy, Debug)]
 pub struct ShellOperand<'a>(pub &'a str);
 

@@ -16,7 +16,7 @@ use crate::transport::handshake::Hello;
 use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, Request};
 use crate::types::Address;
 
-/// A waiting node first logs its reason after this time, and then at the longer interval.
+/// A starting node first logs why it is waiting after this delay, and then every `LOG_INTERVAL`.
 const FIRST_LOG_DELAY: Duration = Duration::from_secs(5);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -32,7 +32,7 @@ pub(super) struct PollRound {
 }
 
 impl PollRound {
-    /// The latest recovery among the nodes that responded.
+    /// The id of the latest `ottla cluster recover` that a responding node has been through.
     pub(super) fn recovery(&self) -> RecoveryId {
         self.responses.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
     }
@@ -107,7 +107,7 @@ impl Node {
             round.is_list_complete &= !self.connections.is_listed(&address);
             round.failures.push((address, error));
         }
-        // A node without a log can reach fenced nodes too, and must not join them.
+        // A node without a log can also reach nodes that a later cluster recovery has fenced, and must not join them.
         let recovery = round.recovery();
         round.responses.retain(|(peer, _)| peer.recovery().is_none_or(|peer_recovery| peer_recovery == recovery));
         round.responses.iter().for_each(|(_, info)| self.connections.record_addresses(info));

@@ -31,8 +31,8 @@ use crate::wal::{Checkpoint, WalPosition};
 
 /// The interval between polls of the peers.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last node may be
-/// the only one that can contradict a restored directory.
+/// How long a majority without a controller waits for the remaining nodes. When a whole cluster is started, the last
+/// node may be the only one that can reveal that a data directory was restored from a backup.
 const ABSENT_PEER_GRACE: Duration = Duration::from_secs(3);
 
 /// A node that may start openraft.
@@ -62,7 +62,7 @@ impl Node {
         let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
         let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
         if summary.committed.is_none() && summary.last_log_id.is_none() {
-            // A node with an empty log may join the cluster regardless of any recovery.
+            // A node with an empty log may join the cluster even if it missed an `ottla cluster recover`.
             self.me.set_recovery(None);
         }
         let was_member = summary.was_member();
@@ -151,7 +151,8 @@ impl Node {
                 AdmissionInputs { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
             match admission::decide(&inputs) {
                 AdmissionDecision::Resume { has_controller } => {
-                    // Raft guarantees this only if no voter has been rolled back unnoticed.
+                    // A leader must have every entry that a peer reports as committed. Raft alone guarantees that only
+                    // if no voter has been rolled back unnoticed.
                     self.elections.set_min_log_id(peers.iter().filter_map(NodeReport::committed).max());
                     return self.resume(stored, has_controller);
                 }
@@ -236,12 +237,13 @@ impl Node {
             "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
         );
         let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
-        // Supersedes every vote that this node may have forgotten.
+        // The saved vote supersedes every vote that this node may have forgotten.
         opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
         Ok(AdmittedNode { opened, initial_voters: None, keeps_own_log: false })
     }
 
-    /// Writes this node's current identity to the directory. A log that is not open is moved aside and recreated.
+    /// Writes this node's current identity to the directory. If `stored` has no open log, the old log is moved aside
+    /// and a new one is created.
     async fn reopen_as(
         &self,
         config: &Arc<QuorumConfig>,

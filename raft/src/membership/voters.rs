@@ -186,7 +186,7 @@ fn with_new_address(node: &Node, handles: &RaftHandles, id: RaftId, member: &Mem
         .then(|| Member { address: current_address, ..member.clone() })
 }
 
-/// Returns the new voter set if any voter that lost its disk has a caught-up later generation.
+/// Returns the new voter set if a voter that lost its disk has rejoined under a new Raft id and has caught up.
 fn replace_superseded_voters(
     metrics: &Metrics,
     voters: &BTreeSet<RaftId>,

@@ -57,8 +57,8 @@ impl Replicator {
         if response == AppendEntriesResponse::Conflict
             && prev_log_id <= self.leader_lease.matched(vote.leader_id, self.link.target)
         {
-            // openraft cannot lower a follower's progress within a term. A higher vote makes this leader step down, and the
-            // next one finds out how much every follower has.
+            // openraft cannot lower a follower's progress within a term. Reporting a higher vote makes this leader step
+            // down, and the next leader finds out where each follower's log ends.
             tracing::warn!(
                 node = self.link.member.node_id,
                 "a follower has lost metadata that it acknowledged; starting a new term"
@@ -87,7 +87,8 @@ impl Replicator {
             let Some((sent, reply)) = wait_for_reply(&mut self.batch, timeout).await else {
                 return self.send_heartbeat(&request, timeout).await;
             };
-            // Ignore a failure or the result of a different batch; sending this request reveals the member's state.
+            // Ignore a failure or the result of a different batch: the reply to the current request will show the
+            // member's state.
             if let Ok(PeerReply::AppendEntries(Ok(response))) = reply
                 && (sent.vote, sent.prev_log_id) == (vote, prev_log_id)
             {

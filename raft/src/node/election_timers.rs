@@ -31,8 +31,8 @@ struct ElectionState {
     lease_until: Instant,
     /// This node's request while it collects votes.
     candidacy: Option<VoteRequest<RaftId>>,
-    /// No node with a shorter log may be elected. It comes from the peers' reports at startup, because this node's own log may
-    /// be stale.
+    /// No node whose log ends before this id may be elected. The id comes from the peers' reports at startup, because
+    /// this node's own log may be stale.
     min_log_id: Option<LogId>,
 }
 
@@ -92,7 +92,8 @@ impl ElectionTimers {
         lock(&self.state).candidacy = candidacy;
     }
 
-    /// Records that an openraft election was triggered without a campaign. A campaign follows if that election fails.
+    /// Records that an openraft election was triggered directly, without the campaign that normally collects the votes
+    /// first. A campaign follows if that election fails.
     pub(crate) fn on_direct_election(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now, now);

@@ -9,7 +9,7 @@ use crate::handles::RaftHandles;
 use crate::mutex::lock;
 use crate::runtime::blocking;
 
-/// Hashing a large, changing image uses at most this fraction of a processor.
+/// After a hash, the next one waits this many times as long as the hash took, which bounds the CPU use.
 const HASH_DUTY_DIVISOR: u32 = 20;
 
 /// The last hash of this node's image.

@@ -36,7 +36,8 @@ use crate::transport::raft_transport::TcpTransport;
 use crate::transport::secret_rollout::SecretRollout;
 use crate::types::{Address, Member, Membership, RaftId};
 
-/// Bounds the requests that accumulate from leader retries while the disk hangs.
+/// The maximum number of Raft requests in progress. The leader's retries would otherwise pile up while this node's disk
+/// hangs.
 const RAFT_REQUESTS_IN_PROGRESS_MAX: usize = 32;
 
 /// This node's state in a multi-node quorum.
@@ -68,8 +69,8 @@ pub(crate) struct Node {
     pub(crate) wait_reason: watch::Sender<Option<String>>,
     /// Set to the reason when this node must stop.
     failure: watch::Sender<Option<String>>,
-    /// The log's state at startup. `None` until the directory is open, so that no peer mistakes the log for an empty
-    /// one.
+    /// The log's state at startup. `None` until the directory is open, so that no peer mistakes an unread log for an
+    /// empty one.
     startup_summary: Mutex<Option<LogSummary>>,
     /// Unset until the node has been admitted and openraft has started.
     handles: OnceLock<RaftHandles>,

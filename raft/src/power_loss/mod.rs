@@ -43,7 +43,7 @@ fn acknowledged_writes_survive_crashes_in_order() {
     });
 }
 
-/// The open state of one process run.
+/// Everything that one simulated process has open.
 struct OpenLog {
     directory: Directory,
     state_machine: StateMachine,

@@ -71,7 +71,8 @@ fn candidate_addresses(node: &Node, caller: &Hello) -> Vec<Address> {
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()
 }
 
-/// A broker-only node may get another port at each start, and another directory when its disk is replaced.
+/// Whether the caller is at the member's address. Either the port or the directory id may differ: a broker-only node
+/// may get another port at each start, and another directory when its disk is replaced.
 fn is_at_address_of(member: &Member, caller: &Hello) -> bool {
     let Some(address) = member.address.as_ref().filter(|_| member.node_id == caller.node_id) else { return false };
     address.host == caller.address.host

@@ -35,7 +35,7 @@ struct Listener {
     unauthenticated_limits: Option<UnauthenticatedLimits>,
 }
 
-/// Bounds the memory of peers that are served without authentication.
+/// Bounds the memory used for peers that are served without authentication.
 struct UnauthenticatedLimits {
     connections: Semaphore,
     /// One permit per byte of the requests that are being received.
@@ -171,8 +171,8 @@ async fn serve(
     };
     let mut member_identities = node.me.member_identity.subscribe();
     tokio::select! {
-        // Check for a change first: the peer's requests are addressed to the identity that this node had during the
-        // handshake.
+        // Check for a change of this node's identity first: the peer's requests are addressed to the identity that this
+        // node had during the handshake.
         biased;
         _ = member_identities.wait_for(|current| *current != member_identity) => return,
         _ = stop.changed() => return,

@@ -57,7 +57,8 @@ pub(crate) struct ConnectionPool {
     handshakes: Mutex<BTreeMap<String, Hello>>,
     pub(crate) request_timeout: Duration,
     pub(crate) peer_positions: PeerPositions,
-    /// Held for reading by each of openraft's vote requests.
+    /// Each of openraft's vote requests holds a read lock, so that a campaign can wait for them all by taking the write
+    /// lock.
     pub(crate) votes_in_flight: Arc<tokio::sync::RwLock<()>>,
     pub(crate) warnings: PeerWarnings,
 }
@@ -217,7 +218,8 @@ impl ConnectionPool {
 
     /// Learns, from a listed node's report, the addresses of members that have not connected to this node yet.
     pub(crate) fn record_addresses(&self, info: &NodeInfo) {
-        // An older release dials the addresses in its log, so they belong to the cluster that it runs in.
+        // An older release reports no status. It dials the addresses in its log, so those addresses are known to belong
+        // to the cluster that it runs in.
         let stored =
             || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
         let mut advertised = lock(&self.advertised);
@@ -253,8 +255,9 @@ impl ConnectionPool {
             };
             return confirmed.await.inspect_err(|error| self.log_failure(address, error)).unwrap_or(false);
         }
-        // An older release can only be identified by its instance id, which is not secret. That suffices only if the
-        // node at the address is itself such a release without the secret, since it admits any host anyway.
+        // A caller of an older release can only be identified by its instance id, which is not secret. That suffices
+        // only if the node at `address` is also an older release without the cluster secret, because such a node admits
+        // any host anyway.
         let Ok(connection) = self.connection(address).await else { return false };
         let peer = &connection.peer;
         let is_same = peer.has_secret.is_none() && !peer.has_proven_secret && peer.is_same_process(caller);

@@ -23,13 +23,14 @@ pub(crate) const REQUEST: u8 = 35;
 pub(crate) const REPLY: u8 = 36;
 /// A chunk of a file.
 pub(crate) const FILE_CHUNK: u8 = 37;
-/// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. Also the reply.
+/// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. The reply has the same
+/// kind.
 pub(super) const CONFIRM: u8 = 38;
 
 const READ_BUFFER_BYTES: usize = 8 * 1024;
-/// Frames up to this size need no share of a budget, so heartbeats and votes never wait for one.
+/// Frames up to this size do not count against the memory budget, so heartbeats and votes never wait for memory.
 const UNBUDGETED_BYTES_MAX: u32 = 4 * 1024;
-/// The time limit for receiving a frame that holds a share of the budget.
+/// The time limit for receiving a frame that counts against the memory budget.
 const BUDGETED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A framed connection to another node.

@@ -68,7 +68,8 @@ pub(crate) struct Hello {
     pub(super) has_proven_secret: bool,
 }
 
-/// The credential to offer a pending member whose release does not report whether it has the cluster secret.
+/// Whether to use the cluster secret in a handshake. During a secret rollout, a member of an older release does not
+/// report whether it has the secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HandshakeAttempt {
     WithSecret,
@@ -81,7 +82,7 @@ impl Hello {
         self.protocol >= 2
     }
 
-    /// `None` if the node may join any recovery of its cluster.
+    /// The sender's recovery id. `None` if the sender may join its cluster under any recovery id.
     pub(crate) fn recovery(&self) -> Option<RecoveryId> {
         if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
     }
@@ -297,8 +298,8 @@ impl NodeIdentity {
     /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
     pub(crate) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
         let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
-        // The thresholds avoid common skews, such as one hour, at which the message would alternate between
-        // handshakes.
+        // The unit thresholds avoid common skews, such as one hour, at which the warning would switch units from one
+        // handshake to the next.
         let unit = match ahead_ms.unsigned_abs() {
             skew_ms if skew_ms <= CLOCK_SKEW_MAX_MS => return None,
             ..50_000 => "seconds",

@@ -79,7 +79,7 @@ pub(crate) enum Reply {
     /// The heartbeat response, or a Kafka error code.
     #[serde(rename = "Standing")]
     Heartbeat(Result<BrokerHeartbeatResponse, i16>),
-    /// `None` if the node is at another entry.
+    /// `None` if the node's image is not at the requested log index.
     ImageHash(Option<u32>),
     /// The request must go to the leader, which is included if known.
     NotLeader(Option<Member>),
@@ -160,7 +160,7 @@ pub(crate) enum HandshakeRejected {
     /// The calling node is a copy of a node that is running.
     #[error("{0}")]
     Duplicate(String),
-    /// The other node descends from a recovery that this node is not part of. Never sent.
+    /// The other node has been through an `ottla cluster recover` that excluded this node. Never sent to a peer.
     #[error("{0}")]
     Fenced(String),
 }

@@ -24,7 +24,8 @@ pub(crate) type Positions = BTreeMap<String, WalPosition>;
 
 #[derive(Default)]
 pub(crate) struct PeerPositions {
-    /// This node's log, once it has been admitted to the quorum. Before that, a report would overwrite the peers' evidence.
+    /// This node's log, set once the node has been admitted to the quorum. Reporting its position earlier would
+    /// overwrite the peers' evidence of a rollback.
     wal: OnceLock<WalStore>,
     positions: Mutex<Positions>,
     /// The content of the file. Locked while the file is written.
@@ -39,7 +40,7 @@ impl PeerPositions {
         Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)).unwrap_or_default())
     }
 
-    /// Adds the positions of an earlier process, unless the peer has already reported a newer one.
+    /// Adds the positions that were saved before this node restarted, except for peers that have reported one since.
     pub(crate) fn load(&self, mut stored: Positions) {
         let mut positions = lock(&self.positions);
         stored.append(&mut positions);
@@ -69,7 +70,8 @@ impl PeerPositions {
         Some(self.wal.get()?.flush_state().durable)
     }
 
-    /// Records the latest report, not the highest: a node that was admitted with a shorter log starts counting from there.
+    /// Records the latest position, not the highest: a node that was admitted with a shorter log continues from that
+    /// log's end.
     pub(crate) fn record(&self, member_id: &str, position: WalPosition) {
         insert_bounded(&mut lock(&self.positions), member_id, position);
     }

@@ -1,8 +1,9 @@
 //! Lets a running cluster add `ottla.cluster.secret` by a rolling restart.
 //!
-//! When a member first starts with the secret, the other members in its log are *pending*: they may still authenticate as they
-//! did before. A member stops being pending once it has proven the secret, and all of them do after [`ROLLOUT_WINDOW`]. The pending
-//! set is saved in `secret-rollout`, so a restart does not reopen it. A node with an empty directory has no pending members.
+//! When a member first starts with the secret, the other members in its log are *pending*: they may still authenticate
+//! as they did before. A member stops being pending once it has proven the secret, and no member is pending after
+//! [`ROLLOUT_WINDOW`]. The pending set is saved in `secret-rollout`, so a restart does not make members pending again.
+//! A node with an empty directory has no pending members.
 
 use std::collections::BTreeSet;
 use std::path::Path;

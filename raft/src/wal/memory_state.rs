@@ -52,7 +52,7 @@ pub(super) struct WalState {
     /// The entry index of `positions[0]`.
     first: u64,
     positions: VecDeque<EntryPosition>,
-    /// The most recent entries and their encoded sizes. Each also has a position.
+    /// The most recent entries and their encoded sizes. Each of these entries is also in `positions`.
     cache: VecDeque<(Arc<Entry>, usize)>,
     cached_bytes: usize,
     files: VecDeque<WalFile>,

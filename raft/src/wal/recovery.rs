@@ -161,8 +161,8 @@ impl Replay<'_> {
         if number_in_name(path) != Some(number) {
             return Ok(Err("the sequence number in the header does not match the file name"));
         }
-        // A purged file may survive while later ones are deleted. Across such a gap, the entry indexes reveal any
-        // missing data.
+        // After a crash, a purged file may still exist although later purged files are gone. Checksums cannot be
+        // compared across such a gap, but the entry indexes reveal any missing data.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
         if is_next && previous_checksum != self.state.checksum() {
             return Ok(Err("the file does not continue the previous log file"));

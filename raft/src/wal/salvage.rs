@@ -40,7 +40,8 @@ impl SalvagedLog {
             Ok(Record::Committed(log_id)) => self.committed = self.committed.max(Some(log_id)),
             Ok(Record::TruncateFrom(index)) => drop(self.entries.split_off(&index)),
             Ok(Record::Entry(log_id)) => {
-                // The truncation that preceded a rewritten index may be among the damaged records.
+                // Drop the entries from this index on: if the index was rewritten, its truncation record may be
+                // damaged.
                 self.entries.split_off(&log_id.index);
                 self.entries.extend(record::decode_entry(payload).ok().map(|entry| (log_id.index, entry)));
             }

@@ -223,7 +223,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             record::encode_entry(&mut bytes, entry).map_err(write_failed)?;
             let size = bytes.len() - start;
             if size > frame::HEADER_BYTES + frame::MAX_RECORD_BYTES {
-                // Recovery would treat the record as corrupt.
+                // Recovery would treat an oversized record as corrupt.
                 let message =
                     format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
                 return Err(write_failed(io::Error::new(io::ErrorKind::InvalidInput, message)));

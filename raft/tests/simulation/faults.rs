@@ -135,7 +135,7 @@ fn same_directory(one: &Backup, other: &Backup) -> bool {
 struct Rollback {
     /// Whether the backup is a block-level snapshot instead of a file-level copy.
     is_snapshot: bool,
-    /// Whether the lagging voters have seen the voter's log after the backup.
+    /// Whether the lagging voters have seen how far the voter's log grew after the backup was taken.
     has_witness: bool,
 }
 

@@ -166,7 +166,7 @@ impl World {
             .for_each(|other| self.sim.hold(format!("n{node}"), format!("n{other}")));
     }
 
-    /// The operator has accepted the loss of everything that is not in `image`.
+    /// Resets the expected state to `image`, because the operator has accepted the loss of everything else.
     pub(crate) fn rewind_to(&mut self, image: &Image) {
         self.workload.borrow_mut().acknowledged = config_keys(image);
         self.images.clear();

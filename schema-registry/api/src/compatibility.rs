@@ -123,7 +123,7 @@ impl Registry {
         let forward_messages = forward.iter().map(|difference| format_difference(kind, difference, ["old", "new"]));
         let backward_messages = backward.iter().map(|difference| format_difference(kind, difference, ["new", "old"]));
         let mut messages: Vec<String> = forward_messages.chain(backward_messages).take(DIFFERENCES_MAX).collect();
-        // The old schema is included only if the last direction checked is one that failed.
+        // Include the old schema only if the last direction checked (forward, then backward) found differences.
         if !backward.is_empty() || !level.checks_backward() && !forward.is_empty() {
             messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
             messages.push(match definition.text.char_indices().nth(MESSAGE_SCHEMA_MAX_CHARS) {

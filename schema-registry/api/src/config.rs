@@ -167,7 +167,8 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Parses a JSON object. `level_name` is the key of the level, which is `compatibility` only in requests.
+    /// Parses a JSON object. `level_name` is the key that holds the compatibility level; only requests call it
+    /// `compatibility`.
     pub(crate) fn read(fields: Fields<'_>, level_name: &str) -> Result<Config, Error> {
         let level = fields.text(level_name)?.map(|name| name.parse().map_err(|UnknownLevel| Error::invalid_level()));
         let metadata = |name| fields.object(name)?.map(Metadata::read).transpose();

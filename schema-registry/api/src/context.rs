@@ -1,4 +1,5 @@
-//! Tracks the schema IDs of a context: the versions that use each ID, and the next ID to assign.
+//! Tracks the schema IDs of a context, which is a namespace of subjects and IDs: the versions that use each ID, and the
+//! next ID to assign.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use crate::heap_size::{tree_entry_bytes, tree_root_bytes};
 /// Clients parse IDs as signed 32-bit integers.
 const ID_MAX: u32 = i32::MAX.cast_unsigned();
 
-/// The ID state of a context that cannot be recovered from its schema records after compaction.
+/// The part of a context's ID state that needs its own record, because compaction can remove the schema records that
+/// imply it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdRecord {
     /// The highest ID so far.
@@ -60,7 +62,8 @@ impl Context {
     /// Returns the ID for a new schema, or `None` if all IDs are taken.
     ///
     /// An import can take the maximum ID. Assignment then continues from the middle of the widest unused range. A
-    /// permanently deleted schema leaves no trace, but its ID was close to other IDs, so this avoids reusing it.
+    /// permanently deleted schema leaves no trace, but its ID was close to other IDs, so starting far from them avoids
+    /// reusing it.
     pub(crate) fn next_id(&self) -> Option<u32> {
         if self.last_id < ID_MAX {
             return Some(self.last_id + 1);

@@ -15,7 +15,7 @@ pub(crate) fn optional_bytes<const N: usize>(texts: [&Option<String>; N]) -> usi
     texts.into_iter().flatten().map(|text| text_bytes(text)).sum()
 }
 
-/// The root node of a B-tree, which is allocated for the first entry.
+/// The size of a B-tree's root node, which is allocated for the first entry.
 pub(crate) fn tree_root_bytes<Entry>() -> usize {
     allocation_bytes(16 + NODE_ENTRIES * size_of::<Entry>())
 }

@@ -73,8 +73,8 @@ impl Registry {
             let rules = version.definition.rules.as_ref();
             rule_type.is_none_or(|rule_type| rules.is_some_and(|rules| rules.has_type(rule_type)))
         };
-        // Associations are not supported, so these filters match nothing unless they select subjects without an
-        // association.
+        // Associations between subjects and topics are not supported, so these filters match nothing unless they select
+        // subjects without an association.
         let wants_associations =
             ["resourceType", "associationType", "lifecycle"].iter().any(|name| query.get(name).is_some());
         let is_empty =

@@ -156,8 +156,8 @@ impl Registry {
             return true;
         }
         let is_avro = new.schema_type == SchemaType::Supported(SchemaKind::Avro);
-        // Avro attributes may be in any order, which does not change the length. Other registries store JSON with
-        // spaces.
+        // Equivalent Avro schemas can differ in text: attributes may be in any order, which keeps the length, and other
+        // registries store JSON with spaces.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
         if !(may_differ || is_avro && options.normalize || options.normalize_stored || version.is_from_karapace) {
             return false;

@@ -44,7 +44,7 @@ impl Query {
     }
 }
 
-/// A pagination window.
+/// The part of a list that a request selects with `offset` and `limit`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Page {
     offset: usize,

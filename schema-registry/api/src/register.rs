@@ -177,7 +177,8 @@ impl Registry {
         if messages.is_empty() { Ok(()) } else { Err(Error::incompatible(subject, &messages)) }
     }
 
-    /// Updates the context's ID record if assigning `id` changes more than the highest ID.
+    /// Updates the context's ID record if `id` is below the recorded highest ID, or is the first ID recorded for a
+    /// Protobuf schema.
     fn plan_id_record(&self, subject: &str, id: u32, definition: &Definition, plan: &mut WritePlan) {
         let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
         let is_protobuf = definition.schema_type == SchemaType::Supported(SchemaKind::Protobuf);

@@ -11,14 +11,14 @@ use crate::subject::{QualifiedName, qualify_relative_to};
 
 /// The maximum number of transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
-/// Half of the cache's memory. One larger schema is also kept, because consecutive records of a topic need it
-/// repeatedly.
+/// The size of each of the cache's two generations. One schema above this size is also kept, because consecutive
+/// records of a topic need it repeatedly.
 const GENERATION_BYTES: usize = 3 * 1024 * 1024;
 /// The overhead per entry: its share of the table, and its `Arc`.
 const ENTRY_BYTES: usize = 256;
 
 type ParseResult = Result<Arc<Schema>, SchemaError>;
-/// Includes the context, because references resolve differently in each context.
+/// A schema's GUID and its context, because references resolve differently in each context.
 type CacheKey = (Guid, Box<str>);
 
 /// A two-generation cache. When the younger half is full, the older half is dropped. A hit in the older half moves the

@@ -61,8 +61,8 @@ pub(crate) struct Store {
     modes: BTreeMap<String, Mode>,
     /// For each referenced version, the versions that refer to it.
     referrers: HashMap<SubjectVersion<String>, BTreeSet<SubjectVersion<Arc<str>>>>,
-    /// Live keys that other registries serialized differently. Compaction compares bytes, so each form needs its own
-    /// tombstone.
+    /// The bytes of live record keys that other registries serialized differently. Compaction compares bytes, so each
+    /// form needs its own tombstone.
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
     /// Incremented whenever a reference may resolve differently, to invalidate the schema cache.
     generation: u64,
@@ -167,7 +167,8 @@ impl Store {
             return;
         };
         let context = self.context(subject);
-        // If an ID mapped to two texts, old records would become unreadable. The first text keeps the ID.
+        // If an ID mapped to two schema texts, data that was serialized with the first would become unreadable. The
+        // first text keeps the ID.
         let is_taken = context.is_some_and(|context| {
             let mut others = context.id_users(id).filter(|user| **user.subject != *subject || user.version != version);
             others.any(|user| user.definition.text != definition.text)

@@ -43,7 +43,8 @@ impl VersionView {
         }
     }
 
-    /// Clients that predate other schema types assume Avro when the type is absent, and some reject the field.
+    /// Writes `schemaType`, but omits it for Avro unless the client accepts unknown properties. Clients that predate
+    /// other schema types assume Avro when the type is absent, and some reject the field.
     fn write_type(&self, object: &mut ObjectBuilder, request: &Request<'_>) {
         let schema_type = &self.definition.schema_type;
         if *schema_type != SchemaType::Supported(SchemaKind::Avro) || request.accepts_unknown_properties {

@@ -49,19 +49,20 @@ impl FramedPayload<'_> {
         self.decode_with_budget(schema, &Budget::for_input(self.payload.len()))
     }
 
-    /// [`FramedPayload::decode`] with another limit on memory.
+    /// [`FramedPayload::decode`] with a memory budget chosen by the caller.
     ///
     /// # Errors
-    /// When it was not written with this schema, or exceeds the budget.
+    /// The payload was not written with this schema, or exceeds the budget.
     pub fn decode_with_budget(&self, schema: &Schema, budget: &Budget) -> Result<String, SchemaError> {
         let (indexes, payload) = self.split_message_indexes(schema)?;
         schema.decode_with_budget(&indexes, payload, budget)
     }
 
-    /// [`FramedPayload::decode_with_budget`], with Avro's logical types in readable form; see [`Schema::decode_logical`].
+    /// [`FramedPayload::decode_with_budget`], with Avro's logical types in readable form; see
+    /// [`Schema::decode_logical`].
     ///
     /// # Errors
-    /// When it was not written with this schema, or exceeds the budget.
+    /// The payload was not written with this schema, or exceeds the budget.
     pub fn decode_logical(&self, schema: &Schema, budget: &Budget, scope: LogicalScope) -> Result<String, SchemaError> {
         let (indexes, payload) = self.split_message_indexes(schema)?;
         schema.decode_logical(&indexes, payload, budget, scope)
@@ -94,10 +95,10 @@ pub fn encode(id: u32, schema: &Schema, json: &str) -> Result<Vec<u8>, SchemaErr
     encode_with_budget(id, schema, json, &Budget::for_input(json.len()))
 }
 
-/// [`encode`] with another limit on memory.
+/// [`encode`] with a memory budget chosen by the caller.
 ///
 /// # Errors
-/// When the text does not fit the schema, or exceeds the budget.
+/// The JSON does not match the schema, or exceeds the budget.
 pub fn encode_with_budget(id: u32, schema: &Schema, json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
     encode_message(id, schema, &[], json, budget)
 }

@@ -120,7 +120,7 @@ fn imports_heap_bytes(imports: &[Import]) -> usize {
     allocation_bytes(size_of_val(imports)) + texts.sum::<usize>()
 }
 
-/// Some Windows editors start a file with a byte order mark, which is not part of its content.
+/// Strips the byte order mark with which some Windows editors start a file.
 pub fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }
@@ -260,10 +260,10 @@ impl Schema {
         self.decode_with_budget(indexes, payload, &Budget::for_input(payload.len()))
     }
 
-    /// [`Schema::decode`] with another limit on the JSON text and on the parsed payload.
+    /// [`Schema::decode`] with the caller's memory budget for the JSON text and the parsed payload.
     ///
     /// # Errors
-    /// When the payload was not written with this schema, or exceeds the budget.
+    /// The payload was not written with this schema, or exceeds the budget.
     pub fn decode_with_budget(
         &self,
         indexes: &[usize],
@@ -303,10 +303,10 @@ impl Schema {
         self.encode_with_budget(indexes, json, &Budget::for_input(json.len()))
     }
 
-    /// [`Schema::encode`] with another limit on the parsed text and on the payload.
+    /// [`Schema::encode`] with the caller's memory budget for the parsed JSON and the payload.
     ///
     /// # Errors
-    /// When the text does not fit the schema, or exceeds the budget.
+    /// The JSON does not match the schema, or exceeds the budget.
     pub fn encode_with_budget(&self, indexes: &[usize], json: &str, budget: &Budget) -> Result<Vec<u8>, SchemaError> {
         match self {
             Schema::Avro(schema) => schema.encode(json, budget),

@@ -11,7 +11,7 @@ use test_support::fuzz::schema_generators::{GENERATORS, Generator};
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);
 
 const MIB: usize = 1 << 20;
-/// The stack size of broker threads in a release build, whose frames are smaller than this test's.
+/// The stack size of broker threads in a release build. Stack frames are smaller there than in this test's build.
 const STACK_BYTES: usize = MIB;
 /// Depths around the various nesting limits: 32, 64, 100, 200, 256, 400 and 1000.
 const DEPTHS: [usize; 8] = [15, 31, 60, 125, 190, 248, 330, 2000];

@@ -2,7 +2,7 @@
 
 use schemas::{Entity, Import, STACK_BYTES, Schema, SchemaKind, Strictness, TaggedEntity};
 
-/// The other half is reserved for callers.
+/// Schema operations get half of the stack. The other half is reserved for their callers.
 const STACK_FOR_SCHEMAS_BYTES: usize = STACK_BYTES / 2;
 
 /// Wraps `inner` in `depth` levels of `open` and `close`.

@@ -2,7 +2,7 @@
 
 use test_support::fuzz::schemas as inputs;
 
-/// Takes one or two seconds in total.
+/// The number of mutations, chosen so that the test takes one or two seconds in total.
 const COUNT: u64 = 8000;
 /// Bytes for mutations: schema syntax and invalid UTF-8.
 const BYTES: &[u8] = b"{}[]\"\\:,0-1e.#/ \n;=<>anrsy\x80\xc3\xff";

@@ -61,7 +61,7 @@ fn schema_that_cannot_be_read_back_is_rejected() {
     }
     assert_eq!(node.send("POST", "/compatibility/subjects/s/versions", &protobuf(&nested_groups)).0, 422);
     assert_eq!(node.topic.len(), 1);
-    // Normalizing drops this statement.
+    // Normalization drops the `syntax` statement, which is all that this schema has.
     let id = id_of(&mut node, "/subjects/s/versions?normalize=true", &protobuf("syntax = \"proto2\";"));
     assert_eq!(restarted(&node).send("GET", &format!("/schemas/ids/{id}"), "").0, 200);
 }
@@ -127,7 +127,7 @@ fn choosing_ids_needs_a_permission_on_the_whole_registry() {
     for path in ["/subjects/s/versions", "/subjects/alias/versions"] {
         assert_eq!(on_registry("POST", path, &with_id(ID_MAX, &fixed(1))), [Operation::Write], "{path}");
     }
-    // These need no such permission, and store nothing.
+    // These requests need no registry-wide permission, and store nothing.
     let rejected_requests = [
         ("/subjects/s/versions", fixed(1).replacen('{', r#"{"version":9,"#, 1)),
         ("/subjects/t/versions", with_id(7, &fixed(1))),

@@ -9,9 +9,10 @@ use super::names::Name;
 use super::types::{Enum, Field, NamedAttributes, Primitive, Record, TypeId, TypeKind, Types};
 use std::collections::{HashMap, HashSet};
 
-/// The maximum number of type pairs compared, which take 12 MB.
+/// The maximum number of type pairs compared. This many pairs take 12 MB.
 const PAIRS_MAX: usize = 114_000;
-/// The maximum total steps of the pairs on the stack. Each pair counts as [`FRAME_STEPS`] extra steps.
+/// The maximum total number of comparison steps held by the type pairs on the stack. Each pair counts as
+/// [`FRAME_STEPS`] extra steps.
 const OPEN_STEPS_MAX: usize = 120_000;
 const FRAME_STEPS: usize = 4;
 /// Reporting stops once the mismatch paths reach this total length.
@@ -260,7 +261,8 @@ impl<'a> Checker<'a> {
                 Some(Step::Mismatch { kind, segment }) => mismatches.push(self.mismatch(pair, kind, segment)),
                 Some(Step::Compare { reader, writer, .. }) => {
                     let pair_id = self.pair_ids.get(&(reader, writer)).copied();
-                    // A pair that finished later was still in progress at this step, so it counted as compatible.
+                    // A nested pair that finished after `pair` was still in progress at this step, so it counted as
+                    // compatible.
                     let incompatible = pair_id.filter(|&id| {
                         self.pairs[id].is_incompatible
                             && self.pairs[id].completion_order < self.pairs[pair].completion_order

@@ -1,8 +1,10 @@
 //! Converts between Avro's `decimal` (a big-endian two's complement integer and a scale) and exact decimal text.
 
-/// Base conversion takes quadratic time, so longer values are left as bytes. This is 153 digits; databases stop at 38 to 76.
+/// The longest decimal that is converted to text. Longer ones are left as bytes, because base conversion takes
+/// quadratic time. The limit allows 153 digits; databases allow at most 38 to 76.
 pub(super) const SIZE_MAX_BYTES: usize = 64;
-/// The same limit for text. It also limits the scale, which would otherwise let one byte stand for any number of zeros.
+/// The maximum number of digits in a decimal's text. It also limits the scale, which would otherwise let one byte stand
+/// for any number of zeros.
 const DIGITS_MAX: usize = 160;
 
 /// A JSON number with exactly `scale` fraction digits; `None` if the value is empty or exceeds the limits.

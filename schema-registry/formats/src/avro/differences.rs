@@ -122,7 +122,8 @@ impl MismatchFormatter<'_> {
         }
     }
 
-    /// The advice is neutral, because this code does not know which of the two schemas is the new one.
+    /// Suggests a fix. The wording avoids "old" and "new", because this code does not know which of the two schemas is
+    /// the new one.
     fn advice(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
         let field = mismatch.field.map_or("schema".to_owned(), |(record, at)| describe_field(self.reader, record, at));

@@ -40,7 +40,8 @@ struct Encoder<'a> {
     /// Cached indexes of enum symbols and union branches, by name.
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
     logical: LogicalTypes,
-    /// The number of values written. Aliases let several fields consume the same member, at every level.
+    /// The number of values written. It can far exceed the input, because aliases let several fields consume the same
+    /// JSON member at every nesting level.
     value_count: usize,
     /// The limit on the payload, in which each value counts as at least one byte.
     max_bytes: usize,

@@ -4,8 +4,8 @@ use super::types::{Field, TypeId, TypeKind, Types};
 use crate::document::Value;
 use std::collections::{HashMap, HashSet};
 
-/// `seen` holds the pairs of named types assumed equal unless this call finds a difference. Uses an explicit stack,
-/// because definitions can form arbitrarily long chains through their names.
+/// Whether two types are equal. `seen` holds the pairs of named types that are assumed equal unless this call finds a
+/// difference. Uses an explicit stack, because definitions can form arbitrarily long chains through their names.
 pub(super) fn types_equal(types: &Types, pair: (TypeId, TypeId), seen: &mut HashSet<(TypeId, TypeId)>) -> bool {
     let mut stack = vec![pair];
     while let Some((one, other)) = stack.pop() {

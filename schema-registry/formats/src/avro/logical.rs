@@ -54,7 +54,8 @@ pub(super) fn decimal(ty: &Type) -> Option<(i32, i32)> {
     is_valid.then_some((precision, scale))
 }
 
-/// After parsing, Java copies arrays and records, and the copy has the logical type as its first property.
+/// Makes the logical type the first property of an array or record. Java does the same when it copies these types after
+/// parsing.
 pub(super) fn move_to_front(types: &mut Types, id: TypeId) {
     if matches!(types[id].kind, TypeKind::Array(_) | TypeKind::Record(_)) && logical_type_name(types, id).is_some() {
         let properties = &mut types[id].properties;

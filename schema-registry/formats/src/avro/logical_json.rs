@@ -91,7 +91,7 @@ fn find_logical_type(types: &Types, id: TypeId) -> Option<Logical> {
 }
 
 impl Temporal {
-    /// A JSON string. Its width is constant, so that filters can compare times as text.
+    /// Formats the value as a JSON string of constant width, so that filters can compare times as text.
     pub(super) fn to_json(self, value: i64) -> Option<String> {
         let utc = |seconds| DateTime::from_timestamp(seconds, 0).filter(|time| (0..=9999).contains(&time.year()));
         let split = |digits: u32| {
@@ -170,7 +170,7 @@ impl Binary {
                 let bytes = bytes.and_then(|bytes| decimal::sign_extend(&bytes, fixed_bytes.unwrap_or(bytes.len())));
                 bytes.ok_or_else(|| format!("a decimal with precision {precision} and scale {scale}"))
             }
-            // Avro's own form has 16 characters.
+            // A string of 16 characters is Avro's own JSON encoding of the UUID's bytes, not the readable form.
             (Binary::Uuid, Value::String(text)) if text.chars().count() != 16 => {
                 uuid(text).ok_or_else(|| "a UUID such as \"123e4567-e89b-12d3-a456-426614174000\"".to_owned())
             }

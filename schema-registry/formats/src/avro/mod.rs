@@ -70,10 +70,10 @@ impl Schema {
         self.text.clone()
     }
 
-    /// Falls back to the canonical text where Java fails to normalize.
+    /// Returns the normalized text, or the canonical text for a schema that Java fails to normalize.
     pub(crate) fn normalized_text(&self) -> String {
         let normalized = normalize::text(&self.types, self.root, &full_names(&self.types, &self.imported));
-        // Full names make the text longer, but must not raise the budget.
+        // Full names make the normalized text longer, so cap the length that the memory budget is computed from.
         let budget = Budget::for_input(input_bytes(&normalized, &self.imports).min(crate::TEXT_MAX_BYTES * 3 / 2));
         Schema::read(&normalized, &self.imports, self.strictness, budget)
             .map_or_else(|_| self.text(), |schema| schema.text)

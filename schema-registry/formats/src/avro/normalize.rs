@@ -23,7 +23,7 @@ struct Normalizer<'a> {
 }
 
 impl<'a> Normalizer<'a> {
-    /// Needs no depth limit, because it recurses no deeper than `print` did during parsing.
+    /// Writes a type. Needs no depth limit, because it recurses no deeper than `print` did during parsing.
     fn write_type(&mut self, id: TypeId) {
         let ty = &self.types[id];
         if let TypeKind::Union(branches) = &ty.kind {

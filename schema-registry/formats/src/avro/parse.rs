@@ -37,8 +37,8 @@ pub(super) struct Parser {
     default_validator: DefaultValidator,
     /// Pairs of definitions of the same name that are known to be equal.
     equal_pairs: HashSet<(TypeId, TypeId)>,
-    /// Covers the types and every use of a full name, because each use repeats the namespace, here and in the
-    /// normalized text.
+    /// The memory budget. It covers the types and every use of a full name, because each use repeats the namespace,
+    /// both in the parser and in the normalized text.
     budget: Budget,
 }
 
@@ -304,8 +304,8 @@ impl Parser {
         }
     }
 
-    /// Returns whether the default must be checked again after linking. In that check, `enclosing_record` is the field's
-    /// record.
+    /// Validates a field's default. Returns whether it must be checked again after forward references are resolved. In
+    /// that second check, `enclosing_record` is the field's record.
     fn check_default(
         &mut self,
         default: &Value,

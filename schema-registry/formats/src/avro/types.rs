@@ -180,7 +180,7 @@ impl Type {
         kind_bytes + self.named().map_or(0, NamedAttributes::heap_bytes) + members_heap_bytes(&self.properties)
     }
 
-    /// Its name, if it is a record, an enum or fixed.
+    /// The type's name and related attributes, if it is a record, an enum or a fixed.
     pub(super) fn named(&self) -> Option<&NamedAttributes> {
         match &self.kind {
             TypeKind::Record(record) => Some(&record.named),

@@ -7,7 +7,7 @@ use super::uri;
 use crate::document::Value;
 use crate::{Budget, Import, SchemaError, allocation_bytes};
 
-/// A base URI is scanned again for every schema below it.
+/// The maximum length of a resolved URI, because a base URI is scanned again for every schema below it.
 const URI_MAX_BYTES: usize = 4096;
 
 /// The meta-schema URIs, without the scheme, and their drafts.
@@ -33,7 +33,8 @@ pub(super) struct Documents {
     pub(super) root: Value,
     /// The imported documents, with their reference names.
     pub(super) imports: Vec<(String, Value)>,
-    /// Covers the documents and the URIs that are resolved in them: each URI repeats its base, which may be long.
+    /// The memory budget for the documents and the URIs that are resolved in them. Each URI repeats its base, which may
+    /// be long.
     budget: Budget,
 }
 
@@ -66,7 +67,7 @@ impl Documents {
         Ok(self)
     }
 
-    /// Charges a resolved URI.
+    /// Checks the length of a resolved URI and charges it to the memory budget.
     pub(super) fn charge_uri(&self, uri: &str) -> Result<(), SchemaError> {
         if uri.len() > URI_MAX_BYTES {
             return Err(SchemaError(format!("an $id or $ref resolves to a URI of more than {URI_MAX_BYTES} bytes")));
@@ -74,7 +75,7 @@ impl Documents {
         self.budget.spend(allocation_bytes(uri.len()))
     }
 
-    /// Charges a part of a document that is parsed again while other parts are held.
+    /// Charges the memory budget for a part of a document that is parsed again while other parts are still in memory.
     pub(super) fn charge_copy(&self, value: &Value) -> Result<(), SchemaError> {
         self.budget.spend(value.heap_bytes())
     }

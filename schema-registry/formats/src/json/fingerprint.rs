@@ -1,4 +1,4 @@
-//! Schema equality. Confluent deduplicates the branches of a combination by their printed form.
+//! Schema equality. Confluent deduplicates the branches of an `allOf`, `anyOf` or `oneOf` by their printed form.
 
 use std::fmt::Write;
 

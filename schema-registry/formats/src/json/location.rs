@@ -8,7 +8,7 @@ use crate::budget::truncate_display;
 use crate::document::Value;
 
 /// The location and the reason of an error are each truncated to this length, because validation holds an error for
-/// every open branch.
+/// every branch that it is still checking.
 const MESSAGE_PART_MAX_BYTES: usize = 2048;
 
 /// The path from the root of a document to a value, for error messages.
@@ -144,7 +144,7 @@ impl<'a> Location<'a> {
 
 impl fmt::Display for Location<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Errors arise at the bottom of a deep recursion, so this must not add another.
+        // Iterate instead of recursing: errors are formatted deep in a recursion, where little stack may be left.
         let names: Vec<&str> =
             std::iter::successors(Some(self), |location| location.parent).map(|location| location.name).collect();
         let mut names = names.into_iter().rev();

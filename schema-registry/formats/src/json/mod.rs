@@ -51,9 +51,9 @@ impl Schema {
         Ok(schema)
     }
 
-    /// Builds the model, because its size cannot be predicted from the text.
+    /// The schema's heap memory. This builds the model, because the model's size cannot be predicted from the text.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // The error is a copy, and the original may have twice the capacity.
+        // `error` is a copy of the cached message, which may have a capacity of twice its length.
         let model = self.model().map_or_else(|error| allocation_bytes(2 * error.0.len()), Model::heap_bytes);
         model + allocation_bytes(self.text.capacity()) + imports_heap_bytes(&self.imports)
     }

@@ -63,8 +63,8 @@ pub(super) struct ModelBuilder {
 }
 
 impl ModelBuilder {
-    /// Sets the budget by input length. The later drafts parse a definition twice, so a model may be larger than its
-    /// document.
+    /// Creates a builder whose memory budget depends on the input length. Drafts 2019-09 and 2020-12 parse a definition
+    /// twice, so a model may be larger than its document.
     pub(super) fn for_input(input_bytes: usize) -> ModelBuilder {
         ModelBuilder { nodes: Vec::new(), sizes: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
     }
@@ -85,7 +85,8 @@ impl ModelBuilder {
         Some(())
     }
 
-    /// Charges a node that is held outside the model during construction. Returns `None` if the model exceeds a limit.
+    /// Charges the memory budget for a node that is held outside the model during construction. Returns `None` if the
+    /// model exceeds a limit.
     pub(super) fn charge_copy(&self, node: &Node) -> Option<()> {
         self.charge_node(node).map(drop)
     }

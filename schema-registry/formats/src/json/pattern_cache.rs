@@ -15,7 +15,7 @@ const CACHE_MAX_BYTES: usize = 4 << 20;
 struct CompiledPattern {
     /// `None` if the pattern needs backtracking or is too large.
     regex: Option<re2::Pattern>,
-    /// The size limit with which compilation ended.
+    /// The last of `SIZE_LIMITS` that compilation tried.
     size_bytes: usize,
 }
 
@@ -31,7 +31,8 @@ impl CompiledPattern {
         CompiledPattern { regex: None, size_bytes: SIZE_LIMITS[SIZE_LIMITS.len() - 1] }
     }
 
-    /// The engine adds its source text and the scratch space of a search to the compiled states.
+    /// The estimated memory of a cache entry. Besides the compiled states, the regex engine holds the pattern's text
+    /// and scratch space for a search.
     fn retained_bytes(&self, pattern: &str) -> usize {
         512 + pattern.len() + if self.regex.is_some() { 3 * self.size_bytes } else { 0 }
     }
@@ -49,7 +50,8 @@ struct Cache {
 static CACHE: Mutex<Cache> = Mutex::new(Cache { patterns: BTreeMap::new(), bytes: 0 });
 
 impl Cache {
-    /// Evicts in key order. When a schema cycles through more patterns than fit, most of the cache then stays useful.
+    /// Caches a pattern. Eviction is in key order, not by age, so that most of the cache stays useful when a schema
+    /// cycles through more patterns than fit.
     fn insert(&mut self, pattern: &str, compiled: &Arc<CompiledPattern>) {
         let bytes = compiled.retained_bytes(pattern);
         if bytes > CACHE_MAX_BYTES || self.patterns.contains_key(pattern) {

@@ -13,7 +13,8 @@ pub(super) fn encode(bytes: &[u8]) -> String {
     BASE64.encode(bytes)
 }
 
-/// Padding is either complete or absent. With `is_lenient`, the URL-safe characters `-` and `_` are accepted too.
+/// Decodes base64 whose padding is either complete or absent. With `is_lenient`, the URL-safe characters `-` and `_`
+/// are accepted too.
 pub(super) fn decode(text: &str, is_lenient: bool) -> Option<Vec<u8>> {
     if text.ends_with('=') && !text.len().is_multiple_of(4) {
         return None;

@@ -12,7 +12,8 @@ use std::collections::{HashMap, HashSet};
 
 /// The maximum recursion depth. Deeper messages are queued and compared later.
 const DEPTH_MAX: usize = 64;
-/// After this many fields, imported messages are queued, so that each pair is compared only once more.
+/// After this many fields have been compared, imported messages are queued instead of compared recursively, so that
+/// each pair of messages is compared only once more.
 const FIELDS_MAX: usize = 20_000;
 /// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;

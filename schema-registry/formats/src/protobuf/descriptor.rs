@@ -409,7 +409,7 @@ fn options(proto_options: &[ProtoOption], option_names: &[&str], meta: &str) -> 
     if proto_options.is_empty() {
         return None;
     }
-    // An extension may have the name of a built-in option.
+    // Drop custom options other than `Meta` first, because one may have the same name as a built-in option.
     let is_wanted = |option: &&ProtoOption| !option.is_custom || option_merge::plain_name(option) == meta;
     let wanted: Vec<ProtoOption> = proto_options.iter().filter(is_wanted).cloned().collect();
     let values = option_merge::by_name(&wanted);

@@ -3,11 +3,12 @@
 use super::model::{File, Message, Type};
 use crate::SchemaError;
 
-/// Includes the package and the enclosing messages.
+/// The maximum length of a full name, including the package and the enclosing messages.
 const FULL_NAME_MAX_BYTES: usize = 500;
 /// The maximum nesting depth of message declarations. Compilers for other languages stop here too.
 pub(super) const DEPTH_MAX: usize = 32;
-/// Limits ranges times options in an `extensions` declaration, because each range repeats all options.
+/// Limits the number of ranges multiplied by the number of options in an `extensions` declaration, because each range
+/// repeats all options.
 pub(super) const EXTENSION_OPTIONS_MAX: usize = 10_000;
 
 /// Rejects a file that exceeds a limit.

@@ -60,8 +60,9 @@ struct Files {
 /// For a model larger than this, `heap_bytes` estimates the size of the layouts instead of building them.
 const MEASURED_MODEL_MAX_BYTES: usize = 256 * 1024;
 
-/// The canonical or normalized text that Confluent's registry and earlier releases of Ottla store for a schema. It may be
-/// invalid for protoc or have lost a part of the meaning, and serves only to find the id that they issued.
+/// The canonical or normalized text that Confluent's registry and earlier releases of Ottla store for a schema. The
+/// text may be invalid for protoc or have lost part of its meaning, and serves only to find the id that those
+/// registries issued.
 pub fn legacy_text(text: &str, imports: &[Import], normalize: bool) -> Option<String> {
     check_size(text, imports).ok()?;
     // Only normalization needs the imports.
@@ -91,14 +92,15 @@ impl Schema {
         let imports = imports.iter().map(import).collect::<Result<_, _>>()?;
         let mut text = printer::print(&file, Style::Canonical)?;
         text.shrink_to_fit();
-        // The budget leaves out the length of names, and the rounding of allocations.
+        // Add what the budget does not count: the length of names, and the rounding of allocations.
         let model_bytes = (budget.spent_bytes() + input_bytes + 2 * files_bytes) / 2 * 3 + 2048;
         Ok(Schema { files: Arc::new(Files { file, imports, text, model_bytes, layouts: OnceLock::new() }) })
     }
 
     pub(crate) fn heap_bytes(&self) -> usize {
         let model_bytes = self.files.model_bytes;
-        // The layouts of a small schema may consist mostly of well-known types.
+        // Measure the layouts of a small schema instead of estimating them, because they may consist mostly of
+        // well-known types.
         let layouts_bytes = match model_bytes {
             ..=MEASURED_MODEL_MAX_BYTES => {
                 self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes)
@@ -197,8 +199,8 @@ impl Schema {
 }
 
 impl Files {
-    /// Returns the file whose messages records refer to. A file that only has a single public import stands for the
-    /// imported file.
+    /// Returns the file that a record's message indexes refer to. A file that only has a single public import stands
+    /// for the imported file.
     fn message_file(&self) -> &File {
         let File { types, imports, services, extends, public_imports, .. } = &self.file;
         let [path] = public_imports.as_slice() else { return &self.file };

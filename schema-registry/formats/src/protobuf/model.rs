@@ -15,7 +15,7 @@ pub(super) enum Dialect {
     #[default]
     Protoc,
     /// The text that Confluent's registry and earlier releases of Ottla store, defects included. It serves only to find
-    /// the ids that they issued.
+    /// the ids that those registries issued.
     Confluent,
 }
 
@@ -114,7 +114,7 @@ impl Message {
         matches!(map_entry_option.map(|option| &option.value), Some(Value::Identifier(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
     }
 
-    /// A `Vec` initially reserves four items, and most of these hold one or two.
+    /// Frees spare capacity. A `Vec` initially reserves four items, and most of a message's lists hold one or two.
     pub(super) fn shrink_to_fit(&mut self) {
         self.types.shrink_to_fit();
         self.options.shrink_to_fit();
@@ -167,7 +167,7 @@ impl Field {
     }
 }
 
-/// The value that options give to a feature of editions, in any of the ways to write it.
+/// Returns the value that the options set for a Protobuf Editions feature, whichever option syntax they use.
 pub(super) fn feature<'a>(options: &'a [ProtoOption], name: &str) -> Option<&'a str> {
     options.iter().filter(|option| !option.is_custom).find_map(|option| {
         match (option.name.strip_prefix("features")?, &option.value) {
@@ -305,7 +305,7 @@ pub(super) struct Members {
     index: Option<Box<MemberIndex>>,
 }
 
-/// Boxed, to keep [`Value`] small.
+/// The positions of a message literal's members, by name. It is stored in a `Box`, to keep [`Value`] small.
 #[derive(Clone, Debug)]
 struct MemberIndex(HashMap<String, usize>);
 

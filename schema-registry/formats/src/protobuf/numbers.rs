@@ -21,7 +21,8 @@ pub(super) fn normalized(text: &str) -> String {
     }
 }
 
-/// [`normalized`] where that keeps the value and stays a valid literal; otherwise the shortest form of the same double.
+/// Returns the result of [`normalized`] if that is a valid literal with the same value, and otherwise the shortest form
+/// of the same double.
 pub(super) fn normalized_exactly(text: &str) -> String {
     let java = normalized(text);
     let digits = text.trim_start_matches('-');

@@ -28,7 +28,8 @@ impl OptionScope<'_> {
         if field.label == Some(Label::Repeated) || is_protoc_dialect && field.type_name.starts_with("map<") {
             return Arity::Many;
         }
-        // Confluent's registry resolves the type where the option is used, and so misses those of other packages.
+        // Confluent's registry resolves the field's type in the scope where the option is used, and so misses types
+        // from other packages.
         let found = self.symbols.resolve(if is_protoc_dialect { declared_in } else { self.scope }, &field.type_name);
         Arity::One(found.filter(|(_, found)| matches!(found.definition, Type::Message(_))).map(|(scope, _)| scope))
     }

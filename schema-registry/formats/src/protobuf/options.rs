@@ -5,7 +5,8 @@ use super::tokenizer::{ParseResult, Tokenizer};
 
 /// The maximum nesting depth of braces and brackets.
 const DEPTH_MAX: usize = 64;
-/// The memory of an option, a part of its name or a member of its value, with an entry in an index of members.
+/// The memory charged for each option, each part of an option's name and each member of its value. Includes an entry in
+/// the member index.
 const OPTION_BYTES: usize = size_of::<ProtoOption>() + 80;
 /// The memory of an item of a list.
 const ITEM_BYTES: usize = size_of::<Value>() + 32;
@@ -42,7 +43,7 @@ fn name(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
         let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
         let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
         if matches!(first, b'(' | b'[') {
-            // Normalizing writes the full name of an extension.
+            // Charge the budget for the enclosing scope's name, because normalization writes an extension's full name.
             tokenizer.spend(tokenizer.scope_bytes)?;
         }
         if first == b'(' || parts.is_empty() {

@@ -12,7 +12,7 @@ use std::collections::HashSet;
 
 /// The memory of the names in a declaration, beyond their length.
 const NAMES_BYTES: usize = 32;
-/// The memory of a reserved or extension range. Normalizing makes a declaration of each.
+/// The memory of a reserved or extension range. Normalization turns each range into its own declaration.
 const RANGE_BYTES: usize = 128;
 
 /// Reads a file, and charges its model to a budget.
@@ -58,7 +58,7 @@ enum Declaration {
 }
 
 impl Parser<'_> {
-    /// Charges a declaration of this type.
+    /// Charges the memory budget for a declaration of type `T`.
     fn spend<T>(&self) -> ParseResult<()> {
         self.tokenizer.spend(size_of::<T>() + NAMES_BYTES)
     }

@@ -405,7 +405,7 @@ impl<'a> Printer<'a> {
         let mut options = field.options.clone();
         if let Some(default) = field.default.as_deref() {
             let value = match (type_name.rsplit('.').next(), default.as_text().map(str::to_owned)) {
-                // Java's library drops the quotes.
+                // The protoc dialect keeps the quotes of a `bytes` default, which Java's library drops.
                 (Some("bytes"), _) if self.is_protoc_dialect() && matches!(default, Value::Text(_)) => default.clone(),
                 (_, None) => default.clone(),
                 (Some("string"), Some(text)) => Value::Text(text),

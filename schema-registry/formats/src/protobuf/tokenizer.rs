@@ -9,7 +9,8 @@ pub(super) type ParseResult<T> = Result<T, SchemaError>;
 pub(super) struct Tokenizer<'a> {
     text: &'a str,
     position: usize,
-    /// A line feed, as for protoc, unless the file's lines end with carriage returns alone.
+    /// The character that ends a line: a line feed, as in protoc, unless the file's lines end with carriage returns
+    /// alone.
     line_end: char,
     dialect: Dialect,
     budget: &'a Budget,
@@ -24,7 +25,7 @@ impl<'a> Tokenizer<'a> {
         Tokenizer { text, position: 0, line_end, dialect, budget, scope_bytes: 0 }
     }
 
-    /// Charges the memory of a part of the model.
+    /// Charges the memory budget for a part of the parsed file.
     pub(super) fn spend(&self, bytes: usize) -> ParseResult<()> {
         self.budget.spend(bytes)
     }
@@ -122,7 +123,7 @@ impl<'a> Tokenizer<'a> {
     /// Whether one of these words comes next. Nothing is consumed.
     pub(super) fn is_at_word(&mut self, words: &[&str]) -> bool {
         let position = self.position;
-        // Check first, because a failed read scans the text for its line number.
+        // Check for a letter before calling `word`, because building its error scans the text for the line number.
         let is_match = self.is_at_end() == Ok(false)
             && self.byte().is_some_and(|byte| byte.is_ascii_alphabetic())
             && self.word().is_ok_and(|word| words.contains(&word));
@@ -299,7 +300,7 @@ impl<'a> Tokenizer<'a> {
     }
 }
 
-/// Appends UTF-8. An unpaired surrogate gets three bytes, as from protoc.
+/// Appends a code point as UTF-8. An unpaired surrogate is encoded in three bytes, as protoc does.
 fn push_code_point(bytes: &mut Vec<u8>, code: u32) {
     match char::from_u32(code) {
         Some(character) => bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes()),

@@ -6,8 +6,8 @@ use crate::budget::truncate_display;
 
 /// The maximum number of findings per schema. A shared subschema is reported once for each path to it.
 const FINDINGS_MAX: usize = 1000;
-/// The memory limit for the findings of the outermost pair. Nested pairs get less, because all their lists are held at
-/// once.
+/// The memory limit for the findings of the outermost pair of schemas. Nested pairs get less, because the lists of all
+/// nesting levels are in memory at once.
 const FINDINGS_MAX_BYTES: usize = 256 << 10;
 /// Longer paths are truncated.
 const PATH_MAX_BYTES: usize = 2048;
@@ -31,7 +31,8 @@ impl Finding {
     }
 }
 
-/// The findings of one pair of schemas. The first is always kept, so the limits never change a verdict.
+/// The incompatibilities found in one pair of schemas. The first is always kept, so the size limits never make an
+/// incompatible pair look compatible.
 pub(super) struct FindingList {
     pub(super) items: Vec<Finding>,
     pub(super) bytes: usize,

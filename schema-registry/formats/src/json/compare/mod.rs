@@ -32,7 +32,8 @@ const DEPTH_MAX: usize = 200;
 const RULE_BYTES_PER_STEP: usize = 2048;
 /// Limits the total size of the rules on the stack, because the comparison holds lists of their property names.
 const STACK_RULES_MAX_BYTES: usize = 12 << 20;
-/// Above this size the memo takes only results that were expensive or that may depend on an assumption.
+/// Above this size, the memo stores only results that were expensive, or that may depend on the assumption that a
+/// recursive pair is compatible.
 const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
 const MEMO_MAX_BYTES: usize = 6 << 20;
 /// The size of a memo entry, excluding its findings.
@@ -221,7 +222,7 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether a plain schema and a combination are compatible because of a single branch.
+    /// Whether a plain schema and an `allOf`, `anyOf` or `oneOf` are compatible because of a single branch.
     fn is_compatible_via_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
         match (&old.rule, &new.rule) {
             (Rule::Combined(_), Rule::Combined(_)) => false,
@@ -267,7 +268,8 @@ fn accepts_everything(node: &Node) -> bool {
     matches!(node.rule, Rule::True | Rule::Empty)
 }
 
-/// Kafka Connect has encoded decimals both as numbers and as strings, and marks both as `bytes`.
+/// Whether a schema is marked as Kafka Connect's `bytes` type. Connect has encoded decimals both as numbers and as
+/// strings, and marks both as `bytes`.
 fn is_connect_bytes(node: &Node) -> bool {
     matches!(node.unprocessed("connect.type"), Some(UnprocessedKeyword::Value(Value::String(name))) if name == "bytes")
 }

@@ -1,7 +1,7 @@
-//! Merges the keywords of a later draft into the form that Confluent compares.
+//! Merges the keywords of drafts 2019-09 and 2020-12 into the form that Confluent compares.
 //!
-//! Confluent's library for these drafts produces one schema per keyword. They are joined in sequence: keywords of the
-//! same type merge into one schema, and the rest form an implicit `allOf`.
+//! Confluent's library for these drafts produces one schema per keyword. These schemas are joined in sequence: keywords
+//! of the same type merge into one schema, and the rest form an implicit `allOf`.
 
 use std::mem::{discriminant, take};
 

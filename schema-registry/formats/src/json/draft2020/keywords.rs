@@ -387,8 +387,8 @@ impl<'a> KeywordParser<'a, '_> {
         Ok(())
     }
 
-    /// Keeps the unprocessed keywords. As in Confluent's library, they replace anything kept earlier, including the
-    /// limits of `contains`.
+    /// Stores the keywords that Confluent's library does not interpret. As in that library, they replace any stored
+    /// earlier, including `minContains` and `maxContains`.
     fn keep_unprocessed(&mut self, node: &mut Node) -> Result<(), SchemaError> {
         let unknown = self.members.iter().filter(|(name, _)| !is_known(name));
         let mut unprocessed: Vec<_> =

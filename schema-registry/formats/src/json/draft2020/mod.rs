@@ -25,8 +25,8 @@ const RESOLVE_DEPTH_MAX: usize = 3;
 /// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
 const INLINED_DEPTH_MAX: usize = 64;
 
-/// Once a model is this large, references to one schema share a node. Until then each gets a copy, as in the registry's
-/// library; the difference shows only in how often a finding within a cycle is reported.
+/// Once a model is this large, references to one schema share a node. Until then each reference gets a copy, as in
+/// Confluent's library. The only visible difference is how often an incompatibility within a cycle is reported.
 const COPIES_MAX_BYTES: usize = 1 << 20;
 
 /// The context in which a schema's references are resolved.
@@ -164,7 +164,8 @@ impl<'a> Parser<'a> {
 
     /// Resolves the pending references, parsing their targets if necessary.
     fn resolve_references(&mut self) -> Result<(), SchemaError> {
-        // The target of a reference is read on top of the current stack, so deep definitions leave it to an outer call.
+        // Parsing a reference's target deepens the call stack, so deeply nested definitions leave their references to
+        // an outer call.
         if self.resolve_depth == RESOLVE_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {
             return Ok(());
         }

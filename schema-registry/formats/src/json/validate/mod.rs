@@ -239,7 +239,8 @@ impl Validator<'_> {
                 return Err(location.error(format_args!("the property {name} requires {missing}, which is missing")));
             }
         }
-        // A schema may apply to this same object again at every level, so the set is not held while descending.
+        // Free the set of names before recursing: nested schemas may apply to this same object, each building its own
+        // set.
         drop(names);
         if !rule.schema_dependencies.is_empty() {
             for schema in members.iter().filter_map(|(name, _)| rule.schema_dependencies.get(name)) {

@@ -13,8 +13,8 @@ enum Member<'a> {
 }
 
 impl Validator<'_> {
-    /// Checks the members that none of `schemas`, the parts of one schema, evaluated. The value must already satisfy
-    /// their other keywords.
+    /// Checks the properties or items of `value` that none of `schemas` evaluated. `schemas` are the parts of one
+    /// schema, and the value must already satisfy their other keywords.
     pub(super) fn check_unevaluated(
         &mut self,
         schemas: &[NodeId],
