@@ -23,7 +23,7 @@ pub(crate) enum AppendRejection {
 }
 
 impl AppendRejection {
-    /// Whether the log has no open transaction for the records.
+    /// Whether the log rejected the records because their producer has no open transaction in it.
     pub(crate) fn is_invalid_txn_state(&self) -> bool {
         matches!(self, AppendRejection::Log(AppendError::InvalidTxnState { .. }))
     }

@@ -57,7 +57,7 @@ struct FetchSession {
     ordered: BTreeMap<u64, CachedPartition>,
     positions: BTreeMap<(TopicKey, i32), u64>,
     next_position: u64,
-    /// The sum of [`cached_bytes`], which `permit` covers.
+    /// The sum of [`cached_bytes`] over the session's partitions. `permit` reserves this much memory.
     bytes: usize,
     permit: BytePermit,
 }
@@ -109,7 +109,7 @@ impl FetchSession {
         let Some(cached) = self.ordered.get_mut(&position) else { return true };
         let changed =
             cached.high_watermark != summary.high_watermark || cached.log_start_offset != summary.log_start_offset;
-        // Resetting the cached value ensures that the first result after an error is sent too.
+        // After an error, cache -1 as the high watermark, so that the next result counts as changed and is sent too.
         cached.high_watermark = if summary.must_include { -1 } else { summary.high_watermark };
         cached.log_start_offset = summary.log_start_offset;
         if summary.has_records

@@ -76,8 +76,8 @@ impl Health {
         self.broker.get().and_then(Weak::upgrade)
     }
 
-    /// The broker, only while it is running. Earlier, accessing an unopened log would block a thread until all logs
-    /// are open.
+    /// Returns the broker only in the `Running` phase. During startup, accessing an unopened log would block a thread
+    /// until all logs are open.
     pub(crate) fn running_broker(&self) -> Option<Arc<Broker>> {
         self.broker().filter(|_| self.phase() == Phase::Running)
     }

@@ -53,8 +53,8 @@ fn report(outcome: Result<(), String>) -> ExitCode {
     }
 }
 
-/// A controller-only node does not speak Kafka's protocol. It is healthy once it listens, even without a quorum: Compose may
-/// start the other nodes only after that.
+/// Checks a controller-only node, which does not speak Kafka's protocol, by connecting to it. The node is healthy once
+/// it listens, even without a quorum, because Docker Compose may wait for that before it starts the other nodes.
 fn connect_any(mut addresses: Vec<SocketAddr>) -> Result<(), String> {
     use_loopback(&mut addresses);
     match addresses.iter().any(|address| TcpStream::connect_timeout(address, TIMEOUT).is_ok()) {

@@ -27,7 +27,8 @@ impl Panicked {
     /// The error message for the client.
     pub(crate) const MESSAGE: &str = "internal error; see the broker's log";
 
-    /// Also fails the enclosing contained section, without a second log line. Returns if there is none.
+    /// Unwinds the enclosing contained section too, without logging the panic again. Outside a contained section, does
+    /// nothing.
     pub(crate) fn propagate(self) {
         if IS_CONTAINED.get() {
             panic::resume_unwind(Box::new(self));
@@ -107,8 +108,9 @@ where
     tokio::spawn(contained(work))
 }
 
-/// Runs `work` as a contained section on a blocking thread. Returns `None` if the runtime is shutting down, or if `work`
-/// panicked and the caller is not contained; a contained caller fails with it.
+/// Runs `work` as a contained section on a blocking thread. Returns `None` if the runtime is shutting down, or if
+/// `work` panicked and the caller is not contained. If the caller is contained, the panic unwinds the caller's section
+/// too.
 pub(crate) async fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     tokio::task::spawn_blocking(|| contain(work)).await.ok()?.map_err(Panicked::propagate).ok()
 }

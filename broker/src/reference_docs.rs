@@ -21,7 +21,8 @@ pub fn configuration() -> String {
     config::reference()
 }
 
-/// Names that are accepted although they are not settings; `*` matches any suffix. Some accept only the listed values.
+/// Config names that are accepted although they are not settings; `*` matches any suffix. Each comes with the values
+/// that it accepts, if those are restricted.
 pub fn ignored_names() -> impl Iterator<Item = (&'static str, &'static [&'static str])> {
     config::harmless_key_names().chain(config::INITIAL_TOPICS_KEYS.map(|name| (name, &[][..])))
 }

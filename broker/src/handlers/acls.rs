@@ -18,7 +18,7 @@ use crate::error::{no_controller_result, not_committed};
 
 /// Matches any resource type, operation or permission.
 const ANY: i8 = 1;
-/// Matches every pattern that applies to a name.
+/// The pattern type filter that selects every pattern (literal, wildcard or prefixed) that applies to a name.
 const MATCH: i8 = 2;
 
 /// Lists the ACLs that match the filter, grouped by resource.

@@ -23,7 +23,7 @@ pub(crate) async fn handle(
     context: Context,
     request: AddPartitionsToTxnRequest,
 ) -> HandlerOutcome<AddPartitionsToTxnResponse> {
-    // Only brokers send these versions, and they have already authorized their clients.
+    // Only brokers send the batched versions, and the sending broker has already authorized its clients.
     if context.version >= FIRST_BATCHED_VERSION
         && let Err(error_code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {

@@ -20,8 +20,8 @@ const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;
 const FIRST_ZERO_LEVEL_VERSION: i16 = 4;
 /// The response version for an unsupported request version.
 const FALLBACK_VERSION: i16 = 0;
-/// Advertised only while a client metrics subscription exists. Clients that see these APIs call them, and some log it
-/// on every connection. Kafka also omits them when nothing receives the metrics.
+/// APIs that are advertised only while a client metrics subscription exists. Clients that see these APIs call them, and
+/// some log that call on every connection. Kafka also omits the APIs when nothing receives the metrics.
 const TELEMETRY_API_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
 /// Inter-broker APIs, hidden because some clients would log them as unknown.

@@ -10,7 +10,7 @@ use tracing::info;
 use super::authorization::default_error;
 use crate::context::Context;
 
-/// Resource types.
+/// The wire values of Kafka's config resource types.
 pub(crate) const TOPIC: i8 = 2;
 pub(crate) const BROKER: i8 = 4;
 pub(crate) const BROKER_LOGGER: i8 = 8;

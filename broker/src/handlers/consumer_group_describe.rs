@@ -11,7 +11,7 @@ use state::group::{ClassicGroupState, DescribedConsumer, DescribedConsumerGroup,
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
 
-/// Member types.
+/// The wire values of the member types (KIP-1099).
 const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
@@ -112,7 +112,7 @@ fn member(image: &Image, member: DescribedConsumer) -> Member {
         client_id: member.metadata.client_id,
         client_host: member.metadata.client_host,
         subscribed_topic_names: member.metadata.subscribed_topic_names,
-        // No pattern is sent as an empty string, although the field is nullable.
+        // A member without a regex gets an empty string, although the field is nullable.
         subscribed_topic_regex: Some(member.metadata.subscribed_topic_regex.unwrap_or_default()),
         assignment: assignment(image, member.assignment),
         target_assignment: assignment(image, member.target_assignment),

@@ -34,7 +34,7 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     }
     let quorum = context.broker.cluster().quorum();
     let status = quorum.status();
-    // If the leader is a broker, use the Kafka protocol, which every release understands.
+    // If the quorum leader is another broker, forward over the Kafka protocol, which every Ottla release understands.
     let is_other_broker = |id: &i32| *id != status.node_id && context.broker.image().is_active(*id);
     let response = match status.leader_id.filter(is_other_broker) {
         Some(_) if context.is_from_broker() => None,

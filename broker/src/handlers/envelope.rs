@@ -22,7 +22,7 @@ pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
 pub(crate) fn original_client(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> {
     let principal = match envelope.request_principal.as_deref() {
         Some(name) => Principal::user(std::str::from_utf8(name).ok()?),
-        // The forwarder's own request; it has already been authorized as a broker.
+        // Without a principal, the request is the forwarding broker's own. That broker has already been authorized.
         None => Principal::broker(),
     };
     let host = &envelope.client_host_address[..];

@@ -43,11 +43,11 @@ const FIRST_CURRENT_LEADER_VERSION: i16 = 16;
 const FIRST_REPLICA_STATE_VERSION: i16 = 15;
 const READ_COMMITTED: i8 = 1;
 
-/// The memory limit for a response built immediately. A larger one is read only when it is next to be sent, so a
-/// connection holds at most one large response.
+/// The memory limit for a response that is built as soon as its request arrives. A larger response is read only when it
+/// is next to be sent, so a connection holds at most one large response.
 const IMMEDIATE_MAX_BYTES: usize = 128 * 1024;
 
-/// Records up to this size are sent without being charged to a budget.
+/// Records up to this size are sent without being charged to a memory budget.
 const UNCHARGED_BYTES: usize = 8 * 1024;
 /// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
 const SHORT_WAIT: Duration = Duration::from_millis(20);
@@ -387,7 +387,7 @@ async fn read_within_budget(
     drop(reads);
     let mut reads = read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }).await;
     for slice in reads.iter_mut().map(|reads| &mut reads.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
-        // Without records the consumer fetches again.
+        // If spilling fails, respond without records; the consumer then fetches again.
         let chunks = memory.charge_or_spill(slice.records.chunks().to_vec(), slice.held_bytes).unwrap_or_default();
         slice.records = Records::from_chunks(chunks);
     }
@@ -452,8 +452,9 @@ fn record_metrics(read: &PartitionRead) {
 
 /// Whether to respond now, regardless of `min_bytes`.
 ///
-/// A consumer keeps fetching a deleted topic for several seconds. Responding at once would make it spin, so partitions
-/// that were absent from the start end the wait only if the fetch has no others.
+/// A consumer keeps fetching a deleted topic for several seconds, and an immediate response would make it spin. So
+/// partitions that were already unknown or unauthorized when the fetch arrived end the wait only if the fetch has no
+/// other partitions.
 fn must_respond_now(reads: &[PartitionRead], initially_absent: Option<&[bool]>) -> bool {
     let was_absent = |index: usize| initially_absent.map_or(reads[index].is_absent(), |absent| absent[index]);
     let must_report = |(index, reads): (usize, &PartitionRead)| {

@@ -73,7 +73,7 @@ async fn init_idempotent(context: &Context, request: &InitProducerIdRequest) -> 
     }
     match context.broker.cluster().next_producer_id().await {
         Ok(producer_id) => ProducerResponse { error: ErrorCode::NONE, producer_id, producer_epoch: 0 },
-        // An idempotent producer has no coordinator to rediscover, but it retries on this code.
+        // An idempotent producer has no coordinator to rediscover, but it retries on COORDINATOR_LOAD_IN_PROGRESS.
         Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => ProducerResponse::failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         Err(error_code) => ProducerResponse::failed(error_code),
     }

@@ -99,7 +99,8 @@ async fn partition_response(
     }
     let partitions = context.broker.partitions();
     let found = match isolation {
-        // A follower truncates based on the response, so the leader must hold its lease.
+        // A follower truncates its log based on the response, so only a broker whose leadership lease is valid may
+        // respond.
         Isolation::LogEnd => partitions.leader_by_name(topic, index),
         Isolation::HighWatermark | Isolation::LastStable => partitions.leader_for_read_by_name(topic, index),
     };

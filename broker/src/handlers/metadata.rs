@@ -154,11 +154,11 @@ async fn auto_create(context: &Context, requested: &[MetadataRequestTopic]) -> B
     let cluster = context.broker.cluster();
     let creating = cluster.auto_create(&names);
     let mut errors = match cluster.quorum().is_single_node() {
-        // A single node applies its own changes, so creation must not be cancelled.
+        // On a single node the proposing task applies the change itself, so a timeout must not cancel it.
         true => creating.await,
         false => timeout(AUTO_CREATE_TIMEOUT, creating).await.unwrap_or_default(),
     };
-    // Report these as unknown topics, which clients retry. They would treat a controller error as fatal.
+    // Drop controller errors, which clients treat as fatal. The topics are then reported as unknown, and clients retry.
     errors.retain(|_, code| !matches!(*code, ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER));
     errors.append(&mut forbidden);
     errors

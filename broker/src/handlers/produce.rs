@@ -167,8 +167,9 @@ fn record_append_result(entry: &mut PartitionProduceResponse, job: AppendJob, ve
     }
 }
 
-/// Whether a marker was written after verification. With an epoch per transaction, the marker ended the previous
-/// transaction, so the batch can be retried. A stale batch then gets an epoch error.
+/// Whether the append failed because a transaction marker was written after the batch was verified. If each transaction
+/// has its own epoch (KIP-890), that marker ended the previous transaction, so the batch can be retried. A stale batch
+/// then gets an epoch error.
 fn is_guard_invalidated(check: TransactionCheck, rejection: &AppendRejection) -> bool {
     matches!(check, TransactionCheck::Verified(_)) && rejection.is_invalid_txn_state()
 }
@@ -255,7 +256,7 @@ fn resolve_partition(
     let batch = records.map(protocol::wire::Records::into_bytes).unwrap_or_default();
     let is_message_set = may_produce_message_sets(context.version);
     let malformed = if is_message_set { None } else { validate_single_batch(&batch) };
-    // Kafka detects these while parsing the request, so they take precedence.
+    // Kafka detects corrupt batches while it parses the request, so CORRUPT_MESSAGE takes precedence over other errors.
     if let Some(failure) = malformed.as_ref().filter(|failure| failure.code == ErrorCode::CORRUPT_MESSAGE) {
         return Err(failure.clone());
     }
@@ -417,8 +418,8 @@ fn reject_append(entry: &mut PartitionProduceResponse, partition: &Partition, fa
 /// The result of waiting for a commit.
 type CommitOutcome = Result<DurabilityResult, oneshot::error::RecvError>;
 
-/// Waits for replication, or returns `None` at the deadline. Fails early if this broker loses its lease, so that the
-/// producer looks for the new leader.
+/// Waits for replication, or returns `None` at the deadline. Fails early if this broker's leadership lease expires, so
+/// that the producer looks for the new leader.
 async fn await_replication(
     mut committed: oneshot::Receiver<DurabilityResult>,
     partitions: &Partitions,

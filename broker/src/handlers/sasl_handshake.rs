@@ -1,6 +1,6 @@
 //! SaslHandshake: selects the mechanism for authentication or re-authentication (KIP-43, KIP-368).
 //!
-//! After v1, SASL messages travel in SaslAuthenticate (KIP-152). After v0 they are raw frames.
+//! After a v1 handshake, SASL messages travel in SaslAuthenticate (KIP-152). After a v0 handshake, they are raw frames.
 
 use protocol::ErrorCode;
 use protocol::messages::{SaslHandshakeRequest, SaslHandshakeResponse};

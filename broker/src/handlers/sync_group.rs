@@ -13,7 +13,7 @@ use crate::coordinator::expect_response;
 
 const FIRST_PROTOCOL_VERSION: i16 = 5;
 
-/// Responds to other members once the group leader has sent the assignments.
+/// Responds to a member once the group leader has sent the assignments.
 pub(crate) async fn handle(context: Context, request: SyncGroupRequest) -> HandlerOutcome<SyncGroupResponse> {
     // v5 requires the protocol fields, so that a member with a different protocol is detected.
     let missing = request.protocol_type.is_none() || request.protocol_name.is_none();

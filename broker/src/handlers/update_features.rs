@@ -2,8 +2,8 @@
 //!
 //! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
-//! Each feature has a single fixed level (`features.rs`). Requesting it is a no-op. Any other update is rejected, with
-//! Kafka's message where Kafka would also reject it.
+//! Each feature has a single fixed level (`features.rs`). A request for that level is a no-op. Any other update is
+//! rejected, with Kafka's message where Kafka would also reject it.
 
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;

@@ -87,7 +87,8 @@ async fn handshake(
     }
     let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let config = certificates.tls().config_for(&started.client_hello());
-    // `into_stream_with` computes the signature, so it runs in the crypto pool, with the client's timeout paused.
+    // `into_stream_with` computes the TLS handshake signature, so it runs in the crypto pool, with the client's timeout
+    // paused.
     slot.enter(Phase::Working);
     let slot = Arc::clone(slot);
     let finish = run_limited(async move {
@@ -104,10 +105,11 @@ async fn serve_requests(shared: Arc<ListenerState>, slot: Arc<Slot>, stream: Box
     let transport = Transport::new(stream, Arc::clone(&slot), Arc::clone(&framing));
     let service = Service { exchange: Exchange { shared, slot: Arc::clone(&slot), client }, framing };
     let mut builder = http1::Builder::new();
-    // The slot enforces all timeouts.
+    // hyper's own timeout is disabled, because the connection's `Slot` enforces all timeouts.
     builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);
     let mut connection = builder.title_case_headers(true).auto_date_header(false).serve_connection(transport, service);
-    // hyper has responded to a parse error. After any other error, an abrupt close tells the client that data is missing.
+    // After a parse error hyper has sent an error response, so close gracefully. After any other error, an abrupt close
+    // tells the client that data is missing.
     if (&mut connection).await.err().is_none_or(|error| error.is_parse()) {
         let mut stream = connection.into_parts().io.into_stream();
         discard_input(&slot, &mut stream).await;
@@ -131,7 +133,8 @@ impl hyper::service::Service<hyper::Request<Incoming>> for Service {
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
     fn call(&self, request: hyper::Request<Incoming>) -> Self::Future {
-        // Both must happen before hyper reads again, so they cannot wait for the future's first poll.
+        // The framing check and the phase change must happen before hyper reads again, so they cannot wait for the
+        // future's first poll.
         let framing = lock(&self.framing).accept(&request);
         self.exchange.slot.enter(Phase::Working);
         let exchange = self.exchange.clone();

@@ -23,7 +23,7 @@ pub(super) struct GuardContext<'a> {
     pub(super) is_known_host: &'a dyn Fn(&str) -> bool,
     /// The request comes directly from this machine and needs no credentials: the usual target of DNS rebinding.
     pub(super) is_local_and_open: bool,
-    /// The CORS settings allow its origin and method.
+    /// Whether the CORS settings allow the request's origin and method.
     pub(super) is_cors_allowed: bool,
 }
 
@@ -85,10 +85,12 @@ fn is_private(name: &str) -> bool {
     !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
-/// A script can suppress `Referer` and replace `User-Agent` or `Accept-Language`, but cannot remove the latter.
+/// Whether the headers show that a browser sent the request. A page's script can suppress `Referer` and replace
+/// `User-Agent` or `Accept-Language`, but cannot remove `Accept-Language`.
 fn is_from_browser(head: &RequestHead) -> bool {
     let has = |name: &str| head.header(name).is_some();
-    // Node.js's fetch sends Accept-Language and Sec-Fetch-Mode. A browser sends the latter only together with Sec-Fetch-Site.
+    // Node.js's fetch sends Accept-Language too, along with Sec-Fetch-Mode. A browser sends Sec-Fetch-Mode only
+    // together with Sec-Fetch-Site, which is checked below.
     let has_language = has("accept-language") && !has("sec-fetch-mode");
     let has_agent = head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
     has("origin") || has("referer") || has("sec-fetch-site") || has_language || has_agent

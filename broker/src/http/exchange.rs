@@ -22,7 +22,8 @@ use crate::panics::{self, Panicked};
 
 /// The timeout for reading a whole request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bodies up to this size are part of a connection's fixed cost, so that small requests never wait for a byte budget.
+/// Bodies up to this size are not charged to a memory budget, so that small requests never wait for one. They count as
+/// part of a connection's fixed cost.
 const UNCHARGED_BYTES: usize = 16 << 10;
 
 const BUSY: HttpRejection = HttpRejection { status: 503, reason: "too many requests are in progress; retry later" };
@@ -61,7 +62,7 @@ impl Exchange {
         cors::add_headers(&self.shared.config.cors, &head, response).into_hyper(self.slot)
     }
 
-    /// Takes the body out of `unread` once all of it has been read.
+    /// Serves one request. `unread` holds the request body, and is set to `None` once the whole body has been read.
     async fn handle(
         &self,
         head: &Arc<RequestHead>,
@@ -80,7 +81,8 @@ impl Exchange {
             let read = read.unwrap_or(Err(HttpRejection { status: 408, reason: "timed out reading the request body" }));
             body = read.map_err(|rejection| self.reject(rejection))?;
             *unread = None;
-            // A response may echo the request, so the body's share of the budget covers that too.
+            // A response may echo the request, so keep the body charged to the memory budget until the response is
+            // written.
             self.slot.hold_until_written(body.clone());
         }
         let permit = match policy.pool {
@@ -94,7 +96,8 @@ impl Exchange {
         Ok(response)
     }
 
-    /// The budget is charged as bytes arrive, so that announcing a large body reserves nothing.
+    /// Reads the request body. The memory budget is charged as bytes arrive, so that a large `Content-Length` alone
+    /// reserves nothing.
     async fn read_body(&self, incoming: &mut Incoming, max_bytes: usize) -> Result<Bytes, HttpRejection> {
         if max_bytes == 0 {
             return Err(HttpRejection { status: 413, reason: "this endpoint does not accept a request body" });
@@ -128,7 +131,8 @@ impl Exchange {
         Ok(permit.attach_to(body.into()))
     }
 
-    /// Waits for a permit of `pool`. Tails and searches can hold one for hours, so they fail at once if none is free.
+    /// Waits for a permit of `pool`. Console record streams (`Tails` and `Searches`) can hold a permit for hours, so
+    /// they fail at once if none is free.
     pub(super) async fn acquire(&self, pool: Pool) -> Result<OwnedSemaphorePermit, HttpResponse> {
         let semaphore = Arc::clone(self.shared.permits.semaphore(pool));
         if matches!(pool, Pool::Tails | Pool::Searches) {
@@ -170,7 +174,7 @@ impl Exchange {
 
     pub(super) fn reject(&self, rejection: HttpRejection) -> HttpResponse {
         let response = self.shared.routes.rejection(rejection.status, rejection.reason);
-        // An overloaded listener needs the connection's slot back.
+        // A 503 means that the listener is overloaded, so close the connection to free its slot.
         if rejection.status == 503 { response.with_header("Retry-After", "1").close_connection() } else { response }
     }
 }

@@ -19,12 +19,13 @@ pub(super) struct HttpRejection {
 /// The state of one connection's input.
 #[derive(Default)]
 pub(super) struct FramingCheck {
-    /// The rest of a body of known length, which is not scanned. A chunked body ends with an empty line, which resets the count.
+    /// The bytes left of a body of known length, which are not scanned. A chunked body is scanned, but ends with an
+    /// empty line, which resets `content_length_count`.
     body_left_bytes: u64,
     line: Line,
     /// `Content-Length` lines since the last empty line; `None` before the first line with text.
     content_length_count: Option<usize>,
-    /// The same, for the block of lines that ended last.
+    /// `Content-Length` lines in the block of lines that ended at the last empty line.
     head_content_length_count: usize,
 }
 
@@ -32,7 +33,7 @@ pub(super) struct FramingCheck {
 struct Line {
     /// Bytes so far, not counting carriage returns.
     length: usize,
-    /// How many of its leading bytes match [`CONTENT_LENGTH`].
+    /// How many of the line's leading bytes match [`CONTENT_LENGTH`].
     matched: usize,
 }
 

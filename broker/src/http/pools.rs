@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-/// Equals the limit in `metrics`, so that scrapes wait here, where they can be evicted.
+/// Equals the limit on concurrent scrapes in `metrics`, so that excess scrapes wait in this pool, where their
+/// connections can be evicted.
 const MAX_SCRAPES: usize = 2;
 const MAX_AUTHENTICATIONS: usize = 16;
 

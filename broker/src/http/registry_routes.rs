@@ -52,7 +52,8 @@ impl Routes for RegistryRoutes {
     fn policy(&self, method: &str, path: &str, _query: &str) -> RoutePolicy {
         // The registry authorizes each subject itself. Clients use whatever host names their networks provide.
         let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
-        // A request that waits inside the registry cannot be evicted, so slow kinds must not occupy every connection.
+        // A request that waits inside the registry cannot be evicted, so limit writes and large reads, which could
+        // otherwise occupy every connection.
         let is_large =
             || self.health.running_broker().is_some_and(|broker| broker.schema_registry().has_large_response(path));
         let pool = match method {

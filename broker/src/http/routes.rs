@@ -83,8 +83,8 @@ pub(crate) enum HostCheck {
     Any,
     /// Addresses, localhost and configured names.
     Configured,
-    /// Also private names, and any name from a remote client that is not a browser. For APIs that applications reach by
-    /// whatever name their network provides.
+    /// Like `Configured`, plus private names, and any name from a remote client that is not a browser. For APIs that
+    /// applications reach by whatever name their network provides.
     Api,
 }
 

@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::pools::Pool;
 use crate::mutex::lock;
 
-/// The timeout for the TLS handshake and a connection's first byte, and for a head once its first byte has arrived.
+/// The timeout for the TLS handshake and a connection's first byte, and for the request line and headers once their
+/// first byte has arrived.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout between requests. It is longer than the interval of most scrapers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -26,13 +27,14 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for a request to get its share of a resource.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection must have stalled this long to be evicted for a new one, so that a burst of clients does not evict itself.
+/// A connection must have stalled this long to be evicted for a new one, so that clients that connect in a burst do not
+/// evict each other.
 const CONNECTION_GRACE: Duration = Duration::from_millis(20);
 const CONNECTION_RETRY: Duration = Duration::from_millis(5);
 /// A connection must have stalled this long to be evicted by a queued request.
 const HOLDER_GRACE: Duration = Duration::from_secs(2);
 const HOLDER_RETRY: Duration = Duration::from_millis(250);
-/// Receiving less than this of a body does not count as progress.
+/// A request body counts as making progress only when this many more bytes have arrived.
 const PROGRESS_BYTES: usize = 16 << 10;
 
 /// What a connection is doing.
@@ -87,9 +89,10 @@ struct SlotState {
     /// The resources and permits of the current request. Both are released once its response has been written.
     held: Vec<Resource>,
     permits: Vec<Box<dyn Send>>,
-    /// Reset by any progress.
+    /// Whether the connection has been chosen for eviction. Any progress clears the flag.
     is_evicted: bool,
-    /// Evicted from a queue: the connection gets one attempt to write its 503.
+    /// Whether the request was evicted while it waited for a resource. The connection then gets one attempt to write
+    /// its 503.
     is_shed: bool,
     waker: Option<Waker>,
 }
@@ -121,7 +124,8 @@ impl Slots {
         self.is_contended.swap(false, Ordering::Relaxed)
     }
 
-    /// Waits for `share` of `resource`. Returns `None` after [`QUEUE_TIMEOUT`], or when a new connection needs the slot.
+    /// Awaits `share`, the future that acquires a part of `resource`. Returns `None` after [`QUEUE_TIMEOUT`], or when a
+    /// new connection needs the slot.
     pub(super) async fn queue<T>(&self, slot: &Slot, resource: Resource, share: impl Future<Output = T>) -> Option<T> {
         let mut share = pin!(share);
         let granted = match now_or_never(share.as_mut()).await {
@@ -165,7 +169,7 @@ impl Slots {
         let oldest = lock(&self.open).iter().filter_map(Weak::upgrade).filter_map(stalled).min_by_key(|found| found.0);
         let Some((since, slot)) = oldest.filter(|(since, _)| since.elapsed() >= grace) else { return false };
         let mut state = lock(&slot.state);
-        // It may have made progress since the scan.
+        // The chosen connection may have made progress since the search above.
         state.is_evicted |= state.stalled_since() == Some(since);
         state.wake();
         state.is_evicted
@@ -231,8 +235,8 @@ impl Slot {
         };
     }
 
-    /// Notes the end of input, and returns whether hyper may see it yet. It would drop the current request, although some
-    /// clients close their side after sending and still wait for the response.
+    /// Records that the client has closed its side, and returns whether hyper may see the end of input yet. hyper would
+    /// drop the current request, although some clients close their side after sending and still wait for the response.
     pub(super) fn on_end_of_input(&self) -> bool {
         let mut state = lock(&self.state);
         state.peer_closed_at.get_or_insert_with(Instant::now);
@@ -311,7 +315,7 @@ impl SlotState {
             Phase::Closing => Some(self.since + CLOSE_TIMEOUT),
             // The request has its own timeouts, which end with a response.
             Phase::Body | Phase::Queued | Phase::Working => None,
-            // A tail never ends, so treat a half-close as a disconnect.
+            // A stream of new records (`Pool::Tails`) never ends, so treat a half-close as a disconnect.
             Phase::Responding if self.peer_closed_at.is_some() && self.held.contains(&Resource::Pool(Pool::Tails)) => {
                 Some(self.since)
             }

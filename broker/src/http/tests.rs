@@ -23,7 +23,7 @@ use crate::health::{Health, Phase};
 use crate::start::RunningBroker;
 
 const BODY_MAX_BYTES: usize = 100_000;
-/// More than the budget for responses, and more than the socket buffers take.
+/// A response size that exceeds both the memory budget for responses and the socket buffers.
 const LARGE_BYTES: usize = 16 << 20;
 const MEMORY_BYTES: u64 = 32 << 20;
 /// A timeout that no passing test reaches.

@@ -49,7 +49,8 @@ impl hyper::rt::Read for Transport {
         if this.unread.is_empty() && !this.is_at_end {
             let mut bytes = [std::mem::MaybeUninit::uninit(); READ_BYTES];
             let mut buffer = ReadBuf::uninit(&mut bytes);
-            // A reset is treated like a close: the next write fails, after the current request has been handled.
+            // A connection reset is treated like a close: the next write fails, after the current request has been
+            // handled.
             let result = ready!(Pin::new(&mut this.stream).poll_read(context, &mut buffer));
             this.is_at_end = result.is_err() || buffer.filled().is_empty();
             if !this.is_at_end {

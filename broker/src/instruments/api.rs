@@ -15,11 +15,11 @@ pub(crate) struct ApiStats {
     by_version: Box<[Counter]>,
     /// Indexed like [`ErrorCode::ALL`], so that recording a response never creates a counter.
     by_error: Box<[Counter]>,
-    /// Time from the complete request to the complete response.
+    /// Time from the arrival of the complete request until its response is complete.
     pub(crate) total: Histogram,
-    /// Time until the request's effects were ordered.
+    /// Time until the handler has either finished or deferred its response (Kafka's local time).
     pub(crate) local: Histogram,
-    /// Time spent waiting after the local phase.
+    /// Time spent waiting for a deferred response (Kafka's remote time).
     pub(crate) remote: Histogram,
     delayed: Gauge,
 }

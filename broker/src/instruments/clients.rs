@@ -21,7 +21,7 @@ static CLIENTS: LazyLock<DashMap<String, Arc<ClientLatency>>> = LazyLock::new(||
 pub(crate) struct ClientLatency {
     count: AtomicU64,
     sum_us: AtomicU64,
-    /// The count and sum at the last two window rotations, oldest first.
+    /// The count and sum at the last two rotations of the sliding metrics window (`metrics/windows.rs`), oldest first.
     count_before: [AtomicU64; 2],
     sum_us_before: [AtomicU64; 2],
 }
@@ -44,7 +44,7 @@ impl ClientLatency {
         self.sum_us.fetch_add(total.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// The mean latency over the window in milliseconds, or NaN if there were no requests.
+    /// The mean latency in milliseconds over the sliding metrics window, or NaN if there were no requests.
     fn mean_ms(&self) -> f64 {
         let since = |now: &AtomicU64, then: &AtomicU64| load(now).saturating_sub(load(then)) as f64;
         let (count, sum_us) = (since(&self.count, &self.count_before[0]), since(&self.sum_us, &self.sum_us_before[0]));
@@ -63,7 +63,7 @@ impl ClientLatency {
     }
 }
 
-/// Rotates every client's window and removes idle clients that have no connection.
+/// Advances every client's sliding metrics window and removes idle clients that have no connection.
 pub(crate) fn rotate_client_windows() {
     CLIENTS.iter().for_each(|client| client.rotate_window());
     // One reference is the map's; connections hold the others.

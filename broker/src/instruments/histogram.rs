@@ -12,7 +12,7 @@ const BUCKETS: usize = 56;
 pub(crate) struct Histogram {
     buckets: [AtomicU64; BUCKETS],
     sum: AtomicU64,
-    /// The bucket counts at the last two window rotations, oldest first.
+    /// The bucket counts at the last two calls of `rotate_window`, oldest first.
     before: [[AtomicU64; BUCKETS]; 2],
 }
 
@@ -39,13 +39,13 @@ impl Histogram {
         HistogramSnapshot { counts: std::array::from_fn(|i| load(&self.buckets[i])), sum: load(&self.sum) }
     }
 
-    /// Returns the counts since the second-to-last window rotation. The sum is not tracked and is 0.
+    /// Returns the counts since the second-to-last call of `rotate_window`. The sum is not tracked and is 0.
     pub(crate) fn recent(&self) -> HistogramSnapshot {
         let recent = |i: usize| load(&self.buckets[i]).saturating_sub(load(&self.before[0][i]));
         HistogramSnapshot { counts: std::array::from_fn(recent), sum: 0 }
     }
 
-    /// Rotates the window.
+    /// Advances the sliding time window that `recent` covers, by saving the current bucket counts.
     pub(crate) fn rotate_window(&self) {
         for (i, bucket) in self.buckets.iter().enumerate() {
             self.before[0][i].store(load(&self.before[1][i]), Ordering::Relaxed);

@@ -42,7 +42,7 @@ pub(crate) struct ListenerTraffic {
     pub(crate) incoming_bytes: Counter,
     pub(crate) outgoing_bytes: Counter,
     pub(crate) authn: AuthnCounts,
-    /// Rate state for the metrics exporter.
+    /// The counter snapshots from which the metrics exporter computes rates.
     pub(crate) rate_window: RateWindow<9>,
     /// Open connections by client software.
     software: Mutex<BTreeMap<Software, u64>>,

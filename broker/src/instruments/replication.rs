@@ -23,7 +23,7 @@ pub(crate) struct FetcherTraffic {
     pub(crate) requests: Counter,
     /// Record batch bytes received.
     pub(crate) bytes: Counter,
-    /// Request rate state for the metrics exporter.
+    /// The counter snapshots from which the metrics exporter computes the request rate.
     pub(crate) rate_window: RateWindow<1>,
 }
 

@@ -18,7 +18,7 @@ const PER_SECOND: f64 = 5.0;
 /// The total number of suppressed lines.
 pub(crate) static SUPPRESSED_LINES: Counter = Counter::new();
 
-/// A token bucket for each logging call site. There are a few hundred.
+/// A token bucket for each logging call site. There are only a few hundred call sites.
 #[derive(Default)]
 pub(super) struct RateLimiter(Mutex<HashMap<Identifier, Bucket>>);
 

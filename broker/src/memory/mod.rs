@@ -31,9 +31,10 @@ pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
 pub(crate) use state::{StateAccount, StateBudget, StateKind};
 
-/// Charges up to this size may use the last quarter of a budget, so that large ones cannot starve them.
+/// Only charges up to this size may use the last quarter of a budget, so that large charges cannot starve small ones.
 const SMALL_BYTES: usize = 64 << 10;
-/// A request waits this long for memory before it is spilled: under load, other requests release theirs within milliseconds.
+/// How often a request tries to get memory before it is spilled to disk. Under load, other requests release their
+/// memory within milliseconds.
 const REQUEST_RETRIES: usize = 12;
 const REQUEST_RETRY_BACKOFF: Duration = Duration::from_millis(2);
 /// Threads that may write spill files at the same time. A stalled disk blocks them all.
@@ -70,7 +71,8 @@ pub(crate) struct Memory {
     pub(crate) state: Arc<StateBudget>,
     pub(crate) request_spills: Semaphore,
     response_spills: Semaphore,
-    /// The last wait for the request budget timed out, so stalled connections hold it and waiting is pointless.
+    /// Whether the last wait for the request budget timed out. If so, stalled connections hold the budget and waiting
+    /// is pointless.
     is_request_budget_stuck: AtomicBool,
     resident: Option<ResidentMemory>,
     sizes: BudgetSizes,
@@ -102,7 +104,8 @@ impl Memory {
         }
     }
 
-    /// Whether there is memory for work that can be neither paged nor spilled. Always true without a memory limit.
+    /// Whether there is memory for work that can be neither split into pages nor spilled to disk. Always true without a
+    /// memory limit.
     pub(crate) fn has_capacity(&self, bytes: usize) -> bool {
         self.sizes.limit_bytes.is_none() || self.resident.as_ref().is_none_or(|resident| resident.has_capacity(bytes))
     }
@@ -259,7 +262,7 @@ pub(crate) struct Frame {
 
 #[cfg(test)]
 impl Memory {
-    /// Every budget has `bytes`.
+    /// Creates a `Memory` in which every budget is `bytes`.
     pub(crate) fn for_tests(bytes: usize, spill_dir: &Path) -> Arc<Memory> {
         let sizes = BudgetSizes {
             request_bytes: bytes,

@@ -16,7 +16,7 @@ pub fn set_allocator_purge(purge: fn()) {
 /// The resident anonymous memory of the process.
 pub(super) struct ResidentMemory {
     limit_bytes: usize,
-    /// Allocated since the last sample.
+    /// The bytes allocated since the resident size was last sampled.
     churn_bytes: AtomicUsize,
     sampled_bytes: AtomicUsize,
     /// A lower bound on the resident size after the last purge.
@@ -29,14 +29,16 @@ impl ResidentMemory {
         ResidentMemory { limit_bytes, churn_bytes: zero(), sampled_bytes: zero(), live_bytes: zero() }
     }
 
-    /// Notes that `bytes` are about to be allocated. Takes a sample once per 32nd of the limit.
+    /// Notes that `bytes` are about to be allocated. Samples the resident size each time such allocations add up to
+    /// 1/32 of the limit.
     pub(super) fn will_allocate(&self, bytes: usize) {
         let bytes = bytes.min(self.limit_bytes);
         if self.churn_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes < self.limit_bytes / 32 {
             return;
         }
         self.churn_bytes.store(0, Ordering::Relaxed);
-        // Without the hook the broker is embedded in another process, whose memory use is not the broker's.
+        // If no purge function is registered, the broker is embedded in another process, whose memory use is not the
+        // broker's.
         let Some(purge) = PURGE.get() else { return };
         let mut resident_bytes = anonymous_bytes().unwrap_or(0);
         let live_bytes = self.live_bytes.fetch_min(resident_bytes, Ordering::Relaxed);

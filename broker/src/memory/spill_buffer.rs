@@ -23,7 +23,7 @@ impl<'a> SpillBuffer<'a> {
         self.file.is_some()
     }
 
-    /// Returns the written bytes. Unless they were spilled, the caller must account for them.
+    /// Returns the written bytes. Unless they were spilled, the caller must charge them to a memory budget.
     pub(crate) fn finish(self) -> io::Result<Bytes> {
         self.file.map_or_else(|| Ok(self.buffer.into()), SpillFile::finish)
     }

@@ -67,13 +67,14 @@ impl StateBudget {
         StateKind::ALL.into_iter().map(|kind| self.used_bytes(kind)).sum()
     }
 
-    /// The largest that a single group or transaction has been.
+    /// The largest size that a single group or transaction has reached.
     pub(crate) fn largest_bytes(&self, kind: StateKind) -> usize {
         self.largest_bytes[kind as usize].load(Ordering::Relaxed)
     }
 
-    /// How much a kind may grow. The last eighth of the budget is kept for what already exists, and each kind may have a
-    /// sixteenth whatever the others hold, so that filling one does not disable the rest.
+    /// How much one kind of state may grow. The last eighth of the budget is reserved for the growth of existing
+    /// entries. Each kind may use a sixteenth regardless of the others, so that one kind filling the budget does not
+    /// disable the rest.
     pub(crate) fn headroom(&self, kind: StateKind) -> Headroom {
         let total_bytes = self.total_bytes();
         let guaranteed_bytes = (self.limit_bytes / 16).saturating_sub(self.used_bytes(kind));

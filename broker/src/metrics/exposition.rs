@@ -25,7 +25,8 @@ pub(super) enum MetricType {
     Gauge,
     Summary,
     Histogram,
-    /// For counters whose names do not end in `_total`, as one naming convention requires.
+    /// For counters whose names do not end in `_total`, such as those that follow Confluent's `persec` naming
+    /// convention.
     Untyped,
 }
 

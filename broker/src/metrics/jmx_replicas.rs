@@ -7,7 +7,7 @@ use super::exposition::{Exposition, Label};
 use super::view::ScrapeView;
 use crate::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
-/// Both spellings of the label; dashboards for Confluent's exporter use the second.
+/// Both spellings of the fetchers' client id label; dashboards for Confluent's exporter use `clientid`.
 const ALL_FETCHERS: [(&str, Label<'static>); 2] = [("clientId", Text("Replica")), ("clientid", Text("Replica"))];
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {

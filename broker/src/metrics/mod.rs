@@ -44,7 +44,8 @@ pub(crate) use elections::count_elections;
 pub(crate) use process::resident_bytes;
 pub(crate) use windows::rotate_windows;
 
-/// Selects the Prometheus text format explicitly, because OpenMetrics forbids names that one naming convention needs.
+/// Selects the Prometheus text format explicitly, because OpenMetrics forbids some of the metric names that Kafka
+/// dashboards expect.
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// Chunks buffered between a scrape's writer and its reader.
 const BUFFERED_CHUNKS: usize = 4;

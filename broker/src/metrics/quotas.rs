@@ -17,7 +17,8 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for quota_type in QUOTA_TYPES {
         let mut usage = view.broker.quotas().usage(quota_type, now_ms);
         usage.sort_by(|a, b| a.quota_key.cmp(&b.quota_key));
-        // Reuse the limit for groups: like a group, each entry is a client named by an operator.
+        // `ottla.metrics.groups.max` also limits quota entries: like a group, each entry is a client named by an
+        // operator.
         usage.truncate(view.broker.config().metrics_groups_max);
         let (kind, families) = families(quota_type);
         for (suffix, help, value) in families.iter().chain([&THROTTLE_TIME]) {

@@ -75,9 +75,9 @@ pub(super) struct ScrapeView<'a> {
     pub(super) logs_bytes: u64,
     /// The led partitions; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) partitions: Vec<PartitionView>,
-    /// The followed partitions, subject to the same limit.
+    /// The followed partitions, also subject to `ottla.metrics.partitions.max`.
     pub(super) followed: Vec<FollowedView>,
-    /// The topics, subject to the same limit.
+    /// The topics, also subject to `ottla.metrics.partitions.max`.
     pub(super) topics: Vec<TopicView>,
 }
 
@@ -126,7 +126,7 @@ impl<'a> ScrapeView<'a> {
         view
     }
 
-    /// Whether per-partition metrics were omitted because of the limit.
+    /// Whether per-partition metrics were omitted because of `ottla.metrics.partitions.max`.
     pub(super) fn is_truncated(&self) -> bool {
         self.leader_count > self.partitions.len() || self.follower_count > self.followed.len()
     }

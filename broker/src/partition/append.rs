@@ -21,7 +21,8 @@ type PendingAppend = (LogAppendInfo, Option<oneshot::Receiver<DurabilityResult>>
 
 type AppendResult = Result<PendingAppend, AppendRejection>;
 
-/// The most that an async worker writes inline. Above this, the cost of a thread handoff is negligible.
+/// The most bytes that an async worker appends itself. Above this, the cost of handing off to a blocking thread is
+/// negligible.
 const INLINE_MAX_BYTES: usize = 1 << 20;
 
 /// Validating compressed records costs about as much as writing this many times their size.
@@ -77,10 +78,11 @@ impl AppendJob {
     }
 }
 
-/// Appends the batches in order on the current worker, if that is quick and should not wait for a flush. Returns
-/// whether all were attempted; pass the rest to [`append_batches`].
+/// Appends the batches in order on the current async worker, if that is quick and not expected to block on a flush.
+/// Returns whether all were attempted; pass the rest to [`append_batches`].
 pub(crate) fn try_append_inline(jobs: &mut [AppendJob], acks_all: bool) -> bool {
-    // Claim the worker first, because `can_append_inline` takes locks that a stalled flush may hold.
+    // Take the permit to write on this worker first, because `can_append_inline` takes locks that a stalled flush may
+    // hold.
     let permit = InlineWritePermit::try_acquire();
     let is_inline = permit.is_some() && can_append_inline(jobs);
     is_inline && append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all)
@@ -110,8 +112,8 @@ fn append_cost(batch: &[u8]) -> usize {
     if is_compressed { batch.len() * COMPRESSED_WEIGHT } else { batch.len() }
 }
 
-/// Returns whether all jobs were attempted. To preserve order, stops at the first that takes longer than `origin`
-/// allows.
+/// Appends the jobs that have no result yet, and returns whether all were attempted. To preserve order, stops at the
+/// first job that needs a blocking thread when `origin` forbids blocking.
 fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> bool {
     for job in jobs.iter_mut().filter(|job| job.result.is_none()) {
         let original = std::mem::take(&mut job.batch);
@@ -188,7 +190,7 @@ fn append(
         ends_transaction: false,
     };
     let needs_flush = condition.needs_flush || partition.is_flush_due();
-    // A duplicate may still have to wait, because the original may not be committed yet.
+    // A duplicate batch may still have to wait, because the original may not be committed yet.
     let receiver = partition.publish_append(&leader_append, AckCondition { needs_flush, ..condition });
     Ok((appended, receiver))
 }
@@ -199,7 +201,7 @@ pub(super) struct LeaderAppend {
     pub(super) leader_epoch: i32,
     /// The offset after the last record.
     pub(super) end_offset: i64,
-    /// Zero for a duplicate.
+    /// The bytes added to the log; zero for a duplicate batch.
     pub(super) new_bytes: usize,
     /// Whether this is a transaction marker, which may make many earlier records readable.
     pub(super) ends_transaction: bool,

@@ -15,7 +15,7 @@ use super::Partitions;
 
 /// The number of flushed bytes that triggers an immediate checkpoint.
 pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
-/// Smaller amounts are checkpointed within this interval.
+/// Flushed data below `CHECKPOINT_BYTES` is checkpointed within this interval.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 /// A flushed log closes its files after this long without an append. Its next append then runs on a blocking thread.
 const IDLE_LOG_MS: u64 = 30_000;
@@ -60,7 +60,7 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watc
     }
 }
 
-/// Blocks on the disk.
+/// Closes the files of idle logs. Blocks on the disk.
 fn close_idle_files(partitions: &Partitions) {
     let now_ms = partitions.clock().monotonic_ms();
     partitions.all().iter().for_each(|partition| partition.log().close_idle_files(now_ms, IDLE_LOG_MS));

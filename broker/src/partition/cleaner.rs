@@ -158,7 +158,7 @@ impl Throttler for IoThrottle<'_> {
         loop {
             // Reread the rate each time, so that raising it ends a long wait.
             let left = debt.remaining_wait(self.partitions.config().cleaner.bytes_per_second, Instant::now());
-            // Short pauses accumulate as debt.
+            // Skip a short pause. Its time stays owed and adds to the next pause.
             if left < PAUSE_MIN {
                 return !self.shared.is_stopping();
             }

@@ -1,7 +1,7 @@
 //! Detects a disk that has stopped responding, and its recovery.
 //!
-//! While the disk is stalled the broker is not ready. In a cluster its session also gives up the lease and asks the
-//! controller to fence it, which moves its leaderships and removes it from every ISR.
+//! While the disk is stalled the broker is not ready. In a cluster, the broker also gives up its leadership lease and
+//! asks the controller to fence it, which moves its leaderships and removes it from every ISR.
 
 use std::io;
 use std::path::Path;
@@ -81,7 +81,8 @@ fn keep_runtime_awake(runtime: &Handle, stop: &watch::Receiver<bool>) {
 
 struct Watchdog {
     timeout: Duration,
-    /// `None` on a single node, which has no peer to fail over to and leaves an idle disk alone.
+    /// The file to flush as a probe. `None` on a single node, which has no peer to fail over to and so does not probe
+    /// an idle disk.
     probe_path: Option<Arc<Path>>,
     /// The latest probe, and when it started.
     probe: Option<(JoinHandle<()>, Instant)>,

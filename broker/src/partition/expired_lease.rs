@@ -1,7 +1,8 @@
-//! What a broker serves without its lease: when there is no controller quorum, or the broker cannot reach it.
+//! What a broker serves after its lease, the time-limited right to act as a partition leader, has expired. That happens
+//! when there is no controller quorum, or the broker cannot reach it.
 //!
-//! Another broker may lead by then, so no write is acknowledged. Records below the high watermark are committed whichever
-//! broker leads, so consumers can still read them here.
+//! Another broker may lead by then, so no write is acknowledged. Records below the high watermark are committed
+//! whichever broker leads, so consumers can still read them here.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,9 +13,11 @@ use state::cluster::Topic;
 
 use super::{Partition, Partitions};
 
-/// Consumers at the end of a partition are redirected for this long, then served for this long, and so on.
+/// Without a lease, consumers at the end of a partition alternately get NOT_LEADER_OR_FOLLOWER and empty responses,
+/// each for this long.
 const REDIRECT_PERIOD_MS: u64 = 2_000;
-/// Shorter than that period, so that a long poll cannot miss every redirection.
+/// The longest fetch wait without a lease. It is below `REDIRECT_PERIOD_MS`, so that a long poll cannot miss every
+/// period of errors.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Partitions {
@@ -23,8 +26,9 @@ impl Partitions {
         self.lease_until_ms.fetch_min(self.clock().monotonic_ms(), Ordering::AcqRel);
     }
 
-    /// Records whether this broker may have lost a leadership that its image still shows, although its lease holds. Meanwhile
-    /// replicated partitions accept only acks=all, which cannot succeed on a deposed leader alone.
+    /// Records whether this broker may have lost a leadership that its metadata image still shows, although its lease
+    /// is valid. While that is so, replicated partitions accept only acks=all, which a deposed leader cannot complete
+    /// on its own.
     pub(crate) fn set_image_stale(&self, is_stale: bool) {
         self.disk.is_image_stale.store(is_stale, Ordering::Release);
     }

@@ -31,7 +31,7 @@ struct Gate {
     changed: Condvar,
 }
 
-/// The real file system, with a gate before each segment flush.
+/// The real file system, except that each segment flush can be blocked or made to fail.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GatedDisk(Arc<Gate>);
 

@@ -107,7 +107,7 @@ impl Partition {
         (self.leader_high_watermark.load(Ordering::Relaxed) - self.log_end_offset()).max(0)
     }
 
-    /// Blocks on the disk.
+    /// Applies the leader's response for this partition to the log. Blocks on the disk.
     fn apply_response(
         self: &Arc<Self>,
         position: &FetchPosition,
@@ -169,7 +169,8 @@ impl Partition {
         self.advance_offsets(follower)
     }
 
-    /// Saves the records that an unclean election is about to remove. A full disk must not keep the replica out of the ISR.
+    /// Copies the committed records that an unclean election is about to truncate. A failure is only logged, because a
+    /// full disk must not keep the replica out of the ISR.
     fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
         match self.log.copy_tail(offset) {
@@ -196,8 +197,9 @@ impl Partition {
         has_stopped_writing.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
     }
 
-    /// Appends the next batches from this replica's own damaged copy, when the leader cannot provide them. The leader checks
-    /// their epoch and offset with the next fetch. Returns whether there were any. Blocks on the disk.
+    /// Appends the next batches from the damaged log that this replica set aside, when the leader cannot provide them.
+    /// The leader checks their epoch and offset with the next fetch. Returns whether there were any batches. Blocks on
+    /// the disk.
     pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
         let batches = self.log.salvage_next_batches()?;
         let mut role = lock(&self.role);

@@ -77,7 +77,8 @@ fn next_removal(partitions: &Partitions) -> Option<Instant> {
     dir.next_removal().filter(|_| dir.state().offline().is_none()).map(Instant::from_std)
 }
 
-/// Cancellation loses nothing, because every housekeeping run checks the total size limit.
+/// Waits until a check of the total size limit is due. Cancellation loses nothing, because every housekeeping run
+/// checks that limit.
 async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
     partitions.total_retention().check_requested().await;
     sleep_until(earliest).await;

@@ -1,7 +1,8 @@
-//! Decides when the log directory has a journal, and runs its checkpoints.
+//! Decides when the log directory has a write-ahead journal, which makes appends to many partitions durable with one
+//! flush, and runs the journal's checkpoints.
 //!
-//! An idle or lightly used broker has no journal. It is created once small awaited flushes have cost about as much as
-//! writing the file, and kept until shutdown or until disk space runs low.
+//! An idle or lightly used broker has no journal. The journal is created once small flushes that requests wait for have
+//! cost about as much as writing the journal file, and is kept until shutdown or until disk space runs low.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +22,7 @@ const BYTES_PER_FLUSH: u64 = 32 << 10;
 const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// How long to wait before trying again to create a journal.
 const CREATE_BACKOFF: Duration = Duration::from_secs(60);
-/// The journal takes at most this share of the free space.
+/// The journal takes at most the free disk space divided by this.
 const FREE_SPACE_DIVISOR: u64 = 16;
 /// A smaller journal would be full most of the time.
 const SIZE_MIN_BYTES: u64 = 1 << 20;
@@ -49,7 +50,7 @@ impl JournalSignals {
         }
     }
 
-    /// Requests a checkpoint if the ring is filling up.
+    /// Requests a checkpoint if the journal's ring file is half full.
     pub(super) fn record_commit(&self, journal: &Journal) {
         if is_half_full(journal) {
             self.wake.notify_one();
@@ -68,7 +69,8 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
     while partitions.log_dir().state().offline().is_none() {
         let is_woken = tokio::select! {
             () = signals.wake.notified() => true,
-            // By then, the background flush has made the entries before the last checkpoint obsolete.
+            // After this interval, the background flush has made the journal entries from before the last checkpoint
+            // obsolete.
             () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
             _ = stop.changed() => return,
         };

@@ -106,7 +106,8 @@ impl LeaderState {
         self.leader.high_watermark() < self.log.end
     }
 
-    /// Records an append. With `wakes_all`, committing it also makes other records readable.
+    /// Records an append. `wakes_all` means that committing the append also makes other records readable, so all
+    /// consumers must be woken.
     pub(super) fn on_append(&mut self, bytes: usize, wakes_all: bool) {
         self.unnotified_bytes = self.unnotified_bytes.saturating_add(bytes);
         if wakes_all {
@@ -134,8 +135,8 @@ impl LeaderState {
         std::mem::take(&mut self.waiters).into_iter().map(|waiter| waiter.fail(error)).collect()
     }
 
-    /// Computes the consumer notification for a high watermark advance. Bytes are apportioned by offset, so all are
-    /// reported by the time it reaches the log end.
+    /// Computes the consumer notification for a high watermark advance. The unnotified bytes are spread evenly over the
+    /// offsets, so all are reported by the time the high watermark reaches the log end.
     pub(super) fn newly_readable(&mut self, before: i64, high_watermark: i64) -> NewlyReadable {
         if high_watermark <= before {
             return NewlyReadable::Nothing;

@@ -22,7 +22,8 @@ use crate::mutex::lock;
 /// Logs whose files are checked in one round.
 const FILE_CHECKS_MAX: usize = 1_000;
 
-/// Whether an error is a property of the log's files. A lack of space, permissions or file descriptors is not.
+/// Whether an error means that the log's files are damaged, as opposed to a lack of space, permissions or file
+/// descriptors.
 fn is_damage(error: &StorageError) -> bool {
     match error {
         StorageError::Corrupt { .. } => true,
@@ -122,7 +123,8 @@ impl Partitions {
         if is_lost { Loss::Everything } else { Loss::Partial }
     }
 
-    /// Takes the next step for an offline replica whose loss the controller knows. Blocks on the disk.
+    /// Takes the next repair step for an offline replica whose data loss is known to the controller. Blocks on the
+    /// disk.
     pub(crate) fn repair(&self, key: PartitionKey) {
         let (image, log_dir) = (self.image(), self.log_dir());
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };

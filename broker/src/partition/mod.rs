@@ -83,7 +83,7 @@ pub(crate) struct SharedDisk {
     pub(crate) replication_queues: ReplicationQueues,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
-    /// Whether this broker may have lost a leadership that its image still shows.
+    /// Whether this broker may have lost a leadership that its metadata image still shows.
     is_image_stale: AtomicBool,
     suspects: scrubber::SuspectOffsets,
 }
@@ -130,7 +130,7 @@ pub(crate) struct Partition {
     disk: Arc<SharedDisk>,
     /// `ottla.durability`: whether acks=all waits for the disk.
     fsync: AtomicBool,
-    /// `flush.messages`; `i64::MAX` is never.
+    /// `flush.messages`; `i64::MAX` means that no number of messages triggers a flush.
     flush_messages: AtomicI64,
     /// Whether `flush.ms` is below the background flush interval, so that every append requests an immediate flush.
     flush_immediately: AtomicBool,

@@ -41,7 +41,8 @@ pub(crate) struct ReadLimits {
     pub(crate) allow_zstd: bool,
     /// Whether to read only up to the last stable offset.
     pub(crate) read_committed: bool,
-    /// Followers read uncommitted records too, and their divergence check ran when the request arrived.
+    /// Whether a follower is fetching. Followers also read uncommitted records, and their divergence check ran when the
+    /// request arrived.
     pub(crate) is_follower: bool,
 }
 
@@ -144,7 +145,7 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
     let held_bytes = found.iter().map(|found| found.slice.held_bytes).sum();
     let mut permit = BytePermit::empty(Arc::clone(budget));
     let is_charged = permit.try_grow_to(held_bytes);
-    // The encoder copies small chunks and drops them at once, so the permit goes with the last large one.
+    // The response encoder copies small chunks and drops them at once, so attach the permit to the last large chunk.
     let last_large =
         |found: &PartitionRead| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
     let mut charged_reads = found.iter_mut().rev().filter(|found| is_charged && found.slice.held_bytes > 0);
@@ -164,7 +165,8 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
 }
 
 /// Reads without waiting for the disk. Returns false if some data is not cached, aborted transactions must be looked
-/// up, or the records would hold more than `held_max_bytes`. `reads` can then be read again.
+/// up, or the records would hold more than `held_max_bytes`. The caller can then pass the same `reads` to a blocking
+/// read.
 pub(crate) fn try_read_cached(
     targets: &[FetchTarget],
     reads: &mut [PartitionRead],
@@ -179,7 +181,7 @@ pub(crate) fn read_in_order(targets: &[FetchTarget], reads: &mut [PartitionRead]
     read_each(targets, reads, limits, None);
 }
 
-/// Passing `held_max_bytes` selects the non-blocking mode.
+/// Reads each partition in order. If `held_max_bytes` is set, returns false instead of blocking.
 fn read_each(
     targets: &[FetchTarget],
     found: &mut [PartitionRead],
@@ -236,7 +238,8 @@ fn read_partition(
         _ => slice.high_watermark,
     };
     let (log, offset) = (&partition.log, target.fetch_offset);
-    // As in Kafka, only the topic's configuration counts. Inspecting the batches would rule out zero-copy sends.
+    // As in Kafka, only the topic's `compression.type` decides whether the records count as zstd. Inspecting the
+    // batches would rule out zero-copy sends.
     if !limits.allow_zstd && matches!(log.config().compression, Some((Codec::Zstd, _))) {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
     }

@@ -52,7 +52,7 @@ pub(crate) struct Partitions {
     pub(super) last_applied: Mutex<Option<Arc<Image>>>,
 }
 
-/// The broker epoch that accepts any image.
+/// The broker epoch before this broker's registration is known. With it, any metadata image may assign roles.
 pub(super) const ANY_BROKER_EPOCH: i64 = -1;
 
 impl Partitions {
@@ -126,7 +126,7 @@ impl Partitions {
                     && topic.partition(index).is_some_and(|state| state.replicas.contains(&self.node_id))
             };
             match image.topic(&missing.partition.topic).filter(is_local_replica) {
-                // Opening it reports the loss.
+                // The log is missing from the disk. Trying to open it reports the loss.
                 Some(topic) => existing.push((topic, index)),
                 None => self.log_dir.remove_missing_entries(&missing.partition),
             }
@@ -279,7 +279,8 @@ impl Partitions {
         } else {
             open()
         };
-        // A replica with peers may accept a loss only in `repair`, after it was reported to the controller.
+        // A replicated partition's log may be opened without its lost records only in `repair`, after the loss was
+        // reported to the controller.
         let may_accept = || {
             self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
         };

@@ -10,9 +10,9 @@ use super::PartitionKey;
 pub(crate) enum RepairStage {
     /// The controller does not know of the loss yet.
     Unreported,
-    /// The controller knows, and the log cannot be opened.
+    /// The controller knows of the loss, and the log cannot be opened.
     Unreadable {
-        /// The offset after its last intact record.
+        /// The offset after the log's last intact record.
         end_offset: i64,
         /// Whether the files are at fault, so that opening them again cannot help.
         is_damaged: bool,
@@ -22,7 +22,7 @@ pub(crate) enum RepairStage {
 /// The state of this broker's replica repairs.
 #[derive(Default)]
 pub(super) struct Repairs {
-    /// Logs with corruption that opening them does not find.
+    /// Logs that are known to be corrupt, although opening them would succeed.
     pub(super) corrupt: Mutex<BTreeSet<PartitionKey>>,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,

@@ -75,7 +75,7 @@ impl Partition {
 
     /// Leads as the only replica.
     pub(super) fn become_sole_leader(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
-        // A log that was never replicated accepts any epoch and needs no record of where it starts.
+        // A log that was never replicated accepts appends of any epoch, and need not record where the new epoch starts.
         if self.stop_fetching() {
             self.log.become_leader(leader_epoch)?;
         }
@@ -112,7 +112,8 @@ impl Partition {
             follower.set_guard(guard);
             return;
         }
-        // Client writes are rejected from here on. Earlier writes get their result from whichever role they find.
+        // Client writes are rejected from here on. A write that was already appended gets its result from either the
+        // old role or the new one.
         let log_end = self.log.become_follower();
         self.change_role(leader_epoch, |high_watermark| {
             self.set_high_watermark(high_watermark.min(log_end));
@@ -204,7 +205,7 @@ impl Partition {
         Some(leader_state)
     }
 
-    /// Takes the guard so that waiters are notified after the role lock is released.
+    /// Takes ownership of the role lock's guard, so that it can release the lock before it notifies waiters.
     fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
         let queues = &self.disk.replication_queues;
         let Role::Leader(leader_state) = &mut *role else { return };
@@ -276,7 +277,7 @@ impl Partition {
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
         let leader_decision = self.update_leader_state(|leader_state, now_ms| {
             if leader_state.leader.is_repeated_fetch(fetch) {
-                // The follower may have rejected the batch as corrupt.
+                // The follower repeated its fetch, perhaps because it rejected the batch at this offset as corrupt.
                 self.request_verification(fetch.offset);
             }
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));

@@ -29,7 +29,8 @@ const PAUSE_MIN: Duration = Duration::from_secs(10);
 const READ_MIN_BYTES: u64 = 32 << 10;
 /// The longest that the rate limit delays a shutdown.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
-/// A follower that cannot write repeats its fetch too, so the same offset is not verified again for this long.
+/// The same offset is not verified again for this long. A repeated fetch triggers verification, but a follower that
+/// merely cannot write also repeats its fetch.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Scrubber metrics.
@@ -162,7 +163,7 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
     }
 }
 
-/// `ottla.log.scrub.bytes.per.second`.
+/// Enforces `ottla.log.scrub.bytes.per.second`.
 struct ScrubThrottle {
     bytes_per_second: u64,
     stop: watch::Receiver<bool>,
@@ -175,7 +176,8 @@ impl ScrubThrottle {
         *self.stop.borrow() || self.stop.has_changed().is_err()
     }
 
-    /// When the next read may start, after one of `bytes` has ended at `now`. Time that a slow read lost is not made up for.
+    /// When the next read may start, given that a read of `bytes` ended at `now`. A slow read earns no credit for
+    /// faster reads later.
     fn next_due(&self, bytes: u64, now: Instant) -> Instant {
         let cost = Duration::from_secs_f64(bytes.max(READ_MIN_BYTES) as f64 / self.bytes_per_second as f64);
         self.due.set((self.due.get() + cost).max(now));

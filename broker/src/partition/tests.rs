@@ -37,8 +37,8 @@ fn compressed_zeros(count: usize) -> bytes::Bytes {
     builder.build().freeze()
 }
 
-/// Otherwise a worker would copy data from thousands of partitions, only to find the response too large to build
-/// inline.
+/// Without the limit, a worker would copy data from thousands of partitions, only to find the response too large to
+/// build inline.
 #[tokio::test]
 async fn cached_read_stops_at_its_memory_limit() {
     let fixture = Fixture::with_limits(0, SharedLimits::default());
@@ -101,7 +101,7 @@ async fn acks_all_waits_for_the_flush_and_acks_1_does_not() {
     assert_eq!(fixture.partition.log.flushed_offset(), 2);
 }
 
-/// Otherwise offset commits would wait for the unflushed data of bulk producers.
+/// If both kinds of flush shared a queue, offset commits would wait for the unflushed data of bulk producers.
 #[tokio::test]
 async fn awaited_flush_does_not_queue_behind_a_background_flush() {
     let fixture = Fixture::new(0);

@@ -172,7 +172,8 @@ mod tests {
         assert_eq!(found(false), (true, 2, vec![]), "read_uncommitted gets no aborted transactions");
     }
 
-    /// The lookup may read the transaction index, and waits for a lock that a segment roll holds while it flushes.
+    /// Looking up aborted transactions may read the transaction index, and waits for a lock that a segment roll holds
+    /// while it flushes.
     #[tokio::test]
     async fn read_committed_from_the_tail_cache_leaves_aborted_transactions_to_a_blocking_thread() {
         let fixture = Fixture::with_limits(0, SharedLimits::default());

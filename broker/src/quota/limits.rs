@@ -44,7 +44,8 @@ impl QuotaType {
 /// The quota key for IP entities.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
-/// Clients whose names share a prefix of this length share a default quota.
+/// Names are truncated to this length when a default quota applies, so clients whose names have the same prefix share
+/// that quota.
 const NAME_MAX_BYTES: usize = 512;
 
 /// One component of a quota entity: the user, client ID or IP address.

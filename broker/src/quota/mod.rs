@@ -147,8 +147,8 @@ impl Quotas {
     }
 
     /// Records the size of a fetch response. If it exceeds the quota, its records are withheld and not charged. A
-    /// response is never withheld when the windows are empty; otherwise a batch larger than all windows allow could
-    /// never be read.
+    /// response is never withheld if the client has no usage in the sample windows; otherwise a batch larger than the
+    /// allowance of all windows together could never be read.
     fn record_fetch(&self, client: &QuotaClient, bytes: usize, now_ms: u64) -> FetchQuotaDecision {
         let decision = self.with_sensor(QuotaType::Fetch, client, now_ms, |sensor, windows, limit| {
             let is_first = sensor.rate.sum(windows, now_ms) == 0.0;

@@ -46,7 +46,7 @@ mod tests {
                 }
             }
         }
-        // The first windows may be used up in a burst.
+        // The allowance of the first sample windows may be used up in a burst.
         assert!((5_900_000..=7_100_000).contains(&replicated_bytes), "{replicated_bytes}");
         assert_eq!(quota.delay(0, now_ms), Some(Duration::from_secs(1)), "the limit is zero and bytes were replicated");
     }

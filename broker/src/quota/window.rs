@@ -61,7 +61,8 @@ impl Rate {
         ((rate - limit) / limit * self.span_ms(windows, now_ms) as f64).round() as i32
     }
 
-    /// The time span that the sum is divided by. A new client is treated as having been idle in the earlier windows.
+    /// The time span that the sum is divided by. A new client is treated as having been idle in the earlier sample
+    /// windows.
     fn span_ms(&self, windows: SampleWindows, now_ms: u64) -> u64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.start_ms));
         let missing = (windows.samples - 1).saturating_sub(elapsed_ms / windows.window_ms);

@@ -34,7 +34,7 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
         }
         let partitions_to_move = movable_leaderships(&cluster);
         if partitions_to_move.is_empty() {
-            // Leadership has not come back, so it is not circulating.
+            // No leadership has returned to this broker, so leadership is not circulating among full brokers.
             next_backoff = INITIAL_BACKOFF;
         }
         let mut moved = 0;

@@ -30,8 +30,9 @@ impl FailedAppend {
         FailedAppend { partition: partition_id(key), is_disk_full }
     }
 
-    /// A replica that resigns does not enter the ELR. The log on a full disk is intact, so that replica stays if the
-    /// ISR would fall below its minimum: acks=all fails either way, and the leader's ISR shrink keeps it eligible.
+    /// Whether this follower should leave the ISR. A replica that resigns does not join the eligible leader replicas
+    /// (ELR). A log on a full disk is intact, so that replica stays if the ISR would fall below its minimum: acks=all
+    /// fails either way, and if the leader removes the replica instead, it remains eligible.
     fn should_resign(&self, image: &Image, node_id: i32) -> bool {
         let Some(topic) = image.topic_by_id(self.partition.topic_id) else { return false };
         let Some(state) = topic.partition(self.partition.partition) else { return false };

@@ -55,7 +55,7 @@ struct FetchFailures {
     failures: u32,
     /// Whether fetched records could not be appended.
     has_append_failed: bool,
-    /// The offset at which the replica's damaged copies were last searched.
+    /// The fetch offset at which the damaged logs that this replica set aside were last searched for records.
     salvaged_offset: Option<i64>,
 }
 
@@ -395,7 +395,8 @@ impl ReplicaFetcher {
         self.resignations.propose(&self.cluster, &failed_appends);
     }
 
-    /// When the leader's log is damaged here, tries the replica's set-aside copy. Returns whether that made progress.
+    /// When the leader's log is damaged at `position`, tries to read the records from the damaged log that this replica
+    /// set aside. Returns whether any were appended.
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
         if followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset) {

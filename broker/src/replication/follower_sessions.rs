@@ -40,7 +40,7 @@ pub(crate) struct FollowerSession {
 #[derive(Default)]
 struct SessionState {
     next_epoch: i32,
-    /// The number of the latest request.
+    /// The sequence number of the latest request.
     latest_request: u64,
     positions: HashMap<PartitionKey, SessionPartition>,
     next_order: u64,
@@ -118,8 +118,8 @@ impl FollowerSession {
         positions.into_iter().map(|position| position.target.clone()).collect()
     }
 
-    /// Records a partition's response and returns whether it has anything new. A partition with outstanding records or
-    /// commits stays in the feed for the next response.
+    /// Records a partition's response and returns whether it has anything new. The partition stays in the change feed
+    /// for the next response while the follower lacks records, or has records that are not committed yet.
     fn record_response(&self, partition: PartitionKey, offsets: SentOffsets, request: u64) -> bool {
         let mut locked = lock(&self.state);
         let state = &mut *locked;

@@ -1,4 +1,5 @@
-//! Reports this broker's logs of partitions without a leader, so that the controller can elect the most complete replica.
+//! Reports the state of this broker's logs for leaderless partitions, so that the controller can elect the most
+//! complete replica.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +16,8 @@ use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
 use crate::partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
-/// A replica that may have lost unflushed records waits this many session timeouts for the others; any other waits one.
+/// A replica that may have lost unflushed records waits this many session timeouts for the other replicas. A replica
+/// that cannot have lost any waits one session timeout.
 const POWER_LOSS_WAIT_SESSION_TIMEOUTS: u32 = 5;
 
 #[derive(Default)]
@@ -29,11 +31,13 @@ pub(super) struct LogReporter {
 /// Problems found in this broker's replicas.
 struct ReplicaProblems {
     offline: BTreeMap<PartitionKey, RepairStage>,
-    /// The offsets from which the ends of open logs are implausible.
+    /// For each open log whose tail has an impossible offset or leader epoch, the offset from which it cannot be
+    /// trusted.
     implausible: BTreeMap<PartitionKey, i64>,
 }
 
-/// Checks the last batch of each log that takes part in an election, and reports implausible logs as corrupt.
+/// Checks the last batch of each log that takes part in an election, and reports the log as corrupt if the batch has an
+/// impossible offset or leader epoch.
 async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<PartitionKey, i64> {
     let node_id = cluster.node_id();
     if leaderless_partitions(&image, node_id).next().is_none() {
@@ -57,11 +61,11 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
     cluster.partitions().run_disk_work(check_all).await.unwrap_or_default()
 }
 
-/// The partitions without a leader of which `node_id` has a replica.
+/// The leaderless partitions that have a replica on `node_id`.
 fn leaderless_partitions(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>, i32, &PartitionState)> {
     let topics = image.topics().filter(|_| image.metadata_version() >= MetadataVersion::V2);
     let all = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, state)| (topic, index, state)));
-    // A member of the ELR is elected without a report as soon as it is unfenced.
+    // An eligible leader replica (ELR) is elected without a report as soon as it is unfenced.
     all.filter(move |(_, _, state)| {
         state.leader == NO_LEADER && state.replicas.contains(&node_id) && !state.elr.contains(&node_id)
     })
@@ -114,7 +118,7 @@ impl LogReporter {
         any_leaderless
     }
 
-    /// `None` while the replica's state is not final.
+    /// Builds the report on one local replica. Returns `None` while the replica's state may still change.
     fn build_report(
         &self,
         cluster: &Cluster,

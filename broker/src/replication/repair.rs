@@ -65,15 +65,17 @@ async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
     }
 }
 
-/// A corrupt follower waits for a replica that is catching up, so that the ISR stays large enough for writes. A corrupt leader
-/// does not wait, because its damage may be what holds that replica up.
+/// Whether a corrupt replica may leave the ISR now. A corrupt follower waits for any replica that is catching up, so
+/// that the ISR stays large enough for writes. A corrupt leader does not wait, because its damage may be what keeps
+/// that replica from catching up.
 fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
     let is_catching_up = |id: &i32| image.is_active(*id) && !state.isr.contains(id);
     image.has_fallback_replica(state, node_id)
         && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
 }
 
-/// The controller rejects this if no other replica is in sync, so replicas that are all corrupt cannot all leave.
+/// Removes this replica from the ISR. The controller rejects that if no other replica is in sync, so one replica stays
+/// even if all are corrupt.
 async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, ErrorCode> {
     let led = cluster.partitions().get_open(key.0, key.1).filter(|partition| partition.is_leader());
     // Followers get the records written with acks=1 first, unless the damage prevents it.
@@ -90,7 +92,8 @@ async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
         let is_excluded = state.leader != NO_LEADER && !state.isr.contains(&node_id) && !state.elr.contains(&node_id);
         match stage {
             RepairStage::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
-            // Metadata version 1 has no command for a loss. The controller must have excluded the replica for another reason.
+            // Metadata version 1 has no command to report a loss, so wait until the controller has removed the replica
+            // from the ISR and the ELR for another reason.
             RepairStage::Unreported if !is_excluded => {}
             RepairStage::Unreported | RepairStage::Unreadable { .. } => reported.push(key),
         }
@@ -111,7 +114,8 @@ async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
     }
 }
 
-/// A follower raises its dispute again with every fetch, so a lost one needs no retry here.
+/// Reports leaders that lack records of a local replica to the controller. A follower raises such a dispute again with
+/// every fetch, so a lost report needs no retry here.
 async fn dispute_leaders(cluster: &Arc<Cluster>) {
     let report = |(key, leader_epoch)| ReplicaReport {
         partition: partition_id(key),

@@ -74,7 +74,7 @@ pub(super) fn fetch(params: &RequestParams) -> FetchRequest {
     FetchRequest { max_bytes: 1 << 20, topics: vec![topic], ..Default::default() }
 }
 
-/// Sets the replica id in the fields of both old and new versions.
+/// Builds a follower's Fetch request, with the replica id in both the old and the new versions' field.
 pub(super) fn fetch_as_replica(params: &RequestParams) -> FetchRequest {
     let replica_state = fetch::ReplicaState { replica_id: 1, replica_epoch: -1 };
     FetchRequest { replica_id: 1, replica_state, ..fetch(params) }

@@ -11,9 +11,10 @@ use crate::memory::{StateKind, blocking};
 use crate::partition::Partition;
 
 /// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the
-/// default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5), so no retries are outstanding.
+/// default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5 minutes), so no retries are
+/// outstanding.
 const EARLY_EXPIRATION_MS: u64 = 6 * 60 * 1000;
-/// The minimum interval between sweeps of all partitions for such producers.
+/// The minimum interval between sweeps of all partitions for producers that can be expired early.
 const SWEEP_INTERVAL_MS: u64 = 10_000;
 
 static NEXT_SWEEP_MS: AtomicU64 = AtomicU64::new(0);
@@ -38,7 +39,8 @@ pub(super) fn admit_producer(broker: &Broker, partition: &Partition, producer_id
                 other.log().expire_producers(now.wall_ms, EARLY_EXPIRATION_MS);
             }
         }
-        // Every partition can have one producer, so that a flood on one topic does not make the others unwritable.
+        // A partition without producers accepts one even over budget, so that a flood of producer ids on one topic does
+        // not make other topics unwritable.
         log.expire_producers(now.wall_ms, EARLY_EXPIRATION_MS) == 0 || budget.has_capacity_for_producer()
     });
     if is_admitted {

@@ -12,7 +12,8 @@ use crate::error::AppendFailure;
 use crate::panics::contained;
 use crate::partition::AppendJob;
 
-/// Rejects batches that fail schema validation, and direct writes to `_schemas` that would exceed the state budget.
+/// Rejects batches that fail schema validation, and direct writes to `_schemas` that would exceed the memory budget for
+/// long-lived state.
 pub(super) async fn check_schemas(context: &Context, response: &mut ProduceResponse, jobs: &mut Vec<AppendJob>) {
     let mut checked = Vec::with_capacity(jobs.len());
     let mut is_registry_unavailable = false;

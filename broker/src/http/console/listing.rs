@@ -7,9 +7,10 @@ use super::ApiError;
 use super::session::ConsoleSession;
 use crate::http::response::HttpResponse;
 
-/// While the state is large, only one route that reads all of it runs at a time.
+/// While the broker's long-lived state (metadata, groups and so on) is large, only one route that reads all of it runs
+/// at a time.
 static PERMIT: Semaphore = Semaphore::const_new(1);
-/// The state is large once it exceeds the work budget divided by this.
+/// The long-lived state counts as large once it exceeds the memory budget for request handling divided by this.
 const LARGE_STATE_DIVISOR: usize = 4;
 
 /// A serialized JSON object. A tree of values would take ten times the memory.
@@ -37,7 +38,7 @@ impl From<Value> for Listing {
     }
 }
 
-/// Runs a route whose memory use is proportional to the total state.
+/// Runs a route whose memory use is proportional to the broker's long-lived state.
 pub(super) async fn respond<L: Into<Listing>>(
     session: &ConsoleSession,
     route: impl Future<Output = Result<L, ApiError>>,

@@ -54,7 +54,8 @@ struct PartitionScanner<'a> {
 }
 
 impl Search {
-    /// Searches one fetch's worth of records from the start of `window`, which may not cover all of it.
+    /// Searches the records that one fetch returns from the start of `window`, the offset range to scan. The fetch may
+    /// end before the range does.
     pub(super) async fn scan_partition(
         &self,
         partition: i32,
@@ -120,14 +121,14 @@ impl PartitionScanner<'_> {
             self.progress.next = batch.next_offset();
         }
         if self.progress.next == self.window.start {
-            // The fetch made no progress: skip to the log start offset, or else past the window.
+            // The fetch made no progress: skip to the log start offset, or else to the end of the range being scanned.
             self.progress.next =
                 if fetched.log_start_offset > self.window.start { fetched.log_start_offset } else { self.window.end };
         }
         Ok(self.progress)
     }
 
-    /// Adds the batch's matching records to the round. Returns whether the round has space for more.
+    /// Adds the batch's matching records to the current search round. Returns whether the round has space for more.
     fn scan_batch(&mut self, batch: &Batch<'_>, transaction: TransactionStatus) -> Result<bool, ApiError> {
         let (criteria, control) = (&self.search.criteria, batch.control_type());
         let (topic, partition) = (&self.search.topic.name, self.partition);

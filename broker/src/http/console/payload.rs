@@ -15,7 +15,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use crate::authz::{AccessControl, Caller};
 use crate::schema_registry::SchemaLookup;
 
-/// A decoding error can quote the schema or the payload, and is repeated for every record.
+/// Decoding errors are truncated to this length, because one can quote the schema or the payload, and is repeated for
+/// every record.
 const ERROR_MAX_BYTES: usize = 400;
 
 /// How bytes are shown.
@@ -100,7 +101,8 @@ impl<'d> PayloadDecoder<'d> {
         let Some(framed) = parse_framed(bytes, header) else { return payload };
         match self.decode(&framed) {
             Ok(decoded) => payload.decoded = Some(decoded),
-            // Small binary integers start with five zeros, which is not worth an error.
+            // A small binary integer starts with five zero bytes, which look like the prefix for schema id 0. Show no
+            // error for it.
             Err(_) if framed.id == SchemaId::Number(0) => return payload,
             Err(error) => payload.decode_error = Some(error[..error.floor_char_boundary(ERROR_MAX_BYTES)].to_owned()),
         }
@@ -117,7 +119,7 @@ impl<'d> PayloadDecoder<'d> {
                 "schema {id} was not found: the Schema Registry is empty, or this broker has no replica of _schemas"
             ));
         };
-        // One message for both cases, so that it does not reveal which schemas exist.
+        // A missing schema and a forbidden one get the same message, so that it does not reveal which schemas exist.
         let Some(schema) = schemas.get(id) else {
             return Err(format!(
                 "schema {id} was not found in the Schema Registry, or you are not authorized to read it"

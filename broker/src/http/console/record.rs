@@ -13,7 +13,8 @@ use super::payload::{JsonText, Payload, PayloadDecoder, PayloadView};
 
 /// The maximum number of headers shown per record on a page. A download includes all of them.
 const PAGE_HEADERS_MAX: usize = 1000;
-/// The estimated memory that a filter needs for a header, and for each object, array and further value of a JSON text.
+/// The estimated memory that a filter needs for each record header, and for each object, array and other value in
+/// parsed JSON.
 const HEADER_BYTES: usize = 256;
 const OBJECT_BYTES: usize = 704;
 const ARRAY_BYTES: usize = 160;

@@ -1,4 +1,4 @@
-//! Searches the records of a topic in rounds of bounded size.
+//! Searches the records of a topic in rounds, each of which scans a bounded offset range of every partition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -27,7 +27,7 @@ const MAX_WINDOW: i64 = 100_000;
 const ROUND_MAX_BYTES: usize = 4 << 20;
 /// The maximum total size of the records held for sorting.
 pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
-/// Lines are charged to the response budget in groups of this size.
+/// Output lines are charged to the memory budget for responses once this many bytes have accumulated.
 const UNCHARGED_MAX_BYTES: usize = 32 << 10;
 /// The interval between progress updates.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -68,7 +68,7 @@ pub(super) struct Round {
     direction: Direction,
     /// Whether a match was dropped because of the limit.
     is_truncated: bool,
-    /// The lines that have not been charged yet.
+    /// The output lines that have not been charged to the memory budget yet.
     uncharged: Vec<SortKey>,
     uncharged_bytes: usize,
 }
@@ -99,7 +99,8 @@ impl Round {
         is_kept
     }
 
-    /// Adds a line, and charges or spills the lines that have accumulated. Blocks.
+    /// Adds an output line. Once enough lines have accumulated, charges them to the memory budget or spills them to
+    /// disk. May block.
     pub(super) fn add_charged(&mut self, sort_key: SortKey, line: SpillBuffer<'_>, memory: &Memory) -> io::Result<()> {
         let is_spilled = line.is_spilled();
         let line = line.finish()?;
@@ -207,13 +208,13 @@ impl Search {
         let is_single_partition = spans.len() == 1;
         let mut width = INITIAL_WINDOW.min(i64::try_from(self.limit).unwrap_or(INITIAL_WINDOW));
         if !is_page && self.direction == Direction::Backward {
-            // Whole records are buffered until the round ends, so divide the window among the partitions.
+            // Whole records are buffered until the round ends, so divide the offsets to scan among the partitions.
             width = (width / i64::try_from(spans.len()).unwrap_or(width).max(1)).max(1);
         }
         loop {
             let remaining = progress.remaining;
             let is_truncated = self.run_round(&mut spans, width, is_single_partition, &mut progress).await?;
-            // Widen the window when matches are rare, or when compaction has left long gaps.
+            // Scan more offsets per round when matches are rare, or when compaction has left long gaps.
             let is_rare = remaining - progress.remaining <= progress.remaining / 4;
             width = if is_rare { width.saturating_mul(4).min(MAX_WINDOW) } else { width };
             let is_done = spans.values().all(Range::is_empty);
@@ -228,7 +229,8 @@ impl Search {
                 }
                 let ends =
                     self.session.offsets_with_isolation(&*self.current_topic()?, LATEST, self.isolation_level).await?;
-                // A skipped partition is followed once it returns, but stays listed: its first new records may be missed.
+                // Start following a skipped partition once it is available again. It is still reported as skipped,
+                // because its first new records may be missed.
                 for (partition, end) in self.skipped.iter().filter_map(|index| Some((*index, *ends.get(index)?))) {
                     spans.entry(partition).or_insert(end..end);
                 }

@@ -14,7 +14,7 @@ const DEFAULT_TOPIC: &str = "orders";
 /// The maximum number of bootstrap servers. A client needs only one that responds to discover the rest.
 const MAX_BOOTSTRAP_SERVERS: usize = 3;
 
-/// `host` is the request's `Host` header, which may include a port.
+/// Returns the client snippets. `host` is the request's `Host` header, which may include a port.
 pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) -> Result<Value, ApiError> {
     let config = session.broker().config();
     let request_host = without_port(host.unwrap_or("localhost"));
@@ -79,7 +79,8 @@ fn bootstrap_servers(session: &ConsoleSession, listener: &Listener, request_host
     [own_address(session, listener, request_host)].into_iter().chain(others).take(MAX_BOOTSTRAP_SERVERS).collect()
 }
 
-/// Returns this broker's advertised address, or else the host that the browser used, as for Kafka clients.
+/// Returns this broker's advertised address. Without one, uses the host that the browser connected to, as the broker
+/// does for Kafka clients.
 fn own_address(session: &ConsoleSession, listener: &Listener, request_host: &str) -> String {
     let image = session.image();
     let registered = image.broker(session.broker().node_id()).and_then(|broker| broker.listener(&listener.name));

@@ -13,7 +13,7 @@ pub(super) async fn latest(session: &ConsoleSession, name: &str) -> Result<Value
     Ok(json!({ "key": key, "value": value }))
 }
 
-/// Null if the subject does not exist or the user may not read it.
+/// Returns the subject's latest schema version, or null if the subject does not exist or the user may not read it.
 async fn latest_version(session: &ConsoleSession, subject: String) -> Result<Value, ApiError> {
     // Topic names need no percent-encoding.
     let request = RawRequest::get(format!("/subjects/{subject}/versions/latest"));

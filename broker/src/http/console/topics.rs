@@ -44,7 +44,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
             "offline_partitions": offline,
             "under_replicated_partitions": topic.partitions.iter().filter(is_under_replicated).count(),
             "bytes": total(sizes.get(&*topic.name)),
-            // The difference between two polls gives the write rate.
+            // The sum of the end offsets. Its difference between two polls gives the write rate.
             "written": total(ends),
         })
     };

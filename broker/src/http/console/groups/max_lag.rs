@@ -19,7 +19,7 @@ pub(in super::super) async fn max_lag_by_topic(session: &ConsoleSession) -> Resu
             if lag.records > max_lag.records {
                 (max_lag.records, *group) = (lag.records, entry.group.group_id.clone());
             }
-            // The maximum is known only if every group's lag is.
+            // The maximum is exact only if the lag of every group is exact.
             *max_lag = max_lag.exact_if(lag.is_exact);
         }
     };

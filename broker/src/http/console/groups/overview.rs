@@ -30,7 +30,7 @@ pub(super) struct Coverage {
 pub(super) struct GroupEntry {
     pub(super) group: ListedGroup,
     coordinator: i32,
-    /// By topic. `None` if it was not requested, or the committed offsets could not be read.
+    /// The group's lag by topic id. `None` if lag was not requested, or the committed offsets could not be read.
     pub(super) lags: Option<BTreeMap<Uuid, Lag>>,
 }
 
