@@ -16,7 +16,7 @@ const PARTITIONS: i32 = 4;
 const KEYS: u64 = 50_000;
 const VALUE_BYTES: usize = 500;
 const BATCH_RECORDS: usize = 100;
-/// Total bytes per second, low enough that a ten-minute run fits on any disk.
+/// The total produce rate in bytes per second, low enough that a ten-minute run fits on any disk.
 const RATE: f64 = 20e6;
 const WARM_UP: Duration = Duration::from_secs(60);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);

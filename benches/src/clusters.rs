@@ -16,7 +16,7 @@ use crate::warm_up::{warm_up_workload, with_warm_up_time};
 
 pub(crate) use faults::Fault;
 
-/// Settling time after startup, before idle usage is measured for `IDLE`.
+/// How long the cluster settles after startup before its idle resource usage is measured.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 const IDLE: Duration = Duration::from_secs(5);
 /// Length of one warm-up interval.

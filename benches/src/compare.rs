@@ -17,14 +17,14 @@ use crate::usage::now_seconds;
 use crate::workloads::{self, Benchmark, Group, Kind};
 use crate::{BenchResult, fd_limit, flame, targets, workspace};
 
-/// Bytes written and deleted twice before the first round. On a fresh VM, the first access to a page is many times
-/// slower than later ones, which would penalize the first contender.
+/// The maximum size of a file that is written and deleted twice before the first round, to fault in memory pages. On a
+/// fresh VM, the first access to a page is many times slower than later ones, which would penalize the first contender.
 const PREFAULT_BYTES_MAX: u64 = 1 << 30;
 /// Limits the prefault file to this fraction (1/N) of memory.
 const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
 const DEFAULT_SECONDS: f64 = 2.0;
-/// The same for a run of only the `defaults` group.
+/// Default measurement time per workload when only the `defaults` workload group runs.
 const DEFAULTS_GROUP_SECONDS: f64 = 1.5;
 /// Maximum warm-up time per contender and workload.
 const WARM_UP_MAX: Duration = Duration::from_secs(30);
@@ -35,7 +35,7 @@ pub(crate) struct Options {
     pub(crate) rounds: usize,
     /// Measurement time per workload, if specified.
     pub(crate) seconds: Option<f64>,
-    /// Empty selects the default contenders.
+    /// The systems to compare. An empty list selects the default ones.
     pub(crate) contenders: Vec<Contender>,
     /// Workload groups or name substrings to run. Empty selects the core workloads.
     pub(crate) filters: Vec<String>,
@@ -53,9 +53,9 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Whether only the `defaults` group runs. It is meant to be repeated after each change to the broker, so it is
-    /// kept to about eight minutes for three rounds: measurements are shorter, Ottla runs only with its default
-    /// durability, and contenders without a JIT skip the warm-up until steady.
+    /// Whether only the `defaults` workload group runs. Such a run is meant to be repeated after each change to the
+    /// broker, so it is kept to about eight minutes for three rounds: measurements are shorter, Ottla runs only with
+    /// its default durability, and only contenders with a JIT are warmed up until their performance is steady.
     fn is_defaults_only(&self) -> bool {
         self.filters == [Group::Defaults.name()] && self.files.is_empty()
     }

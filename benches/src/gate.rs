@@ -19,7 +19,7 @@ use crate::{BenchResult, report, targets, workspace};
 /// Workloads that are measured together, on newly started contenders.
 struct Stage {
     workloads: &'static [&'static str],
-    /// Odd, so that the median is the result of one round.
+    /// The number of rounds. It is odd, so that the median is the result of one round.
     rounds: usize,
     /// Measurement time per workload and contender.
     seconds: f64,
@@ -91,7 +91,7 @@ impl Stage {
         }
     }
 
-    /// There is no warm-up because neither contender has a JIT.
+    /// Returns this stage's workloads without their warm-up, because neither Ottla nor the baseline server has a JIT.
     fn benchmarks(&self) -> Vec<Benchmark> {
         let mut benchmarks = workloads::benchmarks(self.seconds);
         benchmarks.retain(|benchmark| self.workloads.contains(&benchmark.name.as_str()));

@@ -21,7 +21,7 @@ use crate::{BenchResult, scenarios};
 const PARTITIONS: i32 = 10;
 /// Value size of the single record in each batch.
 const VALUE_BYTES: usize = 10_000_000;
-/// Makes each segment 1 GB.
+/// The number of batches per segment, which makes each segment 1 GB.
 const SEGMENT_BATCHES: i64 = 100;
 /// All non-zero bytes of a batch are within this prefix.
 const HEAD_BYTES: usize = 128;
@@ -89,7 +89,7 @@ fn write_logs(data: &Path, batches: i64) -> io::Result<()> {
         checkpoint.push_str(&format!("{TOPIC_NAME} {partition} {batches}\n"));
     }
     fs::write(data.join("recovery-point-offset-checkpoint"), checkpoint)?;
-    // The inventory holds checksums of the replaced files.
+    // Empty the partition inventory, because it holds checksums of the files that were just replaced.
     fs::write(data.join("ottla-partition-inventory"), "")?;
     rustix::fs::sync();
     Ok(())

@@ -51,7 +51,7 @@ pub(crate) enum RunOutput {
 }
 
 impl<'a> ContenderRunner<'a> {
-    /// Does not start the contender.
+    /// Creates the runner without starting the contender.
     pub(crate) fn new(
         contender: Contender,
         start_mode: StartMode,

@@ -20,7 +20,7 @@ use protocol::records::BatchBuilder;
 use protocol::wire::{Decoder, Records};
 
 const TOPIC: &str = "measured";
-/// The last versions that identify topics by name.
+/// The last Produce and Fetch versions that identify topics by name.
 const PRODUCE_VERSION: i16 = 12;
 const FETCH_VERSION: i16 = 12;
 const SETTINGS: [&str; 2] = ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.http.listener=none"];

@@ -80,7 +80,7 @@ impl Broker {
         self.cluster.config()
     }
 
-    /// The metadata image used for requests. Everything in it is ready to be served.
+    /// The metadata image (snapshot of the cluster metadata) that requests use. Everything in it is ready to be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.cluster.image()
     }
@@ -118,7 +118,8 @@ impl Broker {
         &self.memory().requests
     }
 
-    /// The request budget of unauthenticated clients. It is separate so that they cannot delay other clients.
+    /// The memory budget for requests of unauthenticated clients. It is separate so that they cannot delay other
+    /// clients.
     pub(crate) fn unauthenticated_budget(&self) -> &Arc<ByteBudget> {
         &self.unauthenticated_budget
     }

@@ -10,8 +10,8 @@ const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
 /// How long a larger jump must persist before expiry uses the new time. An operator may still correct the clock.
 const JUMP_CONFIRMATION_MS: u64 = 60 * 60 * 1000;
 
-/// A clock that starts near zero when the broker does. Deadlines use its monotonic side; only stored timestamps use
-/// the time of day.
+/// A clock whose monotonic time starts near zero at broker startup. Deadlines use monotonic time; only stored
+/// timestamps use wall-clock time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     origin: Instant,

@@ -31,7 +31,7 @@ type ResponseFuture<R> = Pin<Box<dyn Future<Output = R> + Send>>;
 pub(crate) enum HandlerOutcome<R, W = ResponseFuture<R>> {
     /// Respond immediately.
     Respond(R),
-    /// The request has taken effect in order, so the next one may start. The future yields the response.
+    /// The request has taken effect, so the connection's next request may start. The future yields the response.
     Deferred(W),
     /// Respond and close the connection, because authentication failed.
     RespondAndClose(R),
@@ -170,7 +170,8 @@ pub(crate) struct Context {
     pub(crate) api_key: i16,
     pub(crate) version: i16,
     pub(crate) correlation_id: i32,
-    /// The size of the buffer that stays allocated while any part of the request is retained.
+    /// The size of the receive buffer that holds the request. The whole buffer stays allocated while any slice of the
+    /// request is retained.
     pub(crate) buffer_bytes: usize,
     /// Empty when the client sent none.
     pub(crate) client_id: Arc<str>,

@@ -11,8 +11,8 @@ use tokio::task::{JoinError, spawn_blocking};
 
 /// Threads per writer class. More would only queue on the same device.
 const THREADS_PER_CLASS: usize = 8;
-/// The maximum number of blocking threads, started on demand. It covers every writer class, plus reads, rare tasks and
-/// replacements for workers that open a log.
+/// The maximum number of blocking threads, started on demand. It covers every writer class, plus reads, rare tasks, and
+/// threads that stand in for async workers while those block to open a log.
 pub(crate) const BLOCKING_THREADS: usize = 8 * THREADS_PER_CLASS;
 
 static PRODUCERS: Semaphore = Semaphore::const_new(THREADS_PER_CLASS);
@@ -36,7 +36,7 @@ pub(crate) enum WriterClass {
 /// The number of async workers currently writing inline.
 static INLINE_WRITERS: AtomicUsize = AtomicUsize::new(0);
 
-/// Permission for an async worker to write inline, held until dropped.
+/// Permission for an async worker to write to disk on its own thread instead of a blocking thread, held until dropped.
 pub(crate) struct InlineWritePermit(());
 
 impl InlineWritePermit {
@@ -74,7 +74,7 @@ pub(crate) async fn run<T: Send + 'static>(
     };
     let permit = semaphore.acquire().await.expect("the semaphore is never closed");
     spawn_blocking(move || {
-        // The thread releases the permit, because the caller may be cancelled earlier.
+        // The blocking thread owns the permit, because the caller may be cancelled before the work ends.
         let _permit = permit;
         work()
     })

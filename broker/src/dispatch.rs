@@ -39,7 +39,7 @@ pub(crate) use internal::{
     decode_internal_response, encode_internal_request, handle_internal_request, internal_connection,
 };
 
-/// Responses up to this size are sent without being charged to a budget.
+/// Responses up to this size are sent without being charged to a memory budget.
 const UNCHARGED_BYTES: usize = 4 * 1024;
 /// A Produce request up to this size names so few partitions and records that its response needs no budget.
 const SMALL_PRODUCE_BYTES: usize = 256;
@@ -269,7 +269,7 @@ fn route<R: Request>(
 /// The metrics, quota and encoding state of an in-flight request.
 struct InFlightRequest {
     stats: &'static Arc<ApiStats>,
-    /// `None` if the response is known to be small.
+    /// The memory budgets that the response is charged to. `None` if the response is known to be small.
     memory: Option<Arc<Memory>>,
     started: Instant,
     produce_latency: Option<Arc<ClientLatency>>,
@@ -342,7 +342,8 @@ impl InFlightRequest {
         }))
     }
 
-    /// Returns no chunks if the response fits neither in memory nor on disk; the connection is then closed.
+    /// Encodes the response. Returns no chunks if it fits neither in memory nor in a spill file; the connection is then
+    /// closed.
     fn encode<R>(&self, mut response: R::Response) -> Vec<Bytes>
     where
         R: Request,
@@ -361,7 +362,8 @@ impl InFlightRequest {
     }
 }
 
-/// The records in a Fetch response that the encoder did not copy. The handler has charged them already.
+/// Returns the bytes of records in a Fetch response that the encoder did not copy. The Fetch handler has already
+/// charged them to a memory budget.
 fn shared_record_bytes(response: &dyn Any) -> usize {
     let topics = response.downcast_ref::<FetchResponse>().map(|fetch| &fetch.responses[..]).unwrap_or_default();
     let records = topics.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| partition.records.as_ref());
@@ -407,7 +409,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         }
     }
     let (client, buffer_bytes, request_bytes) = (connection.peer, frame.buffer_bytes, frame.bytes.len());
-    // A coordinator's queue keeps slices of a request after it has started. Produce needs sole ownership of its buffer.
+    // Tie the memory permit to the buffer, because a coordinator's queue keeps slices of a request after the request
+    // has started. Produce is excluded because it needs sole ownership of its buffer.
     if let Some(permit) = frame.permit.take_if(|_| peek_api_key(&frame.bytes) != ProduceRequest::KEY) {
         frame.bytes = permit.attach_to(frame.bytes);
     }

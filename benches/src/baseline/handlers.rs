@@ -33,11 +33,11 @@ const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
 /// The only supported Produce version. It is parsed in place.
 const PRODUCE_VERSION: i16 = 9;
-/// The first Fetch version with record batches, and the last that identifies topics by name.
+/// The supported Fetch versions: from the first with record batches to the last that identifies topics by name.
 const FETCH_MIN_VERSION: i16 = 4;
 const FETCH_MAX_VERSION: i16 = 12;
 
-/// Smaller ranges are read into memory; larger ones use `sendfile`.
+/// File ranges smaller than this are read into memory; larger ones are sent with `sendfile`.
 const SENDFILE_MIN_BYTES: u64 = 4096;
 /// Placeholder for file-backed bytes in an encoded response. It is never read, so it uses address space but no memory.
 static PLACEHOLDER: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(vec![0; 128 << 20]));

@@ -23,7 +23,7 @@ use crate::contender::{BROKER_IDS, BrokerCluster};
 use crate::{BenchResult, scenarios};
 
 const TOPIC: &str = "faults";
-/// Each broker leads two partitions.
+/// The topic's partition count, chosen so that each of the three brokers leads two partitions.
 const PARTITIONS: i32 = 6;
 const VALUE_BYTES: usize = 100;
 /// The last Produce version that identifies topics by name instead of ID.

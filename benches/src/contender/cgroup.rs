@@ -65,8 +65,8 @@ impl Cgroup {
         Ok(cgroup)
     }
 
-    /// A command that runs `program` in the cgroup from its start, because the broker sizes its budgets and threads
-    /// from the limits that it finds then.
+    /// Returns a command that joins the cgroup before it executes `program`, because the broker sizes its memory
+    /// budgets and thread pools from the limits that it finds at startup.
     pub(super) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("sh");
         command.args(["-c", JOIN_SCRIPT, "sh"]).args(&self.directories).arg("--").arg(program);

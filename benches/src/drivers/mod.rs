@@ -77,7 +77,8 @@ pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Clust
         Task::Consume { bytes } => {
             let backlog = backlog_across(*bytes, job.partitions);
             ensure_no_losses(&load::run(&server.bootstrap, &backlog, &mut |_| (), pending()).await?)?;
-            // Otherwise only a broker that flushes in the background would still be writing during the reads.
+            // Flush now. Otherwise a broker that flushes in the background would still be writing during the reads,
+            // unlike the other brokers.
             rustix::fs::sync();
         }
     }

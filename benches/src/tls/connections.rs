@@ -26,7 +26,7 @@ use crate::warm_up::{until_steady, with_warm_up_time};
 const CLIENTS: usize = 8;
 /// Length of one warm-up interval.
 const WARM_UP_INTERVAL: Duration = Duration::from_secs(1);
-/// Idle connections opened before the baseline reading, to exclude one-time costs.
+/// Idle connections opened before the first memory reading, to exclude one-time costs.
 const WARM_UP_CONNECTIONS: usize = 100;
 const MEASURED_CONNECTIONS: usize = 1000;
 pub(crate) const CONNECTIONS: usize = WARM_UP_CONNECTIONS + MEASURED_CONNECTIONS;

@@ -29,7 +29,7 @@ fn parse(text: &str, directory: &Path, seconds: Option<f64>) -> Result<Benchmark
     let file = OpenMessagingWorkload::parse(text)?;
     let mut workload: Workload =
         file.workload(&OpenMessagingWorkload::kafka_driver_settings(), directory, "benches")?;
-    // There is only one broker, and its default replication factor may assume three.
+    // Request one replica explicitly: there is only one broker, but its default replication factor may assume three.
     if let Some(create) = &mut workload.topics.create {
         create.replication_factor = 1;
     }

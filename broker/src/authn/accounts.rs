@@ -34,8 +34,8 @@ pub(super) struct CommonAccounts {
     decoys: Mutex<Decoys>,
 }
 
-/// The salt formats and iteration counts of the stored credentials, as of one metadata log index. Decoy parameters
-/// imitate them.
+/// The salt formats and iteration counts of the stored SCRAM credentials, as of one metadata log index. The decoy
+/// parameters for unknown users imitate them, so that a client cannot tell which users exist.
 #[derive(Default)]
 struct Decoys {
     applied_index: u64,
@@ -190,7 +190,8 @@ impl ListenerAccounts {
         self.settings.receive_max_bytes
     }
 
-    /// Whether `mechanism` can be used. The brokers' mechanism is available to them even if it is not advertised.
+    /// Whether `mechanism` can be used. Brokers can use the inter-broker mechanism even if the listener does not
+    /// advertise it.
     pub(super) fn supports(&self, mechanism: Mechanism) -> bool {
         self.settings.mechanisms.contains(&mechanism) || self.is_broker_only(mechanism)
     }

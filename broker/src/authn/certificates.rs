@@ -25,11 +25,11 @@ pub(crate) struct ListenerCertificates {
     last_check: Mutex<LastCheck>,
 }
 
-/// The result of the previous check.
+/// The result of the previous check of the certificate files.
 #[derive(Default)]
 struct LastCheck {
     files: FileState,
-    /// Whether the same result was seen twice and has been acted on.
+    /// Whether two consecutive checks found the same `files` state, and any reload for it has been attempted.
     is_handled: bool,
     /// Whether the expiry warning has been logged.
     is_expiry_logged: bool,

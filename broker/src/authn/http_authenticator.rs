@@ -28,7 +28,7 @@ const KEY_BYTES: usize = 32;
 pub(crate) struct HttpAuthenticator {
     authenticator: Arc<Authenticator>,
     for_loopback: HttpAccounts,
-    /// Excludes the accounts of Kafka listeners that only this machine can reach.
+    /// The accounts for remote clients. Excludes the accounts of Kafka listeners that only this machine can reach.
     for_network: HttpAccounts,
     hmac_key: OnceLock<Secret>,
     cache: Mutex<VecDeque<CachedCredential>>,

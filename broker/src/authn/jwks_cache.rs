@@ -17,7 +17,7 @@ const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an authentication waits for a refresh. The whole authentication times out after 10 s.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 
-/// The token keys of one listener.
+/// The keys with which one listener verifies OAuth token signatures.
 pub(super) struct JwksCache {
     pub(super) verifier: BearerVerifier,
     /// Locked during a refresh, so that an older key set cannot replace a newer one.

@@ -50,8 +50,8 @@ async fn refresh_certificates(
         tokio::select! {
             () = sleep(delay) => delay = CHECK_INTERVAL,
             () = next_signal(&mut hangups) => delay = SHORT_CHECK_DELAY,
-            // A dynamic config change may name a new store, or the same one again, which is how Kafka is asked to
-            // reload. Most metadata changes are unrelated, so ignore them while a check is already pending.
+            // A dynamic config change may name a new key store, or set the same path again, which is Kafka's way to
+            // request a reload. Most metadata changes are unrelated, so ignore them while a check is already pending.
             Ok(()) = images.changed(), if delay != SHORT_CHECK_DELAY => delay = SHORT_CHECK_DELAY,
             _ = stop.changed() => return,
         }

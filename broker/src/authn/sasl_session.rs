@@ -324,8 +324,7 @@ impl SaslSession {
 }
 
 impl Drop for SaslSession {
-    /// Logs a pending failure, because some clients close the connection instead of acknowledging that their token was
-    /// rejected.
+    /// Logs a token rejection that the client has not acknowledged, because some clients close the connection instead.
     fn drop(&mut self) {
         if let ExchangeState::InProgress(_, exchange) = &*lock(&self.exchange_state)
             && let Some(reason) = exchange.pending_rejection()

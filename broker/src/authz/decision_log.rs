@@ -176,7 +176,7 @@ impl<'a> Decision<'a> {
             return format!("`kafka-acls --remove {principal_flag} {host} {resource_flags}` would remove the deny ACL");
         }
         let Resource { kind, name } = self.resource;
-        // The wildcard means that any resource would do, so an ACL for a single name is enough.
+        // A wildcard name means that access to any one resource is enough, so suggest an ACL for a single name.
         let name = if name == WILDCARD { "NAME" } else { name };
         let resource_flags = AclFlags { operation: self.operation, kind, name, pattern: PatternType::Literal };
         let mut remedy = format!(

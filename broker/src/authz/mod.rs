@@ -84,7 +84,7 @@ impl AccessControl {
         self.is_disabled.store(false, Ordering::Relaxed);
     }
 
-    /// Whether authorization is disabled. This is a cheap check that lets callers skip the others.
+    /// Whether authorization is disabled. This check is cheap, and lets callers skip their per-resource checks.
     pub(crate) fn is_disabled(&self) -> bool {
         self.is_disabled.load(Ordering::Relaxed)
     }

@@ -1,5 +1,5 @@
-//! This broker's session with the active controller: heartbeats, fencing, the lease and controlled shutdown. A
-//! single-node broker has no session.
+//! This broker's session with the active controller: heartbeats, fencing, controlled shutdown, and the lease (the time
+//! until which the broker may act as a partition leader). A single-node broker has no session.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +38,8 @@ impl ControllerSession {
         ControllerSession { target_state, last_response, exit_reason }
     }
 
-    /// Asks to be unfenced and waits until the image used for requests shows it.
+    /// Asks the controller to unfence this broker, and waits until the metadata image that requests use shows it as
+    /// unfenced.
     pub(crate) async fn unfence(&self, cluster: &Cluster) {
         self.target_state.send_replace(TargetState::Active);
         let mut images = cluster.applied_images();
@@ -53,7 +54,8 @@ impl ControllerSession {
         let session_timeout = Duration::from_millis(cluster.config().session_timeout_ms);
         let shutdown = async {
             loop {
-                // No response for a whole session means that no node can take over: the entire cluster is stopping.
+                // If no heartbeat response arrives for a whole session timeout, no node can take over the partitions:
+                // the entire cluster is stopping.
                 match timeout(session_timeout, last_response.changed()).await {
                     Ok(Ok(()))
                         if last_response.borrow().is_some_and(|(last_response, _)| last_response.should_shut_down) =>
@@ -113,7 +115,8 @@ async fn run_heartbeats(
     loop {
         let is_stalled = cluster.partitions().disk_stall().is_some();
         if is_stalled {
-            // Revoke before requesting fencing, so that nothing is acknowledged here once another broker leads.
+            // Revoke the lease before asking to be fenced, so that this broker acknowledges no writes once another
+            // broker leads its partitions.
             cluster.partitions().revoke_lease();
         }
         let target_state = match *target_state_rx.borrow_and_update() {
@@ -146,7 +149,8 @@ async fn run_heartbeats(
                     return;
                 }
             }
-            // A new controller fences the previous one before its lease expires.
+            // This node was the active controller. A new controller fences it before its lease expires, so its metadata
+            // image may show leaderships that it has lost.
             Err(_) if was_controller => {
                 cluster.partitions().set_image_stale(true);
                 delay = delay.min(interval / 2);
@@ -157,7 +161,8 @@ async fn run_heartbeats(
         }
         tokio::select! {
             () = sleep(delay) => {}
-            // Heartbeat at once: the change's requester waits until the controller learns that this broker applied it.
+            // Send a heartbeat at once: the request that changed the metadata waits until the controller learns that
+            // this broker has applied the change.
             changed = images.changed() => if changed.is_err() { return },
             changed = target_state_rx.changed() => if changed.is_err() { return },
             _ = stop.changed() => return,

@@ -24,7 +24,8 @@ const MIN_ISR: &str = "min.insync.replicas";
 /// The delay after each proposal, so that a persistent failure does not flood the metadata log.
 const BACKOFF: Duration = Duration::from_millis(200);
 
-/// Runs until `stop` changes. Only the active broker with the lowest id acts.
+/// Raises the replication of internal topics until `stop` changes. Only the active broker with the lowest id proposes
+/// changes.
 pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.applied_images();
     let work = async {
@@ -46,14 +47,15 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
 }
 
 impl Cluster {
-    /// Returns whether anything was proposed.
+    /// Proposes more replicas or a higher min ISR for the internal topics that need them. Returns whether anything was
+    /// proposed.
     async fn raise_internal_topic_replication(self: &Arc<Self>, image: &Image) -> bool {
         let (offsets_replicas, transactions) = {
             let config = self.config();
             (config.offsets_topic_replication_factor, config.transactions_topic)
         };
         let mut proposed = false;
-        // The other two topics follow the cluster's min.insync.replicas.
+        // Only the transaction state topic has its own min ISR. The other two follow the cluster's min.insync.replicas.
         for (name, replicas, min_isr) in [
             (OFFSETS_TOPIC, offsets_replicas, None),
             (TRANSACTIONS_TOPIC, transactions.replication_factor, usize::try_from(transactions.min_isr).ok()),

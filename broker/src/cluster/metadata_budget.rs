@@ -1,4 +1,5 @@
-//! Charges the cluster image to the state budget, and rejects commands that would exceed it.
+//! Charges the metadata image's memory to the budget for broker state, and rejects metadata commands that would exceed
+//! that budget.
 //!
 //! The broker that receives a request checks its own limit before it proposes the command. Applying a command never
 //! depends on memory, because all nodes must reach the same image.

@@ -54,7 +54,8 @@ pub(crate) use token_expiry::remove_expired_tokens;
 
 /// How long a new cluster's first start waits for all brokers to register.
 const BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
-/// The same timeout when the node list does not name the brokers, so there may be no others.
+/// Replaces `BROKER_REGISTRATION_TIMEOUT` when the controller list does not imply the number of brokers. It is shorter
+/// because this broker may be the only one.
 const UNLISTED_BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of failures to apply the dynamic configuration.
@@ -129,7 +130,7 @@ impl Cluster {
         self.partitions.config()
     }
 
-    /// The metadata image used for requests. Everything in it is ready to be served.
+    /// The metadata image (snapshot of the cluster metadata) that requests use. Everything in it is ready to be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.partitions.image()
     }
@@ -234,7 +235,7 @@ impl Cluster {
         }
     }
 
-    /// Blocks on disk I/O. Returns whether any partitions were deleted.
+    /// The blocking part of `apply_latest_image`, which does disk I/O. Returns whether any partitions were deleted.
     fn apply_latest_image_blocking(&self) -> bool {
         let mut last_applied = lock(&self.last_applied);
         let image = self.quorum.image();

@@ -9,7 +9,8 @@ use tracing::info;
 /// How many partitions one line names.
 const MAX_PARTITIONS_PER_LINE: usize = 10;
 
-/// A change to a partition. Broker lists are sorted, so that the order of replicas does not split a line.
+/// A change to a partition. Broker lists are sorted, so that partitions that differ only in replica order share one log
+/// line.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum PartitionEvent {
     LeaderChanged { previous_leader: i32, leader: i32, is_unclean: bool },
@@ -46,8 +47,9 @@ pub(super) fn log_changes(before: &Image, after: &Image, node_id: i32) {
     events.iter().for_each(|(event, affected)| log_event(event, affected));
 }
 
-/// The leader reports ISR changes, as in Kafka. The replicas report leader changes, and so does the controller, because
-/// a partition that goes offline may have no replica left to do it.
+/// Returns the changes to a partition that this node logs. The leader logs ISR changes, as in Kafka. The replicas log
+/// leader changes, and so does the controller, because a partition that goes offline may have no replica left to log
+/// that.
 fn partition_events(
     old: &PartitionState,
     new: &PartitionState,

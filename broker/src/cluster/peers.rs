@@ -24,7 +24,8 @@ pub(crate) struct Peers {
     /// The inter-broker listener's name; `None` selects each broker's first listener.
     listener: Option<String>,
     credentials: Arc<PeerCredentials>,
-    /// Shared connections by broker id and latency class. A closed connection stays until its key is used again.
+    /// Shared connections by broker id and latency class. A closed connection stays in the map until the next request
+    /// for that broker and class.
     shared: Mutex<HashMap<(i32, LatencyClass), Arc<Connection>>>,
 }
 
@@ -62,7 +63,8 @@ impl Peers {
 
     async fn connect_to(&self, address: &str) -> Result<Connection, ClientError> {
         let connected = Connection::connect_as(address, &self.client_id, &self.credentials.get().await).await;
-        // Log these here: the peer is reachable but rejects us, and nothing else explains the stalled replication.
+        // Log SASL and TLS failures here: the peer is reachable but the handshake fails, and no other log line explains
+        // why replication has stalled.
         connected.inspect_err(|error| match error {
             ClientError::Login { .. } | ClientError::Tls { .. } => {
                 warn!("failed to connect to another broker: {error}")

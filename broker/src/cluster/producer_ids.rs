@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 /// Ids per block, as in Kafka. A restart skips the rest of the block, so no id is issued twice.
 const BLOCK_SIZE: i32 = 1000;
 
-/// The rest of the current block.
+/// The unallocated producer ids of the current block.
 pub(crate) struct ProducerIds {
     broker_id: i32,
     broker_epoch: i64,

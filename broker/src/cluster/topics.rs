@@ -18,7 +18,7 @@ use crate::config::{
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
 
-/// The replication factor that other schema registries use for this topic.
+/// The replication factor that other schema registries use for the schemas topic.
 pub(super) const SCHEMAS_REPLICATION_FACTOR: i16 = 3;
 /// Selects the broker's default partition count and replication factor (KIP-464).
 const DEFAULT_LAYOUT: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
@@ -138,7 +138,8 @@ impl Cluster {
     fn cap_replication_factor(&self, image: &Image, requested: i16, key: Option<&str>) -> i16 {
         let unfenced = image.brokers().filter(|broker| !broker.fenced).count();
         let brokers = if self.quorum.is_single_node() { unfenced } else { image.brokers().count() };
-        // If the node list does not name the brokers, the default is only an upper bound.
+        // Do not warn about a default value if the number of brokers is not known in advance: the default is then only
+        // an upper bound.
         let key =
             key.filter(|key| self.config_source.expected_brokers().is_some() || self.config_source.get(key).is_some());
         let max_replicas = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);

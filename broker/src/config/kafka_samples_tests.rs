@@ -1,4 +1,4 @@
-//! Tests that the broker starts with the settings shipped in Kafka's releases and images.
+//! Tests that the broker starts with the settings shipped in Kafka's releases and container images.
 
 use super::resolved::broker_config::BrokerConfig;
 use super::sources::layers::Layers;
@@ -135,7 +135,7 @@ const VOTER: &str = "1@controller-1:9093";
 const EXPECTED_LISTENERS: &[&str] =
     &["PLAINTEXT_HOST://:9092 advertised as localhost:9092", "PLAINTEXT://:19092 advertised as broker:19092"];
 
-/// An image's name and variables, with the expected listeners and roles.
+/// A container image's name and environment variables, with the expected listeners and roles.
 type ImageCase = (&'static str, &'static [(&'static str, &'static str)], &'static [&'static str], Roles);
 
 const IMAGES: &[ImageCase] = &[

@@ -18,16 +18,18 @@ const MIN_CGROUP_BYTES: u64 = 32 << 20;
 const CONNECTION_BYTES: u64 = 32 << 10;
 /// The estimated memory of a group with a few members and offsets.
 const GROUP_BYTES: u64 = 16 << 10;
-/// The estimated memory of a transactional id with a few partitions in its transaction, plus the same amount for other
-/// transactions.
+/// The estimated memory of a transactional id with a few partitions in its transaction, doubled to leave memory for
+/// other transactions.
 const TRANSACTIONAL_ID_BYTES: u64 = 4 << 10;
-/// Kafka's defaults. A small memory limit lowers them.
+/// Kafka's default sizes for a request, a fetch response and the log cleaner's dedupe buffer. A small memory limit
+/// lowers them.
 const MAX_REQUEST_BYTES: u64 = 100 << 20;
 const MAX_FETCH_BYTES: u64 = 55 << 20;
 const MAX_DEDUPE_BYTES: u64 = 128 << 20;
 /// The maximum uncompressed size of a telemetry push. The data is numeric and compresses by at least 4:1.
 const MAX_TELEMETRY_PUSH_BYTES: usize = 8 << 20;
-/// A record of the default `message.max.bytes` is always handled in memory.
+/// The minimum decompression budget, large enough that a record of the default `message.max.bytes` is always handled in
+/// memory.
 const MIN_DECOMPRESS_BYTES: usize = 1088 << 10;
 const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
 
@@ -38,18 +40,18 @@ pub(crate) struct Limits {
     pub(crate) memory_bytes: u64,
     /// Request bodies held in memory, across all connections.
     pub(crate) request_bytes: usize,
-    /// The memory held by large responses to readers until they are sent.
+    /// The budget for large Fetch responses that have not been sent yet.
     pub(crate) large_response_bytes: usize,
     /// Recent batches kept for consumers at the end of a log.
     pub(crate) tail_cache_bytes: usize,
-    /// Segments mapped for reading.
+    /// The maximum bytes of log segments that are memory-mapped for reading at a time.
     pub(crate) mapped_window_bytes: u64,
     /// The maximum number of groups per coordinator.
     pub(crate) max_groups: usize,
     /// The maximum number of transactional ids per coordinator.
     pub(crate) max_transactional_ids: usize,
-    /// Down-converted message sets for old consumers, until they are sent. Also limits the records of one batch during
-    /// conversion.
+    /// The budget for message sets that were down-converted for old consumers and not sent yet. It also limits the size
+    /// of one batch's records during conversion.
     pub(crate) conversion_bytes: usize,
     /// Metric series pushed by clients.
     pub(crate) client_series_bytes: usize,
@@ -67,7 +69,7 @@ pub(crate) struct MemoryShares {
     pub(crate) state_bytes: usize,
     pub(crate) limit_bytes: Option<usize>,
     pub(crate) decompress_bytes: usize,
-    /// The maximum estimated cost of a request that cannot be paginated.
+    /// The maximum estimated memory of a request that cannot be split into smaller requests (pages).
     pub(crate) request_cost_bytes: usize,
     /// Incremental fetch sessions of consumers.
     pub(crate) fetch_session_bytes: usize,
@@ -164,7 +166,7 @@ pub(crate) fn request_bytes(memory_bytes: u64) -> u64 {
     memory_bytes / 4
 }
 
-/// Returns the budget for large responses to readers.
+/// Returns the budget for large Fetch responses that have not been sent yet.
 pub(crate) fn large_response_bytes(memory_bytes: u64) -> usize {
     usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX)
 }

@@ -153,15 +153,15 @@ struct Loader {
 }
 
 impl Loader {
-    /// Builds the configuration in the mode that the settings suggest.
+    /// Builds the configuration in the mode (standalone or cluster member) that the settings suggest.
     fn build(&mut self) -> Result<BrokerConfig, Vec<String>> {
         self.config.mode = self.config.mode_from_settings();
         let built = BrokerConfig::build(Layers::static_config(&self.config));
         if built.is_ok() || self.config.is_standalone() || self.config.controller_count() > 1 {
             return built;
         }
-        // A data directory that has run standalone must still start. For any other directory, startup reports these
-        // problems.
+        // The settings are invalid for a cluster member, but a node whose data directory was used standalone must still
+        // start. For any other data directory, startup reports the problems later.
         self.config.mode = NodeMode::Standalone;
         BrokerConfig::build(Layers::static_config(&self.config)).or(built)
     }
@@ -249,8 +249,8 @@ impl Loader {
         }
     }
 
-    /// Only warns: templates set variables to the empty string on purpose, but so does a shell for one that was never
-    /// exported.
+    /// Warns about empty credential settings. They are not errors, because templates leave variables empty on purpose.
+    /// But a shell also substitutes an empty string for a variable that was never exported.
     fn warn_on_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
             if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {
@@ -335,7 +335,8 @@ impl Loader {
     fn add_unknown(&mut self, name: &str, setting: &Setting) {
         let Setting { value, origin } = setting;
         if per_listener::per_listener_key(name).is_some() {
-            // No listener has this name. That is reported once all listeners are known.
+            // A valid per-listener key whose prefix names an unknown listener. It is reported later, once all listeners
+            // are known.
             return;
         }
         match unsupported::handling(name, value) {
@@ -351,8 +352,8 @@ impl Loader {
                 };
                 messages.push(format!("{name} ({origin}) {outcome}: {remedy}{}", unsupported::typo_suggestion(name)));
             }
-            // An environment variable may be meant for the tools or a test, but the other sources are read only by the
-            // broker.
+            // An unknown `OTTLA_` environment variable may be meant for the command-line tools or a test. The other
+            // sources are read only by the broker, so an unknown `ottla.` key there is an error.
             None if name.starts_with("ottla.") && !matches!(origin, Origin::Environment(_)) => {
                 self.problems.push(format!("{name} ({origin}) is not a known setting{}", suggestion(name)));
             }

@@ -25,13 +25,13 @@ const MAX_META_FILE_BYTES: u64 = 64 << 10;
 /// The node's position in a cluster according to the settings alone, before the data directory is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterLayout {
-    /// A combined node without a list of controllers.
+    /// A combined node (broker and controller) without a list of controllers.
     Single,
-    /// A combined node whose list names only itself. Broker-only nodes may join it.
+    /// A combined node whose controller list names only itself. Broker-only nodes may join it.
     OnlyVoter,
     /// A combined node with a list of several controllers.
     MultiVoter,
-    /// A node with one role, or a combined node whose list names only another node.
+    /// A broker-only or controller-only node, or a combined node whose controller list names only another node.
     Dependent,
 }
 
@@ -93,7 +93,8 @@ impl ConfigSource {
         Ok(self)
     }
 
-    /// Whether a list with one entry names this node. A malformed entry counts as this node. May block on DNS.
+    /// Whether the only entry of the controller list names this node. A malformed entry counts as this node. May block
+    /// on DNS.
     fn lists_itself(&self, config: &BrokerConfig) -> bool {
         let Some((key, entries)) = self.controller_list() else { return true };
         let Ok(entry) = parse_node(&entries[0], key == VOTERS_KEY) else { return true };
@@ -161,14 +162,14 @@ fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &L
     let is_routable = |host: &&str| !is_wildcard(host) && (all_loopback || !is_loopback(host));
     let bound = membership.listeners.first().or(inter_broker).map(|listener| &*listener.host).filter(is_routable);
     let bound = bound.or(all_loopback.then_some("localhost"));
-    // An advertised name may belong to a proxy or the Docker host, which forward only the client port. With TLS it is
-    // still preferred, because certificates are verified against the name rather than the address.
+    // An advertised name may belong to a proxy or the Docker host, which forward only the client port. With TLS the
+    // advertised name is still preferred, because certificates are verified against the name rather than the address.
     let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());
     let advertised = inter_broker.and_then(|listener| listener.advertised.as_ref()).map(|(host, _)| &**host);
     let advertised = advertised.filter(is_routable).filter(|host| has_tls || (machine.owns_host)(host));
     let name = if has_tls { advertised.or(bound).or(Some(machine.name)) } else { bound.or(advertised) };
     let advertised_host = name.map(str::to_owned).or_else(|| own_address(membership, machine.name));
-    // A controller on this machine may start later, and needs its port.
+    // Leave the controller port free if a listed controller runs on this machine, because it may start later.
     let is_port_taken = membership.nodes.iter().any(|node| (machine.owns_host)(&node.host))
         || config.listeners.iter().any(|listener| listener.port == first.port);
     UnlistedEndpoint {

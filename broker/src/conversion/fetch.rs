@@ -76,7 +76,7 @@ impl Conversions {
 /// Returns the empty result for a consumer at the end of the partition.
 fn empty_read(target: &FetchTarget, resolved: PartitionRead) -> PartitionRead {
     match resolved.partition {
-        // Read anyway, because the offset may have gone out of range since the check.
+        // Do a zero-byte read, because the offset may have gone out of range since it was checked.
         Some(partition) => {
             let read = partition.log().read(target.fetch_offset, 0, target.fetch_offset, false);
             let read = read.map_err(|error| fetch_error_code(&partition, &error));

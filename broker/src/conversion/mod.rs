@@ -27,7 +27,7 @@ const MAX_UNCOMPRESSED_BYTES: usize = 128 << 20;
 /// Below this memory limit one conversion runs at a time; otherwise two.
 const TWO_THREADS_MIN_MEMORY_BYTES: u64 = 256 << 20;
 
-/// The first versions that carry only record batches.
+/// The first Produce and Fetch versions that carry only record batches.
 const FIRST_BATCH_PRODUCE_VERSION: i16 = 3;
 const FIRST_BATCH_FETCH_VERSION: i16 = 4;
 /// The first version of Fetch whose messages have timestamps.

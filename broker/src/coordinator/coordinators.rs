@@ -1,4 +1,5 @@
-//! Manages this broker's coordinators of one kind, one per led partition of their internal topic.
+//! Manages this broker's group coordinators or its transaction coordinators: one for each partition of their internal
+//! topic that this broker leads.
 
 use std::sync::Arc;
 

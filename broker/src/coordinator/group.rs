@@ -167,8 +167,8 @@ impl GroupCoordinators {
     /// Removes the committed offsets of deleted topics and waits for every coordinator.
     pub(crate) async fn delete_topic_offsets(&self, topics: Vec<(String, Uuid)>) {
         for receiver in self.submit_to_all(|| GroupRequest::TopicsDeleted(topics.clone())).await {
-            // As in Kafka, a coordinator that has to reload keeps the offsets until they expire. They are never
-            // returned.
+            // Ignore failures. As in Kafka, a coordinator that has to reload keeps the deleted topics' offsets until
+            // they expire, but never returns them to clients.
             let _ = receiver.await;
         }
     }

@@ -17,8 +17,8 @@ pub(super) enum Submission<M: Machine> {
     Marker(TxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
 }
 
-/// A request whose records belong to a producer's transaction. The state machine sees it only if the log will accept
-/// them.
+/// A request whose records belong to a producer's transaction. The state machine gets the request only if the log will
+/// accept those records.
 pub(crate) struct TransactionalRequest<M: Machine> {
     pub(crate) request: M::Request,
     pub(crate) verification_request: VerificationRequest,
@@ -127,7 +127,8 @@ impl<M: Machine> CoordinatorHandle<M> {
     }
 }
 
-/// A handle that does not keep the coordinator running, for tasks that perform its effects.
+/// A handle that does not keep the coordinator running, for tasks that perform the coordinator's side effects, such as
+/// writing transaction markers.
 pub(crate) struct WeakCoordinatorHandle<M: Machine> {
     requests: mpsc::WeakSender<Submission<M>>,
     term: Arc<CoordinatorTerm>,
@@ -146,7 +147,8 @@ impl<M: Machine> WeakCoordinatorHandle<M> {
     }
 }
 
-/// A guard held until an effect completes. The state machine is not reloaded while any guard exists.
+/// A guard held until a side effect of the state machine, such as writing transaction markers, completes. The state
+/// machine is not reloaded while any guard exists.
 #[derive(Clone)]
 pub(crate) struct EffectGuard {
     pub(super) _sender: mpsc::Sender<std::convert::Infallible>,

@@ -13,7 +13,7 @@ use super::{GroupCoordinators, TransactionCoordinators};
 /// The retry interval for coordinators that cannot start yet.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
-/// Tracks the images visible to requests until `stop` changes.
+/// Starts and stops coordinators to match each metadata image that becomes visible to requests, until `stop` changes.
 pub(crate) async fn track_leadership(
     groups: Arc<GroupCoordinators>,
     transactions: Arc<TransactionCoordinators>,

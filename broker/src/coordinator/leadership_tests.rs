@@ -1,4 +1,4 @@
-//! Tests a running broker's coordinators as images grant and revoke its leadership.
+//! Tests a running broker's coordinators as metadata changes grant and revoke its partition leadership.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -42,7 +42,7 @@ impl LoadTimes {
         self.max_us.load(Ordering::Relaxed) as f64 / 1e3
     }
 
-    /// 0 when nothing was loaded.
+    /// The mean load time; 0 if no coordinator has been loaded.
     pub(crate) fn mean_ms(&self) -> f64 {
         let count = self.count.load(Ordering::Relaxed).max(1);
         self.sum_us.load(Ordering::Relaxed) as f64 / 1e3 / count as f64
@@ -108,7 +108,7 @@ pub(super) async fn load<M: Machine, C: RecordCodec<M::Record>>(
     }
     let LoadCounts { applied, skipped } = counts;
     let ms = started.elapsed().as_millis() as u64;
-    // A broker loads up to a hundred of these at startup, so only unusual loads are logged at INFO.
+    // A broker loads up to a hundred coordinators at startup, so only unusual loads are logged at INFO.
     if skipped > 0 || ms >= SLOW_LOAD_MS {
         info!(partition = %partition, applied, skipped, ms, "coordinator loaded");
     } else if applied > 0 {

@@ -17,8 +17,8 @@ use super::transaction::TransactionCoordinators;
 use crate::error::{AppendRejection, append_failure};
 use crate::partition::{DurabilityResult, append_markers};
 
-/// How long to wait for a marker to commit; the caller retries. After a longer wait, a remote caller would close the
-/// connection and fail all other requests on it.
+/// How long to wait for a marker to commit before returning an error that the caller retries. If the wait were longer,
+/// a requesting broker would close its connection and fail all other requests on that connection.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The topic, partition and result of one marker.
@@ -33,7 +33,7 @@ impl TransactionCoordinators {
         for (topic, index) in each_partition(partitions) {
             match image.topic(topic).and_then(|topic| topic.partition(index)).map(|partition| partition.leader) {
                 None => results.push((topic.to_owned(), index, MarkerResult::PartitionDeleted)),
-                // Retried once the partition has a leader.
+                // Leave the partition out of the results, so that the marker is retried once it has a leader.
                 Some(NO_LEADER) => {}
                 Some(leader) => {
                     by_leader.entry(leader).or_default().entry(topic.to_owned()).or_default().insert(index);
@@ -47,7 +47,7 @@ impl TransactionCoordinators {
         let remote_sends: Vec<_> = by_leader.into_iter().map(send).collect();
         results.extend(self.write_local_markers(marker, &local).await.into_iter().map(|(topic, index, code)| {
             let result = match code {
-                // This came from the current local metadata, so the partition is really gone.
+                // This error comes from this broker's current metadata, so the partition really was deleted.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
                 code => MarkerResult::Response(code),
             };

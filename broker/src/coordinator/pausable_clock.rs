@@ -1,17 +1,18 @@
 //! Pauses a coordinator's clock while its log waits for a slow flush.
 //!
 //! Group members get no response until the log is durable, and most send nothing while they wait. Their sessions must
-//! not expire because of that. A flush of normal duration does not pause the clock.
+//! not expire because of that wait. A flush of normal duration does not pause the clock.
 
 use state::machine::Now;
 
-/// How long a flush may take before the clock pauses: far above a normal flush and far below any session timeout.
+/// How long a flush may take before the clock pauses. This is much longer than a normal flush and much shorter than any
+/// session timeout.
 const PAUSE_AFTER_MS: u64 = 1_000;
 
 /// Tracks how far a coordinator's clock lags the broker's clock.
 #[derive(Debug, Default)]
 pub(super) struct PausableClock {
-    /// The total paused time of completed flushes.
+    /// The total time for which the clock was paused during flushes that have since completed.
     paused_ms: u64,
     /// The broker time at which the wait for the oldest pending append began.
     waiting_since_ms: Option<u64>,

@@ -91,7 +91,8 @@ pub(super) async fn add_or_verify(
     topics.flat_map(topic_codes).collect()
 }
 
-/// Sends a request and abandons it once `is_still_target` is false, so that an unreachable broker cannot block it.
+/// Sends a request to another broker. Gives up once `is_still_target` is false for a new metadata image, so that an
+/// unreachable broker cannot block the caller.
 async fn send<R: Request>(
     cluster: &Cluster,
     broker_id: i32,

@@ -124,7 +124,8 @@ where
             () = work => {}
             () = term.ended() => {}
         }
-        // Dropping the receiver would miss a request that is being sent at this moment, and its client would wait forever.
+        // Close and drain the queue. Just dropping the receiver would miss a request that is being sent at this moment,
+        // and that request's client would wait forever.
         queue.close();
         while queue.recv().await.is_some() {}
     });
@@ -193,7 +194,7 @@ struct Driver<'a, M: Machine, C> {
     records: Vec<(Bytes, Option<Bytes>)>,
     /// The size of `records`, including per-record overhead.
     record_bytes: usize,
-    /// The index in `records` at which the last state machine call's output starts.
+    /// The index in `records` of the first record that the latest call to the state machine produced.
     last_output_start: usize,
     /// The transaction that `records` belong to.
     transaction: Option<(VerificationRequest, TransactionCheck)>,
@@ -300,7 +301,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         }
     }
 
-    /// The coordinator is the log's only writer, so the verification result still holds at append time.
+    /// Passes a transactional request to the state machine if the log will accept its records. The coordinator is the
+    /// log's only writer, so this check still holds at append time.
     async fn handle_transactional(
         &mut self,
         request: TransactionalRequest<M>,
@@ -315,8 +317,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             {
                 Ok(check)
             }
-            // A marker was written since verification. With an epoch per transaction, it ended the previous
-            // transaction while this one was being verified. A stale request gets an epoch error when it retries.
+            // A marker was written after the request was verified. With one producer epoch per transaction (KIP-890),
+            // that marker ended the previous transaction, so the client should retry. If the request is stale instead,
+            // the retry gets an epoch error.
             (Ok(Verification::Needed(_)), TransactionCheck::Verified(_))
                 if verification_request.supports_epoch_bump =>
             {
@@ -460,8 +463,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         Ok(())
     }
 
-    /// Returns the buffered records as one batch if they fit. Otherwise the last call's records get their own batch,
-    /// which is split further if still too large. Records that must be atomic are never that large.
+    /// Returns the buffered records as one batch if they fit. Otherwise the records of the latest state machine call
+    /// get their own batch, which is split further if still too large. Records that must be written atomically are
+    /// never that large.
     fn take_batches(&mut self) -> Vec<Vec<(Bytes, Option<Bytes>)>> {
         let mut earlier = std::mem::take(&mut self.records);
         let (bytes, last_output_start) =

@@ -157,7 +157,7 @@ impl TransactionCoordinators {
             if remaining == Duration::ZERO || !is_blocked(&result) {
                 return result;
             }
-            // The notification may be for another transaction; the retry will show.
+            // The notification may be for another transaction, in which case the next attempt is blocked again.
             let _ = timeout(backoff.min(remaining), completed).await;
         }
     }
@@ -227,7 +227,7 @@ async fn write_markers_and_report(
         transaction_version: i8::try_from(markers.transaction_version.0).unwrap_or(i8::MAX),
     };
     let results = transactions.send_markers(marker, &markers.partitions).await;
-    // The effect writes nothing after this point.
+    // No more markers are written after this point, so the coordinator may reload.
     drop(effect_guard);
     let (transactional_id, attempt) = (markers.transactional_id, markers.attempt);
     submit(&handle, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;

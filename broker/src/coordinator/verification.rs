@@ -1,8 +1,8 @@
 //! Verifies that a partition is part of a producer's transaction before the first write to it (KIP-890).
 //!
 //! The partition issues a verification guard, the coordinator is queried, and the records are appended with the guard.
-//! A marker written in between invalidates the guard. Older clients add the partition beforehand and it is only
-//! verified; newer clients add it implicitly by writing.
+//! A marker written in between invalidates the guard. Older clients send AddPartitionsToTxn beforehand, so the
+//! coordinator only verifies the partition; newer clients add it implicitly by writing.
 
 use std::sync::Arc;
 
@@ -36,7 +36,7 @@ pub(crate) struct TxnProducer {
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) txn_support: TxnSupport,
-    /// The class of writer on whose behalf disk work runs.
+    /// Selects the share of blocking threads on which disk I/O for this producer runs.
     pub(crate) writer_class: WriterClass,
 }
 

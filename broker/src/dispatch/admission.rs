@@ -1,8 +1,9 @@
 //! Admission: a request is charged for the memory that it will need before it is decoded.
 //!
-//! The cost is estimated from the encoded request (`paging/layout.rs`) and the state that it reads (`costs.rs`). A cheap request
-//! runs at once. A more expensive one takes a permit first, and one that would take much of the work budget runs page by page.
-//! Expensive work runs outside the async workers, so it delays no other connection.
+//! The cost is estimated from the encoded request (`paging/layout.rs`) and the state that it reads (`costs.rs`). A
+//! cheap request runs at once. A more expensive one first reserves its memory. One that would take much of the work
+//! budget (the memory for large requests being handled) is split into smaller requests, called pages. Expensive work
+//! runs outside the async workers, so it delays no other connection.
 
 use bytes::Bytes;
 use protocol::api::Request;
@@ -16,9 +17,9 @@ use crate::memory::{blocking, run_blocking_if};
 
 /// A request up to this size has too few items to need much memory, so it is not measured.
 const UNMEASURED_MAX_BYTES: usize = 256;
-/// A request that costs at most this much is not charged to a budget.
+/// A request with an estimated memory cost of at most this much is not charged to a budget.
 const FREE_MAX_BYTES: usize = 8 << 10;
-/// A request that costs at most this much never waits for the work budget.
+/// A request with an estimated memory cost of at most this much never waits for the work budget.
 const NO_WAIT_MAX_BYTES: usize = 64 << 10;
 /// A request that costs more than this takes milliseconds, so it runs off the async workers.
 const HEAVY_THRESHOLD_BYTES: usize = 256 << 10;
@@ -29,7 +30,7 @@ const RETAINED_DIVISOR: usize = 4;
 pub(super) enum Admission {
     Free,
     Charged(Cost),
-    /// Paged if possible.
+    /// Too large to handle at once, so it is split into smaller requests (pages) if possible.
     Large,
     Malformed,
 }
@@ -42,14 +43,15 @@ impl Admission {
         let limit_bytes = context.broker.memory().work.capacity_bytes() / 2;
         match route.request_layout(context.version).measure(body, route.profile.response_costs(context), limit_bytes) {
             Ok(mut cost) => {
-                // The batches of a spilled request are copied to memory to be appended.
+                // A Produce request that was spilled to disk needs extra memory, because its batches are copied back to
+                // be appended.
                 if route.key == ProduceRequest::KEY && context.buffer_bytes == 0 {
                     cost.state_bytes += body.len();
                 }
                 if cost.total_bytes() <= FREE_MAX_BYTES { Admission::Free } else { Admission::Charged(cost) }
             }
             Err(MeasureError::TooExpensive) => Admission::Large,
-            // The decoder logs what exactly is wrong.
+            // Pass a small malformed request on to the decoder, which logs exactly what is wrong.
             Err(MeasureError::Malformed) if body.len() <= FREE_MAX_BYTES => Admission::Free,
             Err(MeasureError::Malformed) => Admission::Malformed,
         }
@@ -70,7 +72,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
     let memory = broker.memory();
     let retained_bytes =
         if route.profile.is_free_while_waiting { 0 } else { cost.request_bytes / RETAINED_DIVISOR + cost.state_bytes };
-    // Most requests fit into the pending budget whole, and never queue behind a large one.
+    // Most requests fit whole into the budget for pending requests, so they never queue behind a large request for the
+    // work budget.
     let mut pending = memory.try_acquire(&memory.pending, total_bytes);
     let mut work = None;
     if pending.is_none() {
@@ -90,8 +93,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
                 run_blocking_if(retained_bytes > HEAVY_THRESHOLD_BYTES, response).await
             })
         }
-        // Await it here: in the connection's queue it would hold the work permit for as long as the client does not
-        // read.
+        // Await the response here. In the connection's response queue, it would hold its share of the work budget for
+        // as long as the client does not read.
         (EncodedOutcome::Deferred(response), None) => {
             EncodedOutcome::Respond(run_blocking_if(is_heavy, response).await)
         }
@@ -149,8 +152,8 @@ fn close_malformed(route: &Route, context: &Context) -> EncodedOutcome {
     EncodedOutcome::Close
 }
 
-/// The protocol has no error response that does not repeat the request's items, so the connection is closed, as Kafka does
-/// above `socket.request.max.bytes`.
+/// Closes the connection of a request that needs too much memory, as Kafka does above `socket.request.max.bytes`. An
+/// error response is not an option, because it would have to repeat all of the request's items.
 fn close_too_expensive(route: &Route, context: &Context, cost: Cost) -> EncodedOutcome {
     let (client, client_id, api) = (context.connection.peer, &*context.client_id, route.name);
     let (needed_bytes, limit_bytes) = (cost.request_bytes, context.broker.config().limits.shares.request_cost_bytes);

@@ -1,4 +1,5 @@
-//! What each API costs beyond the size of its request, and which of its lists can be split into pages.
+//! How much memory each API needs beyond the size of its request, and which of its lists can be split across smaller
+//! requests (pages).
 //!
 //! An API that is not listed here costs what `paging/layout.rs` estimates from the request alone, and is never paged.
 
@@ -22,7 +23,7 @@ enum StateUsage {
     Offsets,
     /// The producers of each listed partition.
     Producers,
-    /// Every partition, if the list is null.
+    /// Every partition of every topic, if the request's topic list is null.
     Topics,
     /// Up to all state of a kind, whatever the request lists.
     All(StateKind),
@@ -40,13 +41,14 @@ pub(super) struct MemoryProfile {
     state_usage: StateUsage,
 }
 
-/// A broker has about 300 settings, each with its synonyms and documentation.
+/// The memory to describe one resource's configs. A broker has about 300, each with its synonyms and documentation.
 const CONFIGS_BYTES: usize = 128 << 10;
-/// A created topic is returned with its 35 settings.
+/// The memory for one topic in a CreateTopics response, which includes the topic's 35 configs.
 const NEW_TOPIC_BYTES: usize = 8 << 10;
 /// One partition or topic in a Metadata response, as a struct and encoded.
 const METADATA_ITEM_BYTES: usize = 256;
-/// ListGroups and ListTransactions copy their filters to each of the 50 coordinators.
+/// The extra copies charged for ListGroups and ListTransactions, which copy their filters to each of the 50
+/// coordinators.
 const FILTER_COPIES: usize = 16;
 
 impl MemoryProfile {
@@ -117,7 +119,7 @@ impl MemoryProfile {
             | ListConfigResourcesRequest::KEY => unpaged(ALL_METADATA),
             ListGroupsRequest::KEY => unpaged(StateUsage::All(StateKind::Groups)),
             ListTransactionsRequest::KEY => unpaged(StateUsage::All(StateKind::Transactions)),
-            // The request in an Envelope is admitted on its own.
+            // The request inside an Envelope is charged separately, when it is dispatched.
             JoinGroupRequest::KEY | SyncGroupRequest::KEY | EnvelopeRequest::KEY => {
                 MemoryProfile { is_free_while_waiting: true, ..unpaged(StateUsage::Negligible) }
             }
@@ -142,7 +144,7 @@ impl MemoryProfile {
                 null_bytes: 2 * state.largest_bytes(StateKind::Groups),
                 ..zero
             },
-            // A partition has at most 10,000 producers, each of about 100 bytes here.
+            // A partition has at most 10,000 producers, each taking about 100 bytes in the response.
             StateUsage::Producers => {
                 ResponseCosts { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..zero }
             }

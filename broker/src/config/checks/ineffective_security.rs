@@ -32,8 +32,8 @@ pub(in crate::config) struct SecurityFindings {
 impl BrokerConfig {
     pub(in crate::config) fn check_security(&self) -> SecurityFindings {
         let (layers, source, mut errors, mut warnings) = (&self.layers, self.layers.source(), Vec::new(), Vec::new());
-        // Values implied by an image do not count as set. Neither do default values, because some files list every
-        // default.
+        // Values implied by a container image's conventions do not count as set. Neither do default values, because
+        // some config files list every default.
         let is_set = |key: &str| {
             let setting = source.get(key).filter(|setting| !matches!(setting.origin, Origin::ImageConvention(_)));
             let default = key_table::broker_key(key).and_then(|key| key.default).unwrap_or_default();

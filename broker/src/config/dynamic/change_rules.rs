@@ -20,12 +20,12 @@ const THREAD_COUNT_KEYS: &[&str] = &[
     "remote.log.reader.threads",
 ];
 
-/// Each entry is a local retention key, the broker's total retention key, and the topic key that defaults to it.
+/// Each entry is a local retention key, the broker's total retention key, and the topic's total retention key.
 const LOCAL_RETENTION_KEYS: &[(&str, &str, &str)] = &[
     ("log.local.retention.bytes", "log.retention.bytes", "retention.bytes"),
     ("log.local.retention.ms", "log.retention.ms", "retention.ms"),
 ];
-/// Local retention equals total retention.
+/// The local retention value that means "the same as total retention".
 const SAME_AS_TOTAL: i64 = -2;
 const UNLIMITED: i64 = -1;
 

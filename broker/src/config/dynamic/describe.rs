@@ -47,8 +47,8 @@ pub(crate) fn describe_topic(broker: &BrokerConfig, overrides: &BTreeMap<String,
     key_table::topic_keys().map(describe).collect()
 }
 
-/// Describes a topic for a CreateTopics response. There are no synonyms, and the source reflects a broker setting
-/// under any of its names.
+/// Describes a topic's configs for a CreateTopics response, which lists no synonyms. A key without an override reports
+/// the source of the broker setting that it inherits, under whichever name that was set.
 pub(crate) fn describe_new_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let names = key.synonyms.iter().filter_map(|synonym| key_table::broker_key(synonym.broker_key));
@@ -113,7 +113,8 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
         .collect()
 }
 
-/// A synthetic entry for `ottla acl check` and `ottla user`, which cannot read the secret value of `ottla.users`.
+/// A synthetic DescribeConfigs entry that lists the names in `ottla.users`. `ottla acl check` and `ottla user` need it
+/// because the setting's own value is secret.
 fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     let names: Vec<&str> = source.accounts.users.keys().map(String::as_str).collect();
     source.accounts.enables_secure_defaults.then(|| DescribedConfig {
@@ -124,7 +125,7 @@ fn user_names_row(source: &ConfigSource) -> Option<DescribedConfig> {
     })
 }
 
-/// A synthetic entry that `ottla doctor` reads.
+/// A synthetic DescribeConfigs entry that tells `ottla doctor` that nodes are authenticated only by address.
 fn node_authentication_row() -> DescribedConfig {
     DescribedConfig {
         name: client::health::NODE_AUTHENTICATION_KEY.into(),
@@ -173,8 +174,8 @@ pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
     configs.iter().filter_map(describe).chain(unknown_rows).collect()
 }
 
-/// Describes a key that is set only dynamically on its own resource, here to `override_value`. The default is not listed as a
-/// synonym.
+/// Describes a key that can only be set dynamically, on the resource itself. Its value is `override_value`, or else the
+/// default, which is not listed as a synonym.
 pub(super) fn dynamic_only_row(
     key: &'static ConfigKey,
     override_value: Option<Value>,
@@ -196,7 +197,7 @@ fn synonym(name: &'static str, value: &Value, source: ValueSource) -> ConfigSyno
     ConfigSynonym { name: name.into(), value: Some(value.to_string()), source }
 }
 
-/// The first synonym determines the source.
+/// Builds a DescribeConfigs entry. Its source is that of the first synonym.
 fn row(
     key: &'static ConfigKey,
     value: Option<Value>,

@@ -92,8 +92,8 @@ impl BrokerConfigChange<'_> {
         if problems.is_empty() { Ok(()) } else { Err(invalid_request(problems.join("; "))) }
     }
 
-    /// Returns the errors from loading this broker's changed TLS stores. The listener would not reload such a store,
-    /// and the next startup would fail.
+    /// Returns the errors from loading this broker's changed key stores and trust stores. A store that fails to load
+    /// would not be applied to the listener, and would make the next startup fail.
     fn unreadable_stores(&self, config: &BrokerConfig) -> Vec<String> {
         let is_tls_key = |name: &String| listener_key(name).unwrap_or(name).starts_with("ssl.");
         if !self.configs.keys().any(is_tls_key) || *self.resource != ConfigResource::Broker(config.node_id) {
@@ -130,7 +130,8 @@ impl BrokerConfigChange<'_> {
         key.parse_dynamic(text).map_err(invalid_request)?;
         if name == "advertised.listeners" {
             if self.config.membership.is_some() {
-                // The other brokers advertise the address with which this broker registered.
+                // In a cluster, a dynamic change would not reach the other brokers, which keep advertising the address
+                // with which this broker registered.
                 let remedy = "set it in the node's startup configuration";
                 return Err(invalid_request(format!("Cannot update these configs dynamically: {name}; {remedy}")));
             }

@@ -304,7 +304,7 @@ pub(crate) static GROUP_KEYS: &[Key] = &[
     .at_least(1),
 ];
 
-/// Case-insensitive, as in Kafka.
+/// Validates a group migration policy name, ignoring case as Kafka does.
 fn check_migration_policy(policy: &str) -> Result<(), std::string::String> {
     match MigrationPolicy::from_name(policy) {
         Some(_) => Ok(()),

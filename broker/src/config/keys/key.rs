@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::config::values::list::split_list;
 
-/// Keys that must be at least 1. Otherwise no client could connect to revert the change.
+/// Connection limits that must be at least 1. With a limit of 0, no client could connect to revert the change.
 const CONNECTION_LIMIT_KEYS: &[&str] = &["max.connection.creation.rate", "max.connections"];
 
 /// An entry in the table of config keys.
@@ -23,8 +23,8 @@ pub(crate) struct ConfigKey {
     pub(crate) update: UpdateMode,
     /// For a topic key, the broker keys that provide its default, in order of precedence.
     pub(crate) synonyms: &'static [Synonym],
-    /// If set, the reason that only the default is accepted. Used for unimplemented keys that Kafka's tools expect to
-    /// see.
+    /// If set, the reason that only the default value is accepted. Used for unimplemented keys that Kafka's tools
+    /// expect to see.
     pub(crate) default_only: Option<&'static str>,
     /// If set, the reason that the key has no effect. Used for Kafka's dynamic keys, which are still accepted, stored
     /// and described.
@@ -77,7 +77,7 @@ pub(crate) enum Check {
     Any,
     AtLeast(i64),
     Between(i64, i64),
-    /// Within the range, or exactly the third value.
+    /// A minimum, a maximum, and one more allowed value outside that range.
     BetweenOr(i64, i64, i64),
     /// 0.0 to 1.0.
     Ratio,

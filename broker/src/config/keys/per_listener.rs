@@ -9,7 +9,7 @@ use super::key::ConfigKey;
 use super::key_table;
 
 pub(in crate::config) const PREFIX: &str = "listener.name.";
-/// Not implemented, but it appears in existing config files.
+/// The Kerberos SASL mechanism. It is not implemented, but appears in existing config files.
 const KERBEROS: &str = "GSSAPI";
 
 /// Returns the key part of a per-listener name such as `listener.name.internal.max.connections`.

@@ -175,8 +175,8 @@ fn check_jwt_validator(class: &str) -> Result<(), std::string::String> {
 }
 
 fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
-    // The unsecured token handler is Kafka's default. Configuring it leads to an error that points to
-    // `ottla.oauthbearer.unsecured`.
+    // The handler for unsecured OAuth tokens is Kafka's default, so its name passes this check. A later error points
+    // the user to `ottla.oauthbearer.unsecured`.
     const KNOWN_CLASSES: &[&str] = &[
         "",
         "OAuthBearerUnsecuredValidatorCallbackHandler",

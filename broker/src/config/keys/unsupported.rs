@@ -1,4 +1,4 @@
-//! Settings from current or former Kafka releases and images that are not implemented.
+//! Unimplemented settings from current or former Kafka releases and container images.
 //!
 //! A harmless setting, or one that Kafka itself has removed, is accepted with a warning that explains why it has no
 //! effect. A setting that users rely on, such as a security setting, prevents startup, because ignoring it would make
@@ -160,7 +160,7 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
         "max.request.partition.size.limit",
         NoEffect("DescribeTopicPartitions returns at most 2000 partitions per response"),
     ),
-    // Metrics, and settings for the JVM or an image.
+    // Metrics, and settings for the JVM or a container image.
     ("metrics.*", NoEffect(METRICS)),
     ("auto.include.jmx.reporter", NoEffect(METRICS)),
     ("kafka.metrics.*", NoEffect(METRICS)),

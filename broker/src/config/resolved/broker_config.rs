@@ -99,10 +99,10 @@ pub(crate) struct BrokerConfig {
     pub(crate) session_timeout_ms: u64,
     pub(crate) replica_lag_time_max_ms: u64,
     pub(crate) replica_fetch_backoff_ms: u64,
-    /// The limit per partition.
+    /// The size limit per partition in a follower's fetch.
     pub(crate) replica_fetch_max_bytes: i32,
     pub(crate) replica_fetch_min_bytes: i32,
-    /// The limit across all partitions.
+    /// The size limit across all partitions in a follower's fetch.
     pub(crate) replica_fetch_response_max_bytes: i32,
     pub(crate) replica_fetch_wait_max_ms: i32,
     /// The outbound replication limit for throttled replicas, in bytes per second.
@@ -259,8 +259,9 @@ impl BrokerConfig {
         }
     }
 
-    /// The suspicion timeout applies to a broker whose connections broke but whose host does not refuse new ones. It
-    /// is 1.5 heartbeat intervals, enough to reconnect and send the next heartbeat.
+    /// Returns the failure detection timeouts. The suspicion timeout applies to a broker whose connections broke but
+    /// whose host does not refuse new ones. That timeout is 1.5 heartbeat intervals, enough to reconnect and send the
+    /// next heartbeat.
     fn liveness(&self) -> LivenessConfig {
         LivenessConfig {
             heartbeat_interval_ms: self.heartbeat_interval_ms,

@@ -36,7 +36,8 @@ pub(crate) struct Membership {
     pub(crate) secret: Option<Secret>,
     /// The SASL credentials of the controller listener. They serve as `secret` if `ottla.cluster.secret` is not set.
     pub(in crate::config) password: Option<Secret>,
-    /// Whether nodes without a secret must present a certificate. True with TLS, unless `ssl.client.auth` waives it.
+    /// Whether nodes without a shared secret must present a client certificate. True with TLS, unless `ssl.client.auth`
+    /// turns that requirement off.
     pub(crate) requires_certificates: bool,
     /// The client security settings for connections to other nodes' quorum listeners. Inbound settings are part of the
     /// listeners.
@@ -59,8 +60,8 @@ impl Membership {
         self.unlisted.as_ref().map_or(self.own_host(), |unlisted| &unlisted.advertised_host)
     }
 
-    /// Returns a copy whose quorum listeners bind only loopback, if all plaintext listeners in `clients` do and nodes
-    /// are not authenticated. Otherwise the copy is unchanged.
+    /// Returns a copy whose quorum listeners bind only loopback, if nodes are not authenticated and `clients` has
+    /// plaintext listeners that all bind only loopback. Otherwise the copy is unchanged.
     pub(crate) fn with_loopback_listeners_if_local(&self, clients: &[Arc<Listener>]) -> Membership {
         let mut plaintext = clients.iter().filter(|listener| listener.security.protocol == Plaintext);
         let is_local = plaintext.clone().all(|listener| is_loopback(&listener.host));

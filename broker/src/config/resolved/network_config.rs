@@ -119,14 +119,16 @@ impl TypedReader<'_> {
             if source == ValueSource::StaticBroker {
                 break;
             }
-            // A dynamic value that was set for different listeners is ignored, because it must not prevent startup.
+            // Ignore a dynamic `advertised.listeners` value that does not match the current listeners, because it must
+            // not prevent startup.
             outcome = Ok(());
         }
         outcome.map_err(with_origin("advertised.listeners"))?;
         Ok(parsed.into_iter().partition(is_client_listener))
     }
 
-    /// A controller-only node serves no clients. Compose files often share the listener settings of the brokers with it.
+    /// Returns the controller listeners of a controller-only node. Client listeners are dropped, because Compose files
+    /// often give such a node the same listener settings as the brokers.
     fn controller_only_listeners(&self, mut parsed: Vec<Listener>, names: &[String]) -> Result<Vec<Listener>, String> {
         const KEY: &str = "advertised.listeners";
         let source = self.0.source();

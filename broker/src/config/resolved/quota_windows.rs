@@ -10,7 +10,7 @@ pub(crate) struct QuotaWindows {
 /// The number and length of the samples retained for a quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SampleWindows {
-    /// At least 1.
+    /// The number of samples; at least 1.
     pub(crate) samples: u64,
     /// The length of one sample; at least 1.
     pub(crate) window_ms: u64,

@@ -1,4 +1,4 @@
-//! Reads values from the layers as the types that the broker uses.
+//! Reads settings from the configuration layers (dynamic, static and default) as the types that the broker uses.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -20,7 +20,8 @@ const DEFAULT_NODE_ID: i64 = 1;
 /// The bytes reserved for the batch around a `__consumer_offsets` record.
 const RECORD_OVERHEAD_BYTES: usize = 1024;
 
-/// Limits memory use: every client with a quota keeps this many samples.
+/// The maximum number of samples per quota. It limits memory use, because the samples are kept for every client that
+/// has a quota.
 const MAX_QUOTA_SAMPLES: u64 = 100;
 const MAX_QUOTA_WINDOW_SECONDS: u64 = 3_600;
 

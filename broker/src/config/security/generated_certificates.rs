@@ -13,7 +13,7 @@ use security::{CertificateAuthority, Secret};
 
 use crate::config::values::listeners::Listener;
 
-/// Relative to the data directory.
+/// The directory of the generated files, relative to the data directory.
 const DIRECTORY: &str = "certificates";
 const CA_CERT_FILE: &str = "ca.pem";
 const CA_KEY_FILE: &str = "ca.key";
@@ -23,7 +23,7 @@ const VALIDITY_DAYS: u32 = 3650;
 /// The maximum size of a key or certificate file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 /// The maximum number of names in the certificate. Load balancer hosts can have thousands of addresses, which would
-/// make it unusable.
+/// make the certificate unusable.
 const MAX_NAMES: usize = 100;
 
 /// The location and host names of the generated certificates.

@@ -130,8 +130,8 @@ impl UnresolvedHttpListener {
             let keystore_settings =
                 keystore_source.as_ref().filter(|_| !has_keystore(&http_settings)).unwrap_or(&http_settings);
             let with_generated = SecurityResolver { layers: resolver.layers, certificates: Some(&generated) };
-            // Use the Kafka listener's trust store so that clients get the same principal there, wherever the server
-            // certificate comes from.
+            // Use the Kafka listener's trust store, wherever the server certificate comes from, so that a client gets
+            // the same principal over HTTP as on that listener.
             let trust_sources =
                 || mtls_listeners.iter().map(|candidate| ListenerSettings::new(resolver.layers, &candidate.name));
             let trust_source = trust_sources()
@@ -147,7 +147,8 @@ impl UnresolvedHttpListener {
                 .any(|key| http_settings.get_prefixed(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
             let tls = TlsSettings::for_server(&|key| match http_settings.get_prefixed(None, key) {
-                // Client certificates are optional: probes have none, and browsers may have one.
+                // Client certificates are requested but not required: health probes have none, and browsers may have
+                // one.
                 None if key == CLIENT_AUTH_KEY => (!mtls_listeners.is_empty()).then(|| "requested".to_owned()),
                 None if key.starts_with("ssl.truststore.") => with_generated.tls_setting(trust_source, key),
                 None => with_generated.tls_setting(keystore_settings, key),

@@ -82,8 +82,9 @@ impl SecurityResolver<'_> {
         Ok(())
     }
 
-    /// Like `resolve_listener`, for a quorum listener that is not in `listeners`. SASL between nodes reduces to a shared secret,
-    /// so the server-side SASL settings, which a Kafka broker would not have for this listener, are not needed.
+    /// Like `resolve_listener`, for a quorum listener that is not in `listeners`. Nodes use their SASL credentials only
+    /// as a shared secret, so no server-side SASL settings are needed. A Kafka broker would not have them for this
+    /// listener either.
     ///
     /// # Errors
     /// A message that names the missing key.
@@ -99,7 +100,8 @@ impl SecurityResolver<'_> {
 
     fn tls(&self, settings: &ListenerSettings<'_>, has_sasl: bool) -> Result<TlsSettings, String> {
         TlsSettings::for_server(&|key| match key {
-            // As in Kafka, a SASL listener asks for client certificates only if the key is set with its own prefix.
+            // As in Kafka, a SASL listener asks for client certificates only if `ssl.client.auth` is set with that
+            // listener's prefix.
             "ssl.client.auth" if has_sasl => settings.get_prefixed(None, key),
             _ => self.tls_setting(settings, key),
         })
@@ -282,7 +284,8 @@ impl SecurityResolver<'_> {
         }
         let key = "sasl.mechanism.controller.protocol";
         let credentials = self.credentials(listener, key, |accounts| accounts.controllers.clone(), has_secret);
-        // With a secret, the credentials are needed only for nodes that do not have it yet.
+        // With `ottla.cluster.secret`, the SASL credentials are optional: they are needed only for nodes that do not
+        // have that secret yet.
         let credentials = if has_secret { credentials.unwrap_or_default() } else { credentials? };
         Ok((peers, credentials.map(|(_, (user, password))| format!("{user}:{}", password.reveal()))))
     }

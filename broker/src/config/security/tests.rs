@@ -1,5 +1,5 @@
-//! Tests of realistic security configurations (files, image variables and `ottla.users`): the resulting settings, and
-//! the errors for incomplete setups.
+//! Tests of realistic security configurations (files, container image variables and `ottla.users`): the resulting
+//! settings, and the errors for incomplete setups.
 
 use std::fs;
 use std::path::Path;
@@ -219,7 +219,7 @@ fn ottla_users_enables_tls_sasl_and_acls() {
     assert!(off.config.authorizer.is_none());
 }
 
-/// The image's defaults bind all interfaces, and have the lowest precedence.
+/// The container image's defaults bind all interfaces, and have the lowest precedence.
 #[test]
 fn ottla_users_secures_the_container_defaults() {
     let defaults = tempfile::NamedTempFile::new().unwrap();
@@ -364,8 +364,8 @@ fn security_variables_of_kafka_images_are_translated() {
     assert!(load("", &lists).map(|loaded| loaded.listeners()).unwrap_err().contains("each user needs one"));
 }
 
-/// The image's own example does not set `controller.listener.names`, and its CONTROLLER listener must not serve
-/// clients.
+/// The example for Bitnami's container image does not set `controller.listener.names`, and its CONTROLLER listener must
+/// not serve clients.
 #[test]
 fn minimal_bitnami_variables_keep_clients_off_the_controller_listener() {
     let variables = [

@@ -20,7 +20,8 @@ const SECRETS_DIR: &str = "/etc/kafka/secrets";
 /// The default locations of the JAAS file in Bitnami's image.
 const DEFAULT_JAAS_FILES: [&str; 2] =
     ["/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf"];
-/// The directories where stores are mounted, each with whether client certificates are then required.
+/// The directories where TLS stores are mounted. The flag is whether a store found there makes client certificates
+/// required.
 const STORE_DIRS: [(&str, bool); 3] =
     [("/opt/bitnami/kafka/config/certs", true), ("/bitnami/kafka/config/certs", true), (SECRETS_DIR, false)];
 /// Key store file names, each with its separate private key file, if any. The last is cert-manager's.
@@ -29,7 +30,7 @@ const KEYSTORE_FILES: [(&str, Option<&str>); 3] =
 const TRUSTSTORE_FILES: [&str; 3] = ["kafka.truststore.jks", "kafka.truststore.pem", "ca.crt"];
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// The image-specific keys. None of them is a Kafka key.
+/// The keys that only the container images define. None of them is a Kafka key.
 const IMAGE_KEYS: &[&str] = &[
     JAAS_FILE_KEY,
     "ssl.keystore.filename",
@@ -103,8 +104,9 @@ impl Translator<'_> {
             .any(|key| self.settings.get(*key).is_some_and(|setting| setting.value.to_uppercase().contains(part)))
     }
 
-    /// Handles files in `secrets`. As in the images, they override the equivalent Kafka keys if an advertised
-    /// listener's name ends in SSL. The trust store overrides only if clients are also asked for certificates.
+    /// Translates the `ssl.*.filename` and `ssl.*.credentials` keys, which name files in `secrets`. As in the Apache
+    /// and Confluent container images, they override the equivalent Kafka keys if an advertised listener's name ends in
+    /// SSL. The trust store keys override only if clients are also asked for certificates.
     fn translate_secret_files(&mut self, secrets: &Path) {
         let contains =
             |key: &str, part: &str| self.settings.get(key).is_some_and(|setting| setting.value.contains(part));
@@ -161,8 +163,8 @@ impl Translator<'_> {
         }
     }
 
-    /// Detects stores that images and Helm charts mount at well-known paths without configuring them. Bitnami's image
-    /// then also requires client certificates.
+    /// Detects TLS stores that container images and Helm charts mount at well-known paths without configuring them.
+    /// Bitnami's image then also requires client certificates.
     fn detect_mounted_stores(&mut self, directories: &[(&str, bool)]) {
         if !self.listeners_mention("SSL") || KEYSTORE_KEYS.iter().any(|key| self.settings.contains_key(*key)) {
             return;

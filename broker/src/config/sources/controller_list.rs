@@ -29,9 +29,9 @@ impl ConfigSource {
         self.mode == NodeMode::Standalone
     }
 
-    /// Returns `controller.listener.names`, even if clients are served on them. If it is unset, a listener named
-    /// CONTROLLER alongside other listeners is the controller listener, as in Bitnami's image, whose clients
-    /// authenticate on the others.
+    /// Returns `controller.listener.names`, including listeners on which a standalone node serves clients. If it is
+    /// unset, a listener named CONTROLLER alongside other listeners is the controller listener, as in Bitnami's
+    /// container image, where clients authenticate on the other listeners.
     pub(in crate::config) fn controller_names(&self) -> Vec<String> {
         let names = self.list_setting(LISTENER_NAMES_KEY);
         if !names.is_empty() {
@@ -51,7 +51,8 @@ impl ConfigSource {
         names.into_iter().filter(|name| !name.is_empty()).collect()
     }
 
-    /// The setting that lists the controllers, and its entries. If both are set, one with several entries wins.
+    /// Returns the name and entries of the setting that lists the controllers. If both `controller.quorum.voters` and
+    /// `controller.quorum.bootstrap.servers` are set, a list with several entries wins.
     pub(in crate::config) fn controller_list(&self) -> Option<(&'static str, Vec<String>)> {
         let lists = [VOTERS_KEY, BOOTSTRAP_SERVERS_KEY].map(|key| (key, self.list_setting(key)));
         let with_min_len = |min_len: usize| lists.iter().find(|(_, entries)| entries.len() >= min_len).cloned();
@@ -106,7 +107,8 @@ impl ConfigSource {
         }
     }
 
-    /// Returns the default for `listeners`. In a cluster, the other nodes must be able to reach it too.
+    /// Returns the default for `listeners`. In a cluster that spans machines, it binds all interfaces so that the other
+    /// nodes can connect.
     pub(in crate::config) fn default_listeners(&self) -> &'static str {
         match self.nodes() {
             _ if self.accounts.enables_secure_defaults => "SASL_SSL://:9092",

@@ -54,7 +54,7 @@ const NON_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFK
 /// The JVM options variable.
 const JVM_OPTIONS_VARIABLE: &str = "KAFKA_OPTS";
 
-/// The variables that images use for the cluster id.
+/// The variables that Kafka container images use for the cluster id.
 const CLUSTER_ID_VARIABLES: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
 /// The wurstmeister image's variables that hold shell commands, each with the replacement to suggest.
@@ -69,7 +69,7 @@ const COMMAND_VARIABLES: &[(&str, &str)] = &[
     ("CUSTOM_INIT_SCRIPT", "a script in /docker-entrypoint-initdb.d, which the image runs before the broker"),
 ];
 
-/// The wurstmeister image's variable for the advertised host, followed by its port variables.
+/// The wurstmeister/kafka container image's variables for the advertised host, the advertised port and the listen port.
 const ADVERTISED_HOST_NAME_VARIABLE: &str = "KAFKA_ADVERTISED_HOST_NAME";
 const ADVERTISED_PORT_VARIABLE: &str = "KAFKA_ADVERTISED_PORT";
 const LISTEN_PORT_VARIABLE: &str = "KAFKA_PORT";
@@ -170,9 +170,9 @@ fn unquote(value: &str) -> Option<String> {
     (!is_escaped).then(|| inside.replace(&format!("\\{quote}"), &quote.to_string()))
 }
 
-/// Removes one level of backslash escapes (line continuations, escaped quotes) from a JAAS config. Kafka's images
-/// write variables to a properties file, which has that effect. If all backslashes are inside quotes, they belong to
-/// passwords and are kept.
+/// Removes one level of backslash escapes (line continuations, escaped quotes) from a JAAS config. Kafka's container
+/// images do the same by passing variables through a properties file. If all backslashes are inside quotes, they belong
+/// to passwords and are kept.
 fn without_escapes(jaas: &str) -> String {
     let (mut quote, mut characters) = (None, jaas.chars());
     let is_file_escaped = loop {
@@ -240,7 +240,7 @@ fn jaas_file(options: &str) -> Option<&str> {
 /// Returns the key that a variable sets, or `None` if it is not a setting.
 fn key_for_variable(variable: &str, value: &str) -> Option<String> {
     if CLUSTER_ID_VARIABLES.contains(&variable) {
-        // Confluent's images set it to the empty string by default.
+        // Confluent's container images set `CLUSTER_ID` to the empty string by default.
         return (!value.is_empty()).then(|| "ottla.cluster.id".into());
     }
     if is_service_link(variable, value)
@@ -343,7 +343,7 @@ mod tests {
         ] {
             assert_eq!(key_for_variable(variable, value), None, "{variable}");
         }
-        // A plain number was set by the user. It is rejected later, with a remedy.
+        // A plain port number comes from the user, not from Kubernetes. It is rejected later, with a remedy.
         assert_eq!(key_for_variable("KAFKA_PORT", "9092").as_deref(), Some("port"));
     }
 

@@ -15,7 +15,8 @@ use crate::config::keys::{key_table, per_listener};
 
 /// The maximum size of a file that holds one value.
 const MAX_VALUE_FILE_BYTES: u64 = 64 << 10;
-/// An empty password is normal for an unencrypted key, and cannot open a store that has a password.
+/// Password keys whose value may be empty. An empty password is normal for an unencrypted key, and grants no access
+/// because it cannot open a store that has a password.
 const STORE_PASSWORDS: [&str; 4] =
     ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password", "certificate.password"];
 /// Parts of the names of settings that restrict access and are switched off by an empty value.
@@ -62,7 +63,7 @@ pub(in crate::config) fn resolve(
     let providers = match Providers::new(&values, environment) {
         Ok(providers) => providers,
         Err(problem) => {
-            // Every reference would fail for the same cause.
+            // Drop the settings with `${...}` references, which would each report this same problem.
             settings.retain(|key, setting| {
                 !key.starts_with(declared::providers::PROVIDERS) && !setting.value.contains("${")
             });
@@ -96,7 +97,8 @@ pub(in crate::config) fn resolve(
         resolution.problems.push(format!("{key} ({}) {problem}", setting.origin));
         false
     });
-    // `${env:KAFKA_SSL_SECRET}` reads a variable that only looks like a setting.
+    // Drop unknown settings that come from a variable that a reference reads: in `${env:KAFKA_SSL_SECRET}`, the
+    // variable has the `KAFKA_` prefix but is not a setting.
     settings.retain(|key, setting| {
         is_known_key(key) || !matches!(&setting.origin, Origin::Environment(name) if variables.contains(name))
     });

@@ -40,7 +40,7 @@ fn parse_entry(entry: &str) -> Result<InitialTopic, String> {
         |problem: &str| format!("{entry}: {problem}; use name:partitions:replicas or name:partitions:replicas:policy");
     let fields: Vec<_> = entry.split(':').map(str::trim).collect();
     let (name, partitions, replicas, policy) = match fields[..] {
-        // Other images treat this variable as a boolean.
+        // Other Kafka container images treat `KAFKA_CREATE_TOPICS` as a boolean. Do not take that for a topic name.
         ["true" | "false"] => return Err(malformed("invalid topic specification")),
         [name] => {
             check_topic_name(name).map_err(|rejection| malformed(&rejection.message))?;

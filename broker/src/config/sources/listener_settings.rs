@@ -1,4 +1,5 @@
-//! Reads one listener's settings from the layers. The more specific name wins, regardless of its source.
+//! Reads one listener's settings from the configuration layers. A name with a listener or mechanism prefix wins over a
+//! less specific name, regardless of its source.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use crate::config::values::listeners;
 /// A view of the settings of one listener.
 pub(in crate::config) struct ListenerSettings<'a> {
     layers: &'a Layers,
-    /// In lower case.
+    /// The listener's name, in lower case.
     name: String,
 }
 

@@ -40,7 +40,8 @@ impl ConfigSource {
         }
         let is_voter = voters.contains(&node_id);
         if is_voter && voters.len() > 1 && self.controller_count() < 2 {
-            // With this shorter list, the node would remove the other voters once it became leader.
+            // The configuration lists fewer voters than the metadata log, so this node would remove the other voters
+            // once it became leader.
             let voters = voters.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
             return Err(format!(
                 "the data directory belongs to a cluster with the voters {voters}, but the configuration does not \

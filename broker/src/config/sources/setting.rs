@@ -16,7 +16,7 @@ pub(crate) enum Origin {
     File(PathBuf, usize),
     /// Derived from the cluster's node list.
     NodeList,
-    /// Implied by an image's convention, because this file exists.
+    /// Implied by a container image's convention, because this file exists.
     ImageConvention(PathBuf),
 }
 

@@ -15,7 +15,8 @@ pub(crate) struct HttpService {
     pub(crate) disabled_text: &'static str,
 }
 
-/// Port 8080 is the conventional choice for Prometheus, Kubernetes and users.
+/// The health check and metrics service. Its port, 8080, is the one that Prometheus, Kubernetes and users
+/// conventionally expect.
 pub(in crate::config) const HEALTH_SERVICE: HttpService = HttpService {
     key: "ottla.http.listener",
     listener_name: "HTTP",

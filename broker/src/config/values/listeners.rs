@@ -10,7 +10,7 @@ use state::cluster::SecurityProtocol;
 use super::list::split_list;
 use super::listener_security::ListenerSecurity;
 
-/// The default listener. It covers the address documented in the key table and its IPv6 equivalent.
+/// The default listener. `localhost` covers both 127.0.0.1, which the documentation of `listeners` shows, and ::1.
 pub(in crate::config) const DEFAULT_LISTENER: &str = "PLAINTEXT://localhost:9092";
 pub(in crate::config) const NO_CLIENT_LISTENER: &str =
     "no client listener is configured; add one such as PLAINTEXT://:9092";
@@ -18,7 +18,7 @@ pub(in crate::config) const NO_CLIENT_LISTENER: &str =
 /// One entry of `listeners`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Listener {
-    /// In upper case, as in Kafka.
+    /// The listener's name, in upper case as in Kafka.
     pub(crate) name: String,
     /// A host name or address; empty for all interfaces.
     pub(crate) host: String,
@@ -147,8 +147,8 @@ pub(crate) fn advertise(text: &str, listeners: &mut [Listener], unopened: &[Stri
         if host.parse().is_ok_and(|address: IpAddr| address.is_unspecified()) {
             return Err(format!("{entry} is not an address that clients can connect to; use a routable address"));
         }
-        // Images use `PLAINTEXT://:9092` to have the host detected. The address that each client connected to serves
-        // that purpose.
+        // Kafka container images use an empty host, as in `PLAINTEXT://:9092`, to request host detection. Leaving
+        // `advertised` unset has that effect: each client is given the address that it connected to.
         if host.is_empty() && (port == 0 || port == listener.port) {
             continue;
         }

@@ -4,23 +4,25 @@ use std::ops::Range;
 
 use protocol::field::{Kind, StructInfo};
 
-/// The cost of a struct or string in a list: decoded, converted for a state machine, and given an error message.
+/// The memory cost of a struct or string in a list. It covers the decoded item, its conversion for a state machine, and
+/// an error message.
 const ITEM_BYTES: usize = 512;
 /// The cost of a number in a list, which is usually a partition that gets a result.
 const NUMBER_BYTES: usize = 256;
 /// How many times a string is copied. Invalid UTF-8 triples when it is decoded.
 const STRING_COPIES: usize = 6;
-/// Each item may repeat the strings of the structs around it, such as a group id in the key of each offset.
+/// How many times each list item is assumed to copy the strings of its enclosing structs, such as the group id in the
+/// key of each committed offset.
 const INHERITED_COPIES: usize = 2;
 
-/// The declarations of an API.
+/// The field declarations of an API's request and response.
 pub(in crate::dispatch) struct ApiSchema {
     pub(in crate::dispatch) request: &'static StructInfo,
     pub(in crate::dispatch) response: &'static StructInfo,
     pub(in crate::dispatch) flexible_from: Option<i16>,
 }
 
-/// One version of a request or response.
+/// The wire layout of one version of a request or response.
 pub(in crate::dispatch) struct Layout {
     pub(super) root: Shape,
     pub(super) is_flexible: bool,
@@ -82,14 +84,14 @@ impl Shape {
     }
 }
 
-/// The costs that the response adds to a request.
+/// The memory that building the response adds to a request's cost.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::dispatch) struct ResponseCosts {
-    /// Once per request.
+    /// Added once per request.
     pub(in crate::dispatch) fixed_bytes: usize,
-    /// For each item of the innermost paged list.
+    /// Added for each item of the innermost list that can be split into pages.
     pub(in crate::dispatch) item_bytes: usize,
-    /// For each paged list that is null, which selects everything.
+    /// Added for each splittable list that is null, because a null list selects everything.
     pub(in crate::dispatch) null_bytes: usize,
     /// How many more times the handler copies the whole request.
     pub(in crate::dispatch) extra_copies: usize,
@@ -167,14 +169,14 @@ impl Layout {
     }
 }
 
-/// A struct, divided at its paged list.
+/// An encoded struct in three parts: the list that can be split into pages, and the fields before and after that list.
 pub(super) struct SplitStruct<'a> {
     /// The fields before the list.
     pub(super) head: Range<usize>,
     pub(super) item: &'a Shape,
     pub(super) count: usize,
     pub(super) items: Range<usize>,
-    /// The fields after it.
+    /// The fields after the list.
     pub(super) tail: Range<usize>,
     /// The total length of the strings that precede the list, in this struct and the enclosing ones.
     pub(super) inherited_bytes: usize,
@@ -299,7 +301,7 @@ impl<'a> Walker<'a> {
         }
     }
 
-    /// The decoder takes at most 8 bytes of memory for each byte of a tagged field.
+    /// Consumes a struct's tagged fields. The decoder needs at most 8 bytes of memory for each of their bytes.
     fn tagged_fields(&mut self) -> WalkResult<()> {
         for _ in 0..if self.is_flexible { self.varint()? } else { 0 } {
             self.varint()?;

@@ -1,7 +1,8 @@
-//! Merges the responses to the pages of a request.
+//! Merges the responses to the pages (smaller sub-requests) of a request.
 //!
-//! The items of the paged lists are concatenated. The other fields of a struct come from the first page on which it has an error,
-//! so that a partial result is never taken for a complete one, and otherwise from the last, which has the newest throttle time.
+//! The items of the paged lists are concatenated. A struct's other fields come from the first page on which that struct
+//! has an error, so that a partial result is never taken for a complete one. Without an error they come from the last
+//! page, which has the newest throttle time.
 
 use std::io;
 
@@ -11,12 +12,12 @@ use super::layout::{Layout, ResponseCosts, Walker};
 use super::split::PagePosition;
 use crate::memory::Memory;
 
-/// Items are collected up to this size before they are charged or spilled.
+/// Response items are buffered up to this size before they are charged to a memory budget or spilled to disk.
 const BUFFER_BYTES: usize = 32 << 10;
 const LENGTH_BYTES: usize = 4;
 const CORRELATION_ID_BYTES: usize = 4;
 
-/// A struct whose list may get more items.
+/// A response struct whose list may get more items from later pages.
 struct OpenStruct {
     /// The index of the chunk reserved for the struct's head and list length.
     chunk: usize,

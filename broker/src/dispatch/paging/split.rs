@@ -72,7 +72,8 @@ impl<'a> Pages<'a> {
     fn split_struct(&self, shape: &'a Shape, position: usize, inherited_bytes: usize) -> Option<SplitStruct<'a>> {
         let split =
             Walker::new(self.layout, self.request, position, self.response_costs).split_struct(shape, inherited_bytes);
-        // The items of another list would be handled again with every page.
+        // Do not split a struct that has a second non-empty list: every page would repeat that list, so its items would
+        // be handled more than once.
         split.ok().flatten().filter(|split| split.count > 0 && !split.has_other_items)
     }
 

@@ -23,7 +23,7 @@ pub(super) struct ApiCase {
     pub(super) key: i16,
     /// The versions to which this case applies.
     pub(super) versions: RangeInclusive<i16>,
-    /// The first version that identifies topics by id. Ids are not secret.
+    /// The first version that identifies topics by id. From then on, a response may reveal whether a topic id exists.
     pub(super) ids_since: i16,
     /// The expected error codes, excluding `NONE`.
     pub(super) codes: &'static [ErrorCode],

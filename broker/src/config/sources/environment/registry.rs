@@ -208,7 +208,7 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut EnvSettings) {
         "SSL_CLIENT_AUTH" if value_is("true") => return set(&client_auth, "required"),
         "SSL_CLIENT_AUTH" if value_is("false") => return,
         "SSL_CLIENT_AUTHENTICATION" => return set(&client_auth, &value.to_lowercase()),
-        // The name in Bitnami's image.
+        // Bitnami's container image uses this name for `SSL_CLIENT_AUTHENTICATION`.
         "CLIENT_AUTHENTICATION" if value_is("NONE") => return,
         "CLIENT_AUTHENTICATION" => return set(&client_auth, &value.to_lowercase()),
         // Confluent reads an empty list as its default.
