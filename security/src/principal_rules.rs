@@ -160,9 +160,9 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Parses a replacement. `$1` and `${name}` refer to groups if those exist, and a backslash escapes the next
-/// character. Returns `None` for a group reference in a pattern without groups, on which Java fails at the first
-/// client.
+/// Parses a replacement. `$1` and `${name}` refer to groups if those exist, and a backslash escapes the next character.
+/// Returns `None` for a group reference in a pattern without groups; Java fails on such a rule only when it maps the
+/// first client.
 fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
     let groups = pattern.captures_len();
     let (mut parts, mut text, mut rest) = (Vec::new(), String::new(), replacement);

@@ -226,7 +226,8 @@ impl Authorizer {
             }
             AclIndex::new(patterns)
         });
-        // One principal at a time, because its pending ACLs take several times the memory of its index.
+        // Index one principal at a time, because a principal's `PendingAcls` take several times the memory of its
+        // finished index.
         acls.sort_unstable_by_key(|acl| acl.principal.as_str());
         let (mut principals, mut any_principal) = (BTreeMap::<&str, AclIndex>::new(), AclIndex::default());
         for acls in acls.chunk_by(|a, b| a.principal == b.principal) {
@@ -279,7 +280,8 @@ impl Authorizer {
         if principal_acls.is_some_and(|principal_acls| principal_acls.is_super_user) {
             return true;
         }
-        // Unless there is a wildcard ACL, some name is always covered by no ACL.
+        // Unless there is a wildcard ACL, some resource name has no ACL, and `allow.everyone.if.no.acl.found` allows
+        // that name.
         let has_no_acl = |patterns: &AclIndex| {
             patterns.for_type(kind).is_none_or(|all| all.wildcard.for_host(host) == OperationBits::NONE)
         };

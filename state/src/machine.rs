@@ -22,7 +22,7 @@ pub struct ReplyTo(pub u64);
 /// When a reply may be sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SendWhen {
-    /// Once everything that the machine has logged so far is committed.
+    /// Once all records that the state machine has returned so far are committed.
     Committed,
     /// Immediately. Used for heartbeats, so that slow replication cannot expire a whole group.
     Now,
@@ -84,7 +84,7 @@ pub trait Machine {
     /// Applies a log record, both during operation and while loading.
     fn apply(&mut self, record: &Self::Record);
 
-    /// An estimate of the memory that its state takes.
+    /// An estimate of the memory that the machine's state takes.
     fn footprint(&self) -> Footprint {
         Footprint::default()
     }
@@ -92,7 +92,7 @@ pub trait Machine {
     /// Limits how much the next request may add to the state. Records from the log are always applied.
     fn set_headroom(&mut self, _headroom: Headroom) {}
 
-    /// Whether a request was rejected for lack of headroom since the last call.
+    /// Whether a request was rejected for exceeding the memory limits (`Headroom`) since the last call.
     fn take_memory_rejection(&mut self) -> bool {
         false
     }
@@ -103,16 +103,17 @@ pub trait Machine {
 pub struct Footprint {
     /// The total size.
     pub total_bytes: usize,
-    /// The largest that a single group or transaction has been.
+    /// The largest size that any single group or transaction has reached.
     pub largest_bytes: usize,
 }
 
-/// How much state a request may add.
+/// How many bytes a request may add to a state machine's memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Headroom {
-    /// For a new group, member or transactional id.
+    /// The limit for a request that adds a group, member or transactional ID.
     pub new_bytes: usize,
-    /// For an existing one. This is larger, so that running applications continue when new ones are rejected.
+    /// The limit for an existing group, member or transactional ID. It exceeds `new_bytes`, so that running
+    /// applications continue when new ones are rejected.
     pub existing_bytes: usize,
     /// The size that a single group may reach.
     pub group_max_bytes: usize,

@@ -1,6 +1,6 @@
 //! An immutable hash table with string keys.
 
-/// The entries are sorted by bucket, with about one bucket per entry.
+/// An immutable hash table whose entries are sorted by bucket, with about one bucket per entry.
 #[derive(Debug)]
 pub(crate) struct StringTable<V> {
     /// The start index of each bucket, followed by the end of the last. Empty if there are no entries.
@@ -51,7 +51,7 @@ impl<V> StringTable<V> {
     }
 }
 
-/// `buckets` is a power of two.
+/// Maps a hash to a bucket index. `buckets` must be a power of two.
 #[inline]
 fn bucket(hash: u64, buckets: usize) -> usize {
     hash as usize & (buckets - 1)

@@ -1,4 +1,4 @@
-//! The block ciphers that protect keys and stores, in CBC mode with PKCS#7 padding.
+//! The block ciphers that protect private keys and key stores, in CBC mode with PKCS#7 padding.
 
 use aes::cipher::{Array, BlockCipherDecrypt, BlockCipherEncrypt, BlockSizeUser, KeyInit};
 

@@ -77,7 +77,7 @@ pub(super) fn decrypt(
     let mut parameters = reader.enter(SEQUENCE).ok_or_else(corrupt)?;
     let salt = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
     let iterations = parameters.small_integer().ok_or_else(corrupt)?;
-    // Implementations encode an empty password either as zero bytes or as a terminated empty string.
+    // Implementations encode an empty password either as no bytes at all or as just the two-byte terminator.
     let kdf = Pkcs12KdfParams { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
     for password in password_encodings(password) {
         let key = pkcs12_kdf(&kdf, 1, &password, key_bytes, budget)?;
@@ -148,8 +148,8 @@ pub(super) fn pbkdf2_key(
     Ok(key)
 }
 
-/// Returns the PKCS12 encodings of a password: UTF-16BE with a two-byte terminator, and also zero bytes for an empty
-/// password.
+/// Returns the PKCS12 encodings of a password: UTF-16BE with a two-byte terminator and, for an empty password, also an
+/// empty byte string.
 pub(super) fn password_encodings(password: &str) -> Vec<Vec<u8>> {
     let mut text = utf16_be(password);
     text.extend([0, 0]);

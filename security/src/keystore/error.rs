@@ -21,7 +21,7 @@ pub(crate) enum ProtectedPart {
 const CONVERT_REMEDY: &str =
     "convert it with `keytool -importkeystore -srckeystore FILE -destkeystore NEW.p12 -deststoretype PKCS12`";
 
-/// The remedy for Bouncy Castle stores, for which `keytool` needs the provider.
+/// The remedy for Bouncy Castle stores, which `keytool` can read only with Bouncy Castle's security provider.
 const CONVERT_BOUNCY_CASTLE_REMEDY: &str = "convert it with `keytool -importkeystore -srckeystore FILE -srcstoretype KIND \
                                       -providerclass org.bouncycastle.jce.provider.BouncyCastleProvider -providerpath \
                                       bcprov.jar -destkeystore NEW.p12 -deststoretype PKCS12`, where KIND is BKS, UBER or \
@@ -51,7 +51,7 @@ impl KeystoreError {
         )
     }
 
-    /// Formats the error for a subject that is not a setting.
+    /// Formats the error for a store that no setting names. `subject` describes the store and starts the message.
     pub(crate) fn message_for(&self, subject: &str) -> String {
         match self {
             KeystoreError::Other { problem, remedy } => format!("{subject} {problem}: {remedy}"),

@@ -84,7 +84,7 @@ pub(crate) fn write(label: &str, der: &[u8]) -> String {
     pem + &format!("-----END {label}-----\n")
 }
 
-/// Text without PEM blocks may be a base64-encoded store, as in Kubernetes secrets.
+/// Tries to read text without PEM blocks as a base64-encoded key store, as found in Kubernetes secrets.
 fn read_base64_store(text: &str, passwords: &[&str]) -> Result<Keystore, KeystoreError> {
     if text.trim().is_empty() {
         return Err(KeystoreError::other("is empty", "write a key store or PEM text to it, or remove the setting"));
@@ -98,7 +98,8 @@ fn read_base64_store(text: &str, passwords: &[&str]) -> Result<Keystore, Keystor
     }
 }
 
-/// Handles tool-specific key formats: OpenSSL's legacy encryption and OpenSSH.
+/// Converts a key in OpenSSL's legacy encryption to DER, and returns an error for an OpenSSH key. Returns `None` for
+/// any other block.
 fn tool_specific_key(block: &PemBlock<'_>) -> Option<Result<Vec<u8>, KeystoreError>> {
     if block.body.contains("Proc-Type") && block.body.contains("ENCRYPTED") {
         let key = encrypted_pem_to_der(block.body).ok_or_else(|| {

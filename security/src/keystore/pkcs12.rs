@@ -1,4 +1,5 @@
-//! Reads and writes PKCS12 stores: nested bags with password-based encryption and a MAC (RFC 7292, RFC 9579).
+//! Reads and writes PKCS12 stores (RFC 7292, RFC 9579). A store holds keys and certificates in nested containers
+//! ("bags"), with password-based encryption and a MAC.
 
 use std::collections::HashMap;
 

@@ -16,7 +16,7 @@ pub(super) struct ClaimRules {
     pub(super) scope_claim: String,
     /// The token must have all of these scopes.
     pub(super) required_scope: Vec<String>,
-    /// The tolerated clock skew of the issuer.
+    /// The tolerated difference between the issuer's clock and the local clock.
     pub(super) skew_ms: i64,
 }
 

@@ -4,7 +4,8 @@ use crate::base64;
 use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-/// More keys than any issuer publishes. The limit matters because a token without a key id is tried against every key.
+/// The maximum number of keys in a key set, which is more than any issuer publishes. The limit matters because a token
+/// without a key id is tried against every key.
 const KEYS_MAX: usize = 100;
 
 #[derive(Debug)]
@@ -21,7 +22,7 @@ enum JwkPublicKey {
         modulus: Vec<u8>,
         exponent: Vec<u8>,
     },
-    /// An uncompressed point, with its 0x04 prefix.
+    /// An uncompressed elliptic curve point, with its 0x04 prefix.
     P256(Vec<u8>),
     P384(Vec<u8>),
     Ed25519(Vec<u8>),

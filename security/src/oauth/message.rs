@@ -1,4 +1,4 @@
-//! The client's message: `n,[a=…],^Aauth=Bearer <token>^A[key=value^A…]^A`, where `^A` is the byte 1.
+//! The OAUTHBEARER client's first message: `n,[a=…],^Aauth=Bearer <token>^A[key=value^A…]^A`, where `^A` is the byte 1.
 
 use std::collections::BTreeMap;
 

@@ -16,10 +16,10 @@ const DEFAULT_LIFETIME_MS: i64 = 60_000;
 
 #[derive(Debug)]
 pub(crate) enum TokenSource {
-    /// Read on every use, because an external process refreshes the file.
+    /// A token file. It is read on every use, because an external process refreshes it.
     File(PathBuf),
     Endpoint(Box<Endpoint>),
-    /// Only for servers that accept unsigned tokens.
+    /// Self-issued unsigned tokens, only for servers that accept them.
     Unsecured {
         claims: Map<String, Value>,
         lifetime_seconds: i64,

@@ -108,8 +108,8 @@ impl BearerVerifier {
         self.settings.jwks.is_some() && (now_unix_ms >= cache.due_unix_ms || now_unix_ms < cache.attempted_unix_ms)
     }
 
-    /// Fetches the key set, blocking for up to 10 seconds. If it cannot be read, the current keys are kept. A key set
-    /// without a usable key revokes them.
+    /// Fetches the key set, blocking for up to 10 seconds. If the key set cannot be read, the cached keys are kept. If
+    /// it has no usable key, the cached keys are revoked.
     ///
     /// # Errors
     /// The reason that the refresh failed. [`BearerVerifier::needs_refresh`] reports when to retry.

@@ -6,7 +6,8 @@ use crate::scram_credential::{ScramHash, client_key, salted_password, server_key
 use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret, base64};
 
-/// Limits the CPU time that a server can make the client spend. Kafka stores at most 16384 iterations.
+/// The maximum PBKDF2 iteration count, which limits the CPU time that a server can make the client spend. Kafka stores
+/// at most 16384 iterations.
 const ITERATIONS_MAX: u32 = 1_000_000;
 /// The GS2 header: no channel binding and no authorization id.
 const GS2_HEADER: &str = "n,,";

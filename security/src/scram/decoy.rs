@@ -1,7 +1,8 @@
-//! Salts and iteration counts for names that have no stored credential.
+//! Decoys: fake salts and iteration counts that hide which user names have no stored credential.
 //!
-//! The server's first message shows both before the client has proven anything, and each admin tool generates salts in its own
-//! way. A decoy therefore takes the shape of one of the stored credentials, chosen and filled by a keyed hash of the name.
+//! The server's first message reveals the salt and iteration count before the client has proven anything, and each
+//! admin tool generates salts in its own way. A decoy therefore copies the shape (salt format and iteration count) of a
+//! stored credential. A keyed hash of the user name selects the shape and generates the salt.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ const ALPHABETS: [&[u8]; 7] = [
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ+/",
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
 ];
-/// The shape that Ottla's own tools create, so that adding the first such user does not change the decoys.
+/// The salt format and iteration count to use while no credential is stored. Ottla's own tools use the same, so adding
+/// the first user with them does not change the decoys.
 const DEFAULT_SHAPE: CredentialShape =
     CredentialShape { salt: SaltShape::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
 
@@ -56,8 +58,8 @@ enum SaltShape {
 impl ScramDecoys {
     /// Adds the shape of a stored credential. `other_salt` is the same user's salt for the other mechanism.
     pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
-        // Accounts defined in the settings get these shapes too, and clients reject an empty salt or too few
-        // iterations.
+        // Ignore unusable credentials: accounts defined in the settings copy these salt formats and iteration counts
+        // too, and clients reject an empty salt or too few iterations.
         if salt.is_empty() || iterations < ITERATIONS_MIN {
             return;
         }
@@ -68,12 +70,13 @@ impl ScramDecoys {
         });
     }
 
-    /// The parameters for `user`. They depend only on the arguments and on the set of shapes.
+    /// Returns the decoy salt and iteration count for `user`. They depend only on the arguments and on the set of
+    /// credential shapes observed.
     pub fn parameters(&self, key: &Secret, mechanism: Mechanism, user: &str) -> ScramParameters {
-        // A name may be as long as a request, so it is hashed once.
+        // A user name may be as long as a whole request, so hash it only once and reuse the digest.
         let name = HmacAlgorithm::Sha512.sign(key, user.as_bytes());
         let hash = |label: &[u8]| HmacAlgorithm::Sha512.sign(key, &[&name, label].concat());
-        // Rendezvous hashing: a new shape takes over some names and leaves the others as they were.
+        // Rendezvous hashing: adding a credential shape changes the decoys of only those user names that select it.
         let shape = self.0.iter().max_by_key(|shape| hash(&shape.label())).unwrap_or(&DEFAULT_SHAPE);
         let scope = if shape.is_shared { "" } else { mechanism.name() };
         let random =
@@ -83,7 +86,7 @@ impl ScramDecoys {
 }
 
 impl CredentialShape {
-    /// Identifies the shape in hashes. Changing it changes every decoy.
+    /// Returns the bytes that identify this shape as hash input. Changing their format changes every decoy.
     fn label(&self) -> Vec<u8> {
         let salt = match self.salt {
             SaltShape::Binary { bytes } => format!("binary {bytes}"),
@@ -128,7 +131,7 @@ impl SaltShape {
     }
 }
 
-/// Draws uniformly, by skipping the bytes that would favour the start of the alphabet.
+/// Draws `count` characters uniformly from `alphabet`, skipping the random bytes that would cause modulo bias.
 fn draw(random: impl Iterator<Item = u8>, alphabet: &[u8], count: usize) -> Vec<u8> {
     let unbiased = random.map(usize::from).filter(|byte| *byte < 256 - 256 % alphabet.len());
     unbiased.map(|byte| alphabet[byte % alphabet.len()]).take(count).collect()

@@ -11,7 +11,7 @@ pub(crate) use server::Server;
 
 use ring::rand::{SecureRandom, SystemRandom};
 
-/// Kafka's minimum. Fewer iterations would make a stolen credential cheap to brute-force.
+/// Kafka's minimum PBKDF2 iteration count. Fewer iterations would make a stolen credential cheap to brute-force.
 pub(crate) const ITERATIONS_MIN: u32 = 4096;
 
 /// Generates a random 24-character nonce.

@@ -17,7 +17,8 @@ pub(crate) struct Server {
 
 struct PendingProof {
     header: String,
-    /// The client's first message without its header, a comma, and the server's first message.
+    /// The start of SCRAM's `AuthMessage`: the client's first message without its GS2 header and the server's first
+    /// message, joined by a comma.
     messages: String,
     nonce: String,
     /// The length of the client's part of the nonce.
@@ -56,7 +57,8 @@ impl Server {
         if first.authorization_id.as_ref().is_some_and(|other| *other != first.user) {
             return Err(AuthnFailure::mismatched_authorization_id(&first.user));
         }
-        // Computed for existing users too, so that the response time is the same.
+        // Compute the decoy salt for existing users too, so that the response time does not reveal whether a user
+        // exists.
         let decoy_credential = credentials.decoy(self.mechanism, &first.user);
         let (account, credential) = match self.look_up(&first, credentials) {
             Ok((account, credential)) => (Ok(account), credential),
@@ -116,8 +118,8 @@ impl Server {
         if client_final.header != pending.header.as_bytes() {
             return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
-        // librdkafka before 2.6.1, still shipped by Debian and many images, prepends its own nonce a second time.
-        // Accepting that is safe, because the proof still covers the server's nonce.
+        // librdkafka before 2.6.1, still shipped by Debian and many container images, prepends its own nonce a second
+        // time. Accepting that is safe, because the proof still covers the server's nonce.
         let nonce_prefix = client_final.nonce.strip_suffix(&pending.nonce);
         if !nonce_prefix.is_some_and(|nonce_prefix| {
             nonce_prefix.is_empty() || nonce_prefix == &pending.nonce[..pending.client_nonce_bytes]

@@ -9,8 +9,9 @@ use rustls::{CipherSuite, ConfigBuilder, ConfigSide, SupportedProtocolVersion, W
 /// All supported key exchange groups, cheapest first.
 pub(super) const GROUPS: [&dyn SupportedKxGroup; 3] = [X25519, SECP256R1, SECP384R1];
 
-/// The groups without P-384, which costs the server several times as much. rustls would choose P-384 whenever a client
-/// supports it, as most do, and force a HelloRetryRequest, because few clients send a key share for it.
+/// The key exchange groups without P-384, which costs the server several times as much CPU. If P-384 were enabled,
+/// rustls would choose it whenever a client supports it, as most do. That would force a HelloRetryRequest, because few
+/// clients send a key share for P-384.
 pub(super) const CHEAP_GROUPS: [&dyn SupportedKxGroup; 2] = [X25519, SECP256R1];
 
 /// Each supported suite with its Java name and its OpenSSL name.
@@ -49,7 +50,7 @@ const SUITES: [(CipherSuite, &str, &str); 9] = [
         "ECDHE-RSA-CHACHA20-POLY1305",
     ),
 ];
-/// The number of leading TLS 1.3 suites, which OpenSSL cipher lists do not cover.
+/// The number of TLS 1.3 suites at the start of `SUITES`. OpenSSL cipher lists do not cover these suites.
 const TLS13_SUITE_COUNT: usize = 3;
 
 /// The enabled protocol versions and cipher suites. An empty `suites` enables all.
@@ -75,7 +76,8 @@ impl Ciphers {
                 other => unsupported.push(other),
             }
         }
-        // Only warn if a supported version remains: Kafka's default once had older ones, and config files still do.
+        // Unsupported versions are an error only if no supported version remains, and otherwise a warning: Kafka's
+        // default once included older versions, and config files still do.
         if !unsupported.is_empty() {
             let message = format!(
                 "ssl.enabled.protocols includes {}, but only TLSv1.2 and TLSv1.3 are supported, because older \

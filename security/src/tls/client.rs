@@ -75,8 +75,8 @@ impl ClientTls {
     }
 }
 
-/// A client's keys, of which there is at least one. Prefers a key whose CA the broker names, and otherwise uses the
-/// first with a signature scheme that the broker supports.
+/// Selects the client certificate from a non-empty list of keys. Prefers a key whose CA the broker names, and otherwise
+/// uses the first key with a signature scheme that the broker supports.
 #[derive(Debug)]
 struct ClientCertResolver(Vec<Arc<CertifiedKey>>);
 

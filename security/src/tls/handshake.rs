@@ -74,8 +74,8 @@ pub struct TlsHandshake {
     pub server_name: Option<String>,
     /// The caller appends received bytes here.
     pub incoming: Vec<u8>,
-    /// The length of the prefix of `incoming` that is passed to rustls. It covers only what the handshake needs, or
-    /// rustls would decrypt application data too.
+    /// The length of the prefix of `incoming` that is passed to rustls. The prefix covers only what the handshake
+    /// needs, because rustls would otherwise decrypt application data too.
     fed_bytes: usize,
     /// The bytes that the caller must send before waiting for more input.
     pub outgoing: Vec<u8>,
@@ -84,7 +84,8 @@ pub struct TlsHandshake {
 /// The result of a completed handshake.
 pub struct TlsAccepted {
     pub session: TlsSession,
-    /// Session records that arrived early: a client may send data before it learns that it was accepted.
+    /// TLS records that arrived after the client's last handshake message: a client may send data before it learns that
+    /// it was accepted.
     pub incoming: Vec<u8>,
     /// The SNI host name.
     pub server_name: Option<String>,

@@ -13,9 +13,9 @@ use crate::certificate::{Certificate, CertificateInfo};
 use crate::escape::ShellWord;
 use crate::keystore::{self, IterationBudget, Keystore, KeystoreError, ProtectedPart, is_encrypted};
 
-/// More keys than a listener needs for all its host names.
+/// The maximum number of private keys in a store, which is more than a listener needs for all its host names.
 const MAX_KEYS: usize = 100;
-/// Peers reject longer chains anyway.
+/// The maximum number of certificates in a chain. Peers reject longer chains anyway.
 const MAX_CHAIN_LENGTH: usize = 8;
 
 /// An endpoint's private keys, each with its certificate chain.
@@ -23,7 +23,7 @@ pub(super) struct TlsIdentity {
     pub(super) keys: Vec<Arc<CertifiedKey>>,
     /// The leaf certificate of each key.
     pub(super) leaves: Vec<CertificateInfo>,
-    /// The root of the first chain that has one. Peers need it to trust this endpoint.
+    /// The root CA certificate of the first chain that has one. Peers need this certificate to trust this endpoint.
     pub(super) root: Option<Vec<u8>>,
 }
 

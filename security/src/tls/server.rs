@@ -25,7 +25,7 @@ pub struct ServerTls(Arc<ServerTlsInner>);
 #[derive(Debug)]
 struct ServerTlsInner {
     config: Arc<ServerConfig>,
-    /// The configuration for clients that support only the expensive key exchange group.
+    /// The configuration for clients that support only P-384, the expensive key exchange group.
     all_groups_config: Arc<ServerConfig>,
     certificates: Vec<CertificateInfo>,
     root: Option<Vec<u8>>,
@@ -117,7 +117,8 @@ impl ServerTls {
         &self.0.certificates
     }
 
-    /// The root CA that clients must trust, in PEM, if the key store contains it. Clients already trust public CAs.
+    /// The root CA that clients must trust, in PEM, if the key store contains it. A public CA need not be there,
+    /// because clients already trust it.
     pub fn root_ca_pem(&self) -> Option<String> {
         self.0.root.as_ref().map(|der| write_pem("CERTIFICATE", der))
     }

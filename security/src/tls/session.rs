@@ -24,7 +24,7 @@ const HEADER_BYTES: usize = 5;
 pub const RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAINTEXT_MAX_BYTES + 2048;
 /// The maximum plaintext size of a record.
 const PLAINTEXT_MAX_BYTES: usize = 1 << 14;
-/// TLS 1.3 allows less expansion than TLS 1.2 (RFC 8446, section 5.2).
+/// The maximum record size in TLS 1.3, which allows less encryption overhead than TLS 1.2 (RFC 8446, section 5.2).
 const TLS13_RECORD_MAX_BYTES: usize = HEADER_BYTES + PLAINTEXT_MAX_BYTES + 256;
 /// The maximum number of consecutive records without application data.
 const EMPTY_RECORDS_MAX: u8 = 32;
@@ -45,7 +45,7 @@ pub struct TlsSession {
     read_sequence: u64,
     encrypter: Box<dyn MessageEncrypter>,
     write_sequence: u64,
-    /// Encrypted records to send. `sent_bytes` of the first have already been sent.
+    /// Encrypted records to send. The first `sent_bytes` bytes of the first record have already been sent.
     outgoing: VecDeque<Vec<u8>>,
     sent_bytes: usize,
     /// A partly received handshake message.
@@ -163,7 +163,7 @@ impl TlsSession {
                 return Ok(start..start + message.payload.len());
             }
             ContentType::ApplicationData => {}
-            // RFC 8446, section 5.4.
+            // Only application data records may be empty (RFC 8446, section 5.4).
             kind if message.payload.is_empty() => return Err(unexpected(kind)),
             ContentType::Alert => self.handle_alert(message.payload)?,
             ContentType::Handshake if self.is_tls13() => self.handle_key_update(message.payload)?,

@@ -74,8 +74,8 @@ impl TlsSettings {
     }
 
     /// Adapts the settings for a controller listener without a cluster secret: every peer must present a certificate
-    /// for one of `hosts`. The CA alone is not enough, because it also signs client certificates and a node has full
-    /// privileges. The host check is skipped if host name verification is disabled.
+    /// for one of `hosts`. Trusting the CA is not enough, because the CA also signs client certificates, and a peer on
+    /// this listener has full privileges. The host check is skipped if host name verification is disabled.
     ///
     /// # Errors
     /// If no trust store is configured.

@@ -133,7 +133,7 @@ fn client_certificates_follow_ssl_client_auth() {
         assert!(
             connect_to(&auth("required"), &ca.anonymous_client(&[])).unwrap_err().contains("presented no certificate")
         );
-        // A client with a certificate from another CA, which trusts this CA.
+        // This client trusts the broker's CA, but its own certificate is from another CA.
         let bob = other.settings("bob", &[], &[("ssl.truststore.certificates", ca.0.certificate_pem())]);
         for client_auth in ["requested", "required"] {
             let errors = connect_to(&auth(client_auth), &client(&borrowed(&bob)).unwrap()).unwrap_err();
@@ -307,8 +307,8 @@ fn truststore_key_entry_trusts_only_its_own_certificate() {
     assert!(errors.contains("is signed by CN=ca, which is not in ssl.truststore.location="), "{errors}");
 }
 
-/// Otherwise the owner of a trusted leaf certificate could issue certificates for any identity. Java rejects these
-/// too.
+/// If a trusted leaf certificate could act as a CA, its owner could issue certificates for any identity. Java rejects
+/// such chains too.
 #[test]
 fn trusted_leaf_certificate_cannot_act_as_ca() {
     let ca = TestCa::new("ca");

@@ -132,7 +132,7 @@ impl ConnectionPair {
         Ok(data)
     }
 
-    /// Extracts the client's keys from rustls, so that it can send arbitrary records.
+    /// Extracts the client's keys from rustls, so that the test can send arbitrary records.
     fn forge(self) -> RecordForger {
         let suite = self.client.negotiated_cipher_suite().unwrap();
         let (write_sequence, secrets) = self.client.dangerous_extract_secrets().unwrap().tx;

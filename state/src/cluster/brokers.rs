@@ -11,7 +11,7 @@ use super::log_election_state::Loss;
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
-/// How much of its logs a restarted broker still has.
+/// How much of its partition data a restarted broker still has.
 #[derive(Clone, Copy)]
 enum RetainedData {
     All,
@@ -98,8 +98,9 @@ impl Image {
         });
     }
 
-    /// Like [`Image::handle_restart_v1`], but the broker leads a replicated partition only after it has rejoined the ISR or its log
-    /// has been compared with the others: it may have lost records without noticing.
+    /// Like [`Image::handle_restart_v1`], but the broker may have lost records without noticing. It therefore leads a
+    /// replicated partition only after it has rejoined the ISR or its log has been compared with the other replicas'
+    /// logs.
     fn handle_restart_v2(&mut self, broker_id: i32, retained: RetainedData, is_fenced: bool) {
         let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
         self.update_partitions(is_affected, |partition| match retained {

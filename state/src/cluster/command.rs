@@ -35,11 +35,11 @@ pub enum Command {
         /// The controller's static `min.insync.replicas`, the default for topics without an override.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         min_insync_replicas: Option<i32>,
-        /// The controller's static `unclean.leader.election.enable`, likewise.
+        /// The controller's static `unclean.leader.election.enable`, the default for topics without an override.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unclean_leader_election: bool,
     },
-    /// Every member supports this metadata version. A version below the current one changes nothing.
+    /// Raises the metadata version to one that every node supports. A version below the current one changes nothing.
     RaiseMetadataVersion(MetadataVersion),
     /// Registers a broker at startup.
     RegisterBroker(RegisterBroker),
@@ -120,7 +120,7 @@ pub enum Command {
     ReportReplicas {
         /// The broker.
         replica: BrokerIncarnation,
-        /// The broker's findings.
+        /// What the broker reports about each of its replicas.
         reports: Vec<ReplicaReport>,
     },
 }
@@ -132,9 +132,9 @@ impl Command {
         match self {
             Command::ClusterCreated { .. } | Command::RegisterBroker(_) | Command::CreateTopics(_) => true,
             Command::CreateAcls(_) | Command::CreateDelegationToken(_) | Command::RemoveDelegationTokens(_) => true,
-            // A repeated finding is recorded once, or rejected for its old leader epoch.
+            // A repeated report is recorded only once, or is rejected because its leader epoch is stale.
             Command::ReportReplicas { .. } => true,
-            // The block from the first attempt is never used.
+            // A retry allocates another block of producer IDs, which is harmless: the first block is never used.
             Command::AllocateProducerIds { .. } => true,
             _ => false,
         }
@@ -177,8 +177,9 @@ pub struct RegisterBroker {
     pub fenced: bool,
     /// The epoch of the registration this one replaces, or -1 when the proposer saw none.
     pub replaces_epoch: i64,
-    /// Whether its logs may lack records that it has acknowledged: its data directory is an older copy or, below metadata
-    /// version 2, the machine lost power. Such a broker leaves the ISR and ELR of every partition that has other replicas.
+    /// Whether the broker's logs may lack records that it has acknowledged: its data directory is an older copy or,
+    /// below metadata version 2, the machine lost power. Such a broker leaves the ISR and ELR of every partition that
+    /// has other replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost_records: bool,
 }
@@ -241,12 +242,12 @@ pub struct Reassignment {
     pub replicas: Option<Vec<i32>>,
 }
 
-/// A replica's finding about one partition.
+/// A replica's report to the controller about one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
     /// The partition.
     pub partition: PartitionId,
-    /// The replica's finding.
+    /// The condition that the replica reports.
     pub finding: ReplicaFinding,
 }
 
@@ -255,9 +256,10 @@ pub struct ReplicaReport {
 pub enum ReplicaFinding {
     /// The replica has lost records. It must stop fetching before it reports this.
     Loss(Loss),
-    /// The replica's log, for the election in a leaderless partition.
+    /// A summary of the replica's log, which the controller compares with others to elect a leader for a leaderless
+    /// partition.
     Log {
-        /// The leaderless epoch, during which the log cannot change.
+        /// The partition's leader epoch while it has no leader. The log cannot change during this epoch.
         leader_epoch: i32,
         /// The summary of the log.
         report: LogReport,

@@ -25,9 +25,10 @@ pub(super) struct ElectionRules {
 /// How a leader was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ElectionMethod {
-    /// Without comparing logs: from the ISR or ELR, or by the rules of metadata version 1. Also if none was elected.
+    /// Without comparing logs: from the ISR or ELR, or by the rules of metadata version 1. Also used when no leader was
+    /// elected.
     Direct,
-    /// By comparing logs.
+    /// By comparing the replicas' logs. `is_complete` means that the winner is known to have all committed records.
     ByLog { is_complete: bool },
     /// Uncleanly: an operator or `unclean.leader.election.enable` accepted the loss of records.
     Unclean,
@@ -90,7 +91,8 @@ impl Image {
         next
     }
 
-    /// Records the election's outcome for the followers and the next election. The leader epoch must be final.
+    /// Records the election's outcome for the followers and the next election. Call it after the leader epoch has been
+    /// bumped.
     fn record_election(&self, method: ElectionMethod, partition: &mut PartitionState) {
         match method {
             ElectionMethod::Direct => {}
@@ -109,7 +111,8 @@ impl Image {
             return;
         }
         if partition.replicas.len() == 1 {
-            // A sole replica commits without confirming an ISR.
+            // A sole replica commits records without first confirming its ISR with the controller, so clear the
+            // election state now.
             partition.log_election = LogElection::default();
         }
         let isr = &partition.isr;

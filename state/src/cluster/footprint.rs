@@ -11,8 +11,8 @@ use super::scram_credential::ScramCredentials;
 use super::shared_map::SharedMap;
 
 impl Image {
-    /// How many bytes more than `before` this image takes on broker `broker_id`, where each replica costs `replica_bytes`.
-    /// The time is proportional to the difference if one image was derived from the other.
+    /// Returns how many more bytes this image takes than `before` on broker `broker_id`, where each replica costs
+    /// `replica_bytes`. If one image was derived from the other, the running time is proportional to their difference.
     pub fn growth_bytes(&self, before: &Image, broker_id: i32, replica_bytes: usize) -> isize {
         let topic = |topic: &Topic| {
             let replicas = topic.partitions.iter().filter(|partition| partition.replicas.contains(&broker_id));

@@ -42,7 +42,7 @@ pub struct Image {
     pub(super) next_producer_id: i64,
     /// The controller's static `min.insync.replicas`, used where there is no override.
     pub(super) min_insync_replicas: Option<i32>,
-    /// The controller's static `unclean.leader.election.enable`, likewise.
+    /// The controller's static `unclean.leader.election.enable`, used where there is no override.
     pub(super) unclean_leader_election: bool,
     pub(super) applied_index: u64,
 }

@@ -6,10 +6,10 @@ use super::command::PartitionId;
 use super::image::Image;
 
 impl Image {
-    /// Returns the partitions led by `leader` that could move to their preferred replica. A preferred replica is
-    /// skipped if its leader imbalance is at most `tolerated_percent`.
+    /// Returns the partitions led by `leader` that could move to their preferred replica. Skips a preferred replica if,
+    /// of the partitions that prefer it, at most `tolerated_percent` are led by other brokers.
     pub fn non_preferred_leaderships(&self, leader: i32, tolerated_percent: usize) -> Vec<PartitionId> {
-        // Per preferred replica: the partitions it does not lead, and the total.
+        // Per broker: how many of the partitions that prefer it are not led by it, and how many prefer it in total.
         let mut imbalance: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
         let mut non_preferred_leaderships = Vec::new();
         for topic in self.topics() {

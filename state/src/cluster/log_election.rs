@@ -44,13 +44,14 @@ impl fmt::Display for LeaderlessReason {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BestLog {
     pub(super) broker_id: i32,
-    /// Whether it has every record of a candidate without a known loss, and thus all committed records.
+    /// Whether this log has all committed records, because it has every record of a trusted replica (see `is_trusted`).
     pub(super) is_complete: bool,
     end: i64,
 }
 
 impl PartitionState {
-    /// Makes a replica ineligible until its log has been compared, after a restart or a dispute about the leader.
+    /// Makes a replica ineligible to lead until its log has been compared with the others. Used after a restart, and
+    /// after a follower reports that the leader lacks records.
     pub(super) fn demote_to_candidate(&mut self, broker_id: i32) {
         if self.isr.contains(&broker_id) || self.elr.contains(&broker_id) {
             self.log_election.candidates.push(broker_id);
@@ -72,7 +73,8 @@ impl PartitionState {
         }
     }
 
-    /// Whether a replica has all committed records, unless it lost some without noticing.
+    /// Whether a replica is trusted: it is an election candidate with no known loss. It then has all committed records,
+    /// unless it lost some without noticing.
     fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
     }
@@ -82,16 +84,18 @@ impl PartitionState {
         self.log_election.uncommitted_epoch.map_or(log.end_position(), |epoch| log.end_before_epoch(epoch))
     }
 
-    /// The logs that have every record that any replica knows to be committed.
+    /// Keeps the logs that have every record that any replica knows to be committed. If no log does, keeps all of them.
     fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
-        // An unclean election voids what older logs consider committed.
+        // An unclean election may have discarded committed records, so ignore what a log that ends before that election
+        // considers committed, unless its replica is trusted.
         let is_current = |report: &&&LogReport| {
             self.is_trusted(report.broker_id)
                 || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
         };
         let current_reports = reports.iter().filter(is_current);
         let committed = current_reports.clone().map(|report| report.log.committed_position()).max();
-        // Only committed records are deleted, and a log without records has no epoch to compare.
+        // Retention deletes only committed records, so a log must reach every log start offset. This check also covers
+        // logs without records, which have no epoch to compare.
         let deleted_end = current_reports.map(|report| report.log.start).max().unwrap_or(0);
         let is_consistent = |report: &&LogReport| {
             report.log.end >= deleted_end && committed.is_none_or(|position| report.log.contains(position))
@@ -116,10 +120,12 @@ impl Image {
             (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
-        // A higher epoch alone does not beat a trusted log: it may belong to a deposed leader's uncommitted records.
+        // A higher epoch alone does not beat a trusted replica's log, because the records of that epoch may be a
+        // deposed leader's uncommitted ones.
         let extends_trusted = |report: &&&LogReport| {
             let Some(end) = trusted.map(|trusted| partition.end_without_uncommitted(&trusted.log)) else { return true };
-            // If retention has emptied the trusted log, only the high watermark shows that the other one is a continuation.
+            // If retention has emptied the trusted replica's log, it has no epoch to compare. Only the high watermark
+            // then shows that the reported log continues it.
             let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
             partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
         };
@@ -170,7 +176,8 @@ impl Image {
             readable.map(|report| report.broker_id).filter(|id| election.candidates.contains(id)).collect();
         // A topic that acknowledges unflushed records accepts their loss when most replicas lose power together.
         let lost_power = candidates.iter().filter(|id| election.loss_of(**id) == Some(Loss::Unflushed)).count();
-        // Another replica has more than the trusted ones, and those that are down were already behind.
+        // Do not wait either if a trusted replica lacks committed records that another replica has, and the replicas
+        // that are down were already behind (neither ELR members nor candidates).
         let is_eligible = |id: &i32| partition.elr.contains(id) || election.candidates.contains(id);
         let is_surpassed = candidates.iter().any(|id| partition.is_trusted(*id)) && !down.iter().any(is_eligible);
         lost_power * 2 > partition.replicas.len() || is_surpassed

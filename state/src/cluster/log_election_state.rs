@@ -34,7 +34,8 @@ pub struct LogReport {
     pub log: LogSummary,
     /// Whether the log cannot be opened, so that the replica cannot lead.
     pub is_damaged: bool,
-    /// Whether the broker has run long enough for brokers that started with it to have reported too.
+    /// Whether the broker has been active for the grace period in which brokers that started at the same time can
+    /// report too.
     pub has_waited: bool,
 }
 
@@ -42,11 +43,11 @@ pub struct LogReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LogElection {
-    /// Replicas that left the ISR or ELR by a restart. Nothing has been committed without them since, so each has all
-    /// committed records unless its disk lost some.
+    /// Replicas that left the ISR or ELR because they restarted. Nothing has been committed without them since, so each
+    /// has all committed records unless its disk lost some.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub candidates: Vec<i32>,
-    /// Known losses.
+    /// The replicas that are known to have lost data.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<ReplicaLoss>,
     /// The logs reported since the partition lost its leader.
@@ -55,7 +56,7 @@ pub struct LogElection {
     /// Replicas whose logs lost the comparison that elected the current leader.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<i32>,
-    /// Replicas that missed the last comparison. They request another one before they truncate any record.
+    /// Replicas that missed the last log comparison. They request a new comparison before they truncate any record.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<i32>,
     /// No record of this leader epoch or a later one has been committed.
@@ -78,8 +79,9 @@ impl LogElection {
         self.reports.iter().find(|report| report.broker_id == broker_id)
     }
 
-    /// Whether the leader must confirm its ISR with the controller before it commits records. Until it does, the controller
-    /// knows that the candidates are complete, even if it has elected a leader that was already dead.
+    /// Whether the leader must confirm its ISR with the controller before it commits records. Until that confirmation,
+    /// the controller knows that the `candidates` still have all committed records, even if the leader it elected was
+    /// already dead.
     pub fn awaits_confirmation(&self) -> bool {
         !self.candidates.is_empty() || self.uncommitted_epoch.is_some()
     }

@@ -36,7 +36,7 @@ pub struct LogSummary {
 }
 
 impl LogSummary {
-    /// The position of the records below `end`.
+    /// The log position just after the last record below offset `end`.
     fn position_at(&self, end: i64) -> LogPosition {
         let entry = self.epochs.iter().rfind(|entry| entry.start < end);
         LogPosition { epoch: entry.map_or(-1, |entry| entry.epoch), end }

@@ -26,7 +26,8 @@ pub struct PartitionState {
     /// when the ISR is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
-    /// The last leader, while there is none. Below metadata version 2 it is elected when the ISR and the ELR are empty.
+    /// The last leader, while the partition is leaderless. Below metadata version 2, this broker is elected when the
+    /// ISR and the ELR are empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_elr: Vec<i32>,
     /// Replicas that an ongoing reassignment adds.
@@ -113,7 +114,7 @@ impl PartitionState {
         self.revoke_leadership(broker_id);
     }
 
-    /// Handles a broker that has lost its whole log.
+    /// Removes a broker that has lost its whole log from the replicas that can be elected.
     pub(super) fn remove_wiped_replica(&mut self, broker_id: i32) {
         self.remove_from_isr_and_elr(broker_id);
         self.last_known_elr.retain(|id| *id != broker_id);
@@ -145,8 +146,8 @@ impl PartitionState {
 
     /// Completes a reassignment once the added replicas are in sync.
     ///
-    /// Waits while too few of the remaining replicas have all committed records. Otherwise there would be fewer replicas
-    /// than `min.insync.replicas` guarantees, and one more disk failure could lose them.
+    /// Waits while too few of the remaining replicas have all committed records. Otherwise those records would have
+    /// fewer copies than `min.insync.replicas` guarantees, and one more disk failure could lose them.
     pub(super) fn finish_reassignment(&mut self, min_isr: usize) {
         if !self.is_reassigning() {
             return;

@@ -144,8 +144,8 @@ struct Candidate<'a> {
 }
 
 /// Assigns leaders round-robin over the active brokers. Followers are the brokers after the leader, except that every
-/// rack gets one replica before any gets two and inactive brokers come last. The follower offset grows with each
-/// full round, so that a failed leader's partitions spread over all other brokers.
+/// rack gets one replica before any gets two and inactive brokers come last. The distance from the leader to its
+/// followers grows with each full round, so that a failed leader's partitions spread over all other brokers.
 fn assign_replicas(
     image: &Image,
     partitions: std::ops::Range<usize>,

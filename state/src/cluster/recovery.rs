@@ -7,8 +7,9 @@ use super::image::{Image, Topic};
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
-/// The directory may be an old copy, and clients and other replicas may have seen later epochs and ids than it has. Those must
-/// not be used again: clients ignore metadata with a lower leader epoch, and replicas compare their logs by epoch.
+/// How far a recovery advances the epochs and producer IDs. The data directory may be an old copy, so clients and other
+/// replicas may have seen later values. Those values must not be reused: clients ignore metadata with a lower leader
+/// epoch, and replicas compare their logs by epoch.
 const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 const PRODUCER_ID_GAP: i64 = 1_000_000_000;
@@ -47,8 +48,8 @@ impl PartitionState {
         }
     }
 
-    /// Makes one replica the only one, and the others the targets of a reassignment. The partition accepts writes at once, and
-    /// gets its replication factor back as the other brokers return.
+    /// Makes `node_id` the only current replica, and marks the other replicas as being added by a reassignment. The
+    /// partition accepts writes at once, and gets its replication factor back as the other brokers return.
     fn make_sole_replica(&mut self, node_id: i32) {
         let removing = std::mem::take(&mut self.removing);
         self.replicas.retain(|id| *id == node_id || !removing.contains(id));
@@ -62,13 +63,14 @@ impl PartitionState {
 impl Image {
     /// Fences every broker, and prepares `node_id` to lead the partitions that [`PartitionState::recovery_outcome`] gives to it.
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
-        // Every other member is fenced, and only this release or a later one can rejoin.
+        // The latest version is safe: every other node is fenced, and only nodes of this release or a later one can
+        // rejoin.
         self.metadata_version = MetadataVersion::LATEST;
         self.next_broker_epoch += BROKER_EPOCH_GAP;
         self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP);
         for broker in Arc::make_mut(&mut self.brokers).values_mut().map(Arc::make_mut) {
             (broker.fenced, broker.in_controlled_shutdown) = (true, false);
-            // The addresses may be those of the original cluster.
+            // Drop the advertised addresses, which may still point to the original cluster.
             broker.listeners.clear();
         }
         for topic in self.topics().cloned().collect::<Vec<_>>() {

@@ -33,7 +33,8 @@ impl Image {
             let mut next = image.finalize_partition(rules, partition, next);
             let fences_fetches = matches!(report.finding, ReplicaFinding::Loss(loss) if loss > Loss::Unflushed);
             if fences_fetches && next.leader != NO_LEADER && next.leader_epoch == partition.leader_epoch {
-                // Otherwise the leader could add the replica to the ISR because of a fetch from before the loss.
+                // Bump the leader epoch to fence the replica's fetches from before the loss. Otherwise such a fetch
+                // could make the leader add the replica to the ISR.
                 next.leader_epoch += 1;
                 next.partition_epoch = partition.partition_epoch + 1;
             }
@@ -61,7 +62,7 @@ impl Image {
         let error = match finding {
             _ if !partition.replicas.contains(&broker_id) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             _ if !is_current => ErrorCode::FENCED_LEADER_EPOCH,
-            // The comparison would not count the log of a fenced broker.
+            // Deposing the leader would be pointless, because the log comparison ignores inactive brokers.
             ReplicaFinding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
             _ => return Ok(()),
         };
@@ -70,10 +71,12 @@ impl Image {
 }
 
 impl PartitionState {
-    /// Deposes the leader, so that no log changes while the logs are compared.
+    /// Deposes the leader after `broker_id` reported that it lacks records, so that no log changes while the logs are
+    /// compared.
     fn dispute_leader(&mut self, broker_id: i32) {
         if self.log_election.compared.contains(&broker_id) {
-            // This log already lost the comparison, so the leader has committed other records at these offsets.
+            // The reporting replica's log already lost the comparison, so the leader has committed other records at
+            // these offsets. Mark the epoch as unclean, which lets the replica truncate.
             self.unclean_epoch = Some(self.leader_epoch);
             return;
         }

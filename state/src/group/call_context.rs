@@ -15,7 +15,7 @@ pub(crate) struct CallContext<'a> {
 }
 
 impl CallContext<'_> {
-    /// Responds once everything logged so far is committed.
+    /// Responds once all records appended so far are committed.
     pub(crate) fn reply(&mut self, to: ReplyTo, response: GroupResponse) {
         self.out.replies.push(Reply { to, response, when: SendWhen::Committed });
     }

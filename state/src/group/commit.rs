@@ -46,7 +46,7 @@ pub(super) fn commit(
     let expire_timestamp_ms = retention_ms.map(|retention_ms| ctx.now.wall_ms.saturating_add(retention_ms));
     log_commits(request.topics, ctx, |topic, partition, ctx| {
         let value = offset_value(topic, partition, expire_timestamp_ms, ctx)?;
-        // An offset that replaces one of the same size is always accepted.
+        // Even at the memory limit, an offset that needs no more memory than the one it replaces is accepted.
         if !may_grow && offset_growth(entry.map(|entry| &entry.offsets), &topic.name, partition) > 0 {
             return Err(ErrorCode::POLICY_VIOLATION);
         }
@@ -119,8 +119,8 @@ fn has_too_much_metadata(partition: &CommitPartition, config: &GroupConfig) -> b
     metadata.len() > limit && metadata.encode_utf16().count() > limit
 }
 
-/// Maps `STALE_MEMBER_EPOCH`, which no TxnOffsetCommit version defines. A producer would treat it as fatal when it
-/// only has to abort.
+/// Maps `STALE_MEMBER_EPOCH`, which no TxnOffsetCommit version defines, to `ILLEGAL_GENERATION`. A producer would treat
+/// the undefined error as fatal, although it only has to abort the transaction.
 fn to_txn_error(error: ErrorCode) -> ErrorCode {
     match error {
         ErrorCode::STALE_MEMBER_EPOCH => ErrorCode::ILLEGAL_GENERATION,
@@ -137,7 +137,7 @@ fn fail_all(topics: Vec<CommitTopic>, error: ErrorCode) -> Vec<CommitTopicResult
     topics.into_iter().map(fail).collect()
 }
 
-/// Logs a record for each partition. A rejected partition does not affect the others.
+/// Appends a record for each partition. A rejected partition does not affect the others.
 fn log_commits<F>(topics: Vec<CommitTopic>, ctx: &mut CallContext<'_>, mut record: F) -> Vec<CommitTopicResult>
 where
     F: FnMut(&CommitTopic, &CommitPartition, &mut CallContext<'_>) -> Result<GroupRecord, ErrorCode>,
@@ -216,7 +216,8 @@ pub(super) fn delete_offsets(
     }
     let Some(entry) = groups.get(&request.group_id) else { return failed(ErrorCode::GROUP_ID_NOT_FOUND) };
     if !entry.is_empty_group() && !entry.has_consumer_members() {
-        // Only consumer subscriptions can be parsed, so the offsets that other members need are unknown.
+        // The members are not consumers, so their subscriptions cannot be parsed to learn which offsets they still
+        // need.
         return failed(ErrorCode::NON_EMPTY_GROUP);
     }
     let subscribed = entry.subscribed_topics();
@@ -263,7 +264,7 @@ pub(super) fn delete_group(groups: &GroupRegistry, group_id: &str, ctx: &mut Cal
     ErrorCode::NONE
 }
 
-/// Logs the tombstones for a group's metadata, but not for its offsets.
+/// Appends the tombstones for a group's metadata, but not for its offsets.
 pub(super) fn log_group_tombstones(group_id: &str, entry: &GroupEntry, ctx: &mut CallContext<'_>) {
     if let Some(group) = &entry.consumer {
         group.log_tombstones(ctx);

@@ -11,7 +11,7 @@ pub struct GroupConfig {
     pub max_session_timeout_ms: i32,
     /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after its first.
     pub initial_rebalance_delay_ms: i32,
-    /// How long a new member's first JoinGroup may stay parked. Kafka fixes this at five minutes.
+    /// How long a new member's first JoinGroup may wait for its response. Kafka fixes this at five minutes.
     pub new_member_join_timeout_ms: i32,
     /// `group.max.size`: the maximum number of members in a classic group.
     pub max_size: usize,
@@ -33,10 +33,11 @@ pub struct GroupConfig {
     pub offsets_retention_check_interval_ms: u64,
     /// Maximum number of groups in this coordinator. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_groups: usize,
-    /// Maximum number of pending members per group. Exceeding it fails with `GROUP_MAX_SIZE_REACHED`.
+    /// Maximum number of pending members (given a member ID, but not joined yet) per group. Exceeding it fails with
+    /// `GROUP_MAX_SIZE_REACHED`.
     pub max_pending_members: usize,
-    /// Maximum number of partitions with a committed or pending offset per group, and separately of pending offsets
-    /// summed over its transactions. Exceeding it fails with `POLICY_VIOLATION`.
+    /// Maximum number of partitions with a committed or pending offset per group. The same limit applies separately to
+    /// the pending offsets of all the group's open transactions. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_offsets_per_group: usize,
     /// Maximum number of members and pending members over all groups. Exceeding it fails with
     /// `GROUP_MAX_SIZE_REACHED`.

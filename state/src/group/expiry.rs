@@ -54,7 +54,7 @@ impl Sweep {
     }
 }
 
-/// Logs tombstones for a group's expired offsets, and for the group itself if no members or offsets remain. Returns
+/// Appends tombstones for a group's expired offsets, and for the group itself if no members or offsets remain. Returns
 /// false if it stopped at `max_records`.
 fn sweep_group(group_id: &str, entry: &GroupEntry, max_records: usize, ctx: &mut CallContext<'_>) -> bool {
     let mut all_expired = !entry.offsets.has_open_transaction();

@@ -16,8 +16,7 @@ pub(super) struct FetchOptions<'a> {
 }
 
 impl FetchOptions<'_> {
-    /// Whether the offset belongs to the topic that currently has this name. An offset without a topic ID is assumed
-    /// to.
+    /// Whether the offset belongs to the topic that currently has this name. True for an offset without a topic ID.
     fn is_current(self, name: &str, value: &OffsetValue) -> bool {
         value.topic_id.is_zero() || self.topics.get(name).is_some_and(|(id, _)| id == value.topic_id)
     }

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use super::record::ConsumerMemberMetadata;
 use super::{ConsumerHeartbeatRequest, JoinRequest};
 
-/// The maps that a group allocates for its first member.
+/// The memory used by the maps that a group allocates for its first member.
 pub(super) const MEMBERSHIP_BYTES: usize = 6 * 1024;
 const MEMBER_BYTES: usize = 1024;
-/// One partition in a consumer group: its owner, and its entries in the target and current assignments.
+/// The memory per partition in a consumer group: its owner, and its entries in the target and current assignments.
 pub(super) const ASSIGNED_PARTITION_BYTES: usize = 128;
-/// One topic in a member's target or current assignment.
+/// The memory per topic in a member's target or current assignment.
 pub(super) const ASSIGNED_TOPIC_BYTES: usize = 320;
 
 /// The memory used by a string or byte field of `length` bytes.
@@ -20,37 +20,37 @@ pub(super) fn text_bytes(length: usize) -> usize {
     length + length / 4
 }
 
-/// A group without members and offsets.
+/// The memory used by a group without members and offsets.
 pub(super) fn group_bytes(group_id: &str) -> usize {
     1536 + 2 * text_bytes(group_id.len())
 }
 
-/// The map of one topic's offsets.
+/// The memory used by the map of one topic's offsets.
 pub(super) fn topic_bytes(name: &str) -> usize {
     1152 + text_bytes(name.len())
 }
 
-/// One committed offset.
+/// The memory used by one committed offset.
 pub(super) fn offset_bytes(metadata: &str) -> usize {
     192 + text_bytes(metadata.len())
 }
 
-/// A list of topic names.
+/// The memory used by a list of topic names.
 pub(super) fn names_bytes(names: &[String]) -> usize {
     names.iter().map(|name| 48 + text_bytes(name.len())).sum()
 }
 
-/// A classic member's protocols and their metadata.
+/// The memory used by a classic member's protocols and their metadata.
 pub(super) fn protocols_bytes(protocols: &[(String, Bytes)]) -> usize {
     protocols.iter().map(|(name, metadata)| 192 + text_bytes(3 * name.len() + metadata.len())).sum()
 }
 
-/// A member and its IDs, which are also stored as keys of several maps.
+/// The memory used by a member and its IDs, which are also stored as keys of several maps.
 pub(super) fn member_bytes(member_id: &str, instance_id: Option<&str>, client_id: &str) -> usize {
     MEMBER_BYTES + text_bytes(4 * member_id.len() + 2 * instance_id.map_or(0, str::len) + client_id.len())
 }
 
-/// The subscription and protocols of a consumer protocol member, excluding its IDs.
+/// The memory used by the subscription and protocols of a consumer protocol member, excluding its IDs.
 pub(super) fn subscription_bytes(metadata: &ConsumerMemberMetadata) -> usize {
     let texts = [&metadata.rack_id, &metadata.subscribed_topic_regex];
     names_bytes(&metadata.subscribed_topic_names)

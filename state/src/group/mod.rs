@@ -61,8 +61,9 @@ use call_context::CallContext;
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
 
-/// Once one `expire` call has logged this many bytes, the remaining due groups are left to the next call. Together
-/// with one more group's records (about `max_record_bytes`), this fits in a batch of the smallest log.
+/// Once one `expire` call has produced this many bytes of records, the remaining due groups are left to the next call.
+/// Together with one more group's records (about `max_record_bytes`), this fits in one batch even at the log's smallest
+/// batch size limit.
 const EXPIRY_BYTES_MAX: usize = 32 * 1024;
 
 /// All groups of one partition of `__consumer_offsets`.
@@ -339,8 +340,8 @@ impl GroupCoordinator {
         let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
         let response = consumer_heartbeat::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
             .unwrap_or_else(heartbeat_error_response);
-        // A response with no new state need not wait for the log, because the state was committed before it was first
-        // sent.
+        // A response that repeats the member's epoch and has no assignment need not wait for a commit: that state was
+        // committed before the member first received it.
         let is_unchanged = ctx.out.records.is_empty()
             && !response.error.is_error()
             && response.assignment.is_none()

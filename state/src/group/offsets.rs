@@ -14,7 +14,7 @@ struct SequencedOffset {
     sequence: u64,
 }
 
-/// Topic to partition to offset. No topic is empty.
+/// Offsets by topic and partition. No topic has an empty map.
 type Offsets = BTreeMap<String, BTreeMap<i32, SequencedOffset>>;
 
 /// The offsets of one group.
@@ -147,7 +147,7 @@ impl GroupOffsets {
     }
 }
 
-/// Returns whether the partition is new.
+/// Inserts or replaces an offset. Returns whether the partition had none before.
 fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: SequencedOffset, bytes: &mut usize) -> bool {
     *bytes += offset_bytes(&committed.value.metadata);
     match offsets.get_mut(topic) {
@@ -164,7 +164,7 @@ fn put(offsets: &mut Offsets, topic: &str, partition: i32, committed: SequencedO
     }
 }
 
-/// Returns whether there was anything to remove.
+/// Removes a partition's offset. Returns whether there was one.
 fn remove(offsets: &mut Offsets, topic: &str, partition: i32, bytes: &mut usize) -> bool {
     let Some(partitions) = offsets.get_mut(topic) else { return false };
     let removed = partitions.remove(&partition);

@@ -15,10 +15,10 @@ use crate::machine::{Footprint, Headroom};
 /// Measuring a group's size visits every member, so large groups are measured less often: on average, this
 /// many members are visited per change.
 const MEMBERS_MEASURED_PER_CHANGE: usize = 8;
-/// Growth of at least this size forces an immediate measurement.
+/// A request that adds at least this many bytes forces the group's size to be measured again immediately.
 const MEASURED_GROWTH_BYTES: usize = 16 * 1024;
 
-/// Which part of the [`Headroom`] a request may use.
+/// The bytes that a request adds, and which memory allowance of the [`Headroom`] they count against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Growth {
     /// The request adds a group or a member, or comes from a non-member.
@@ -179,7 +179,7 @@ impl GroupRegistry {
         self.groups.len() < config.max_groups || self.groups.contains_key(group_id)
     }
 
-    /// Whether the headroom allows a group to grow by this much.
+    /// Whether the memory limits (`Headroom`) allow the group to grow by `growth`.
     pub(crate) fn admit(&mut self, group_id: &str, growth: Growth) -> bool {
         let (bytes, available_bytes) = match growth {
             Growth::New(0) | Growth::Existing(0) => return true,

@@ -11,7 +11,7 @@ use super::topics::Topics;
 /// One request to the coordinator of a partition of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupRequest {
-    /// JoinGroup. Parked until the rebalance completes.
+    /// JoinGroup. The request is parked (its response is delayed) until the rebalance completes.
     Join(JoinRequest),
     /// SyncGroup. Followers are parked until the leader's request arrives.
     Sync(SyncRequest),

@@ -153,7 +153,7 @@ pub struct FetchedPartition {
     pub committed_leader_epoch: i32,
     /// Empty if nothing is committed.
     pub metadata: String,
-    /// NONE also when nothing is committed.
+    /// The partition's error. A partition without a committed offset also gets `NONE`.
     pub error: ErrorCode,
 }
 

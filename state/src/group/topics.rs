@@ -10,7 +10,8 @@ use crate::cluster::Image;
 /// A predicate for whether the requester is authorized to see a topic.
 pub type TopicVisibility = Arc<dyn Fn(&str) -> bool + Send + Sync>;
 
-/// A snapshot of the cluster's topics as seen by a requester. Two values are equal if they share the same image.
+/// A snapshot of the cluster's topics as seen by a requester. Two values are equal if they share the same metadata
+/// image.
 #[derive(Clone, Default)]
 pub struct Topics {
     image: Arc<Image>,

@@ -2,10 +2,10 @@
 
 use super::LivenessConfig;
 
-/// The period for which a broker may trust the leaderships in its latest image.
+/// The period for which a broker may trust the leaderships in its latest metadata image.
 ///
-/// A paused or partitioned broker does not know that it has been replaced. Without a valid lease it neither accepts
-/// nor serves records as a leader. acks=all would be safe without the lease, but acks=1 writes would be lost.
+/// A paused or partitioned broker does not know that it has been replaced as leader. Without a valid lease it neither
+/// accepts nor serves records as a leader. acks=all would be safe without the lease, but acks=1 writes would be lost.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Lease {
     expires_ms: u64,

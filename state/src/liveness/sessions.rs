@@ -48,7 +48,8 @@ pub struct BrokerHeartbeatResponse {
 }
 
 impl BrokerHeartbeatResponse {
-    /// Whether the broker's lease is extended. A broker with a stale image would use it for partitions that it has lost.
+    /// Whether this response extends the broker's lease. A broker with stale metadata gets no lease, because it would
+    /// keep acting as the leader of partitions that it has lost.
     pub fn renews_lease(&self) -> bool {
         self.is_caught_up && !self.is_fenced
     }
@@ -57,7 +58,8 @@ impl BrokerHeartbeatResponse {
 #[derive(Clone, Copy, Debug)]
 struct Session {
     broker_epoch: i64,
-    /// The log index at which the broker's registration or latest loss of a leadership was seen.
+    /// The metadata log index that the broker must apply to be caught up: that of its registration or its latest loss
+    /// of a leadership.
     required_index: u64,
     applied_index: u64,
     target_state: TargetState,
@@ -90,7 +92,8 @@ pub struct Sessions {
 
 impl Sessions {
     /// Starts tracking on a new controller. Every broker gets a full session, because its heartbeats went to the
-    /// previous controller. That controller (`replaced`) has probably failed, so it starts as disconnected.
+    /// previous controller. The previous controller (`replaced`) has probably failed, so its own session starts as
+    /// disconnected.
     pub fn new(now_ms: u64, config: LivenessConfig, index: u64, image: &Image, replaced: Option<i32>) -> Sessions {
         let image = image.clone();
         let sessions = BTreeMap::new();
@@ -114,7 +117,8 @@ impl Sessions {
             }
             let Some(session) = self.sessions.get_mut(&broker.broker_id) else { continue };
             if broker.in_controlled_shutdown {
-                // Keep the first index. If it moved with every later entry, the broker could never stop.
+                // Keep the index at which the shutdown was first seen. If the index advanced with every later entry,
+                // the broker could never stop.
                 session.shutdown_index.get_or_insert(index);
             }
             if self.image.broker(broker.broker_id) != Some(broker) {
@@ -256,7 +260,8 @@ impl Session {
         }
     }
 
-    /// Whether the broker has applied the entries that concern it. The log end is not used: it keeps advancing.
+    /// Whether the broker has applied the metadata entries that concern it. Requiring the end of the metadata log would
+    /// not work, because the end keeps advancing.
     fn is_caught_up(&self) -> bool {
         self.applied_index >= self.required_index
     }

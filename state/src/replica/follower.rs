@@ -33,9 +33,9 @@ pub enum FollowerStep {
     /// Append the records, except batches with an epoch above `max_epoch`. A leader whose log is truncated during the
     /// read can return such batches.
     ///
-    /// The log's epoch cache may hold a later epoch that started at the log end and wrote nothing. That entry must be
-    /// removed. Otherwise, as a leader, this replica would report that these records' epoch ended before them, and
-    /// followers would truncate them.
+    /// The local log's epoch cache may hold a later epoch that started at the log end and has no records. The caller
+    /// must remove that entry. Otherwise, if this replica became leader, it would report that the appended records'
+    /// epoch ended before those records, and followers would truncate them.
     Append {
         /// The leader epoch of the fetch.
         max_epoch: i32,
@@ -44,23 +44,24 @@ pub enum FollowerStep {
     TruncateTo(i64),
     /// Discard the whole log and restart it at this offset.
     ResetTo(i64),
-    /// Keep the log and report the leader to the controller: it lacks the records from this offset on, which are or may be
-    /// committed.
+    /// Keep the log and report to the controller that the leader lacks the records from this offset on, which are or
+    /// may be committed.
     Dispute(i64),
 }
 
 /// Which records a follower must not truncate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TruncationGuard {
-    /// No records: metadata version 1 neither records unclean elections nor accepts disputes.
+    /// No records are protected: metadata version 1 does not record unclean elections, and a follower cannot report
+    /// that its leader lacks records.
     Off,
     /// Records below the high watermark, unless an unclean election followed the log's last record.
     Committed {
         /// The leader epoch of the last unclean election.
         unclean_epoch: Option<i32>,
     },
-    /// All records: the leader was elected from restarted replicas without this one, and a checkpointed high watermark
-    /// lags.
+    /// All records are protected: the leader was elected by a log comparison that this replica missed, and this
+    /// replica's checkpointed high watermark may be below its committed records.
     All,
 }
 
@@ -96,13 +97,13 @@ impl PartitionFollower {
         PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0, guard }
     }
 
-    /// Applies the guard of a new image. It can change within a leader epoch.
+    /// Sets the truncation guard from new metadata. The guard can change within a leader epoch.
     pub fn set_guard(&mut self, guard: TruncationGuard) {
         self.guard = guard;
     }
 
-    /// Call before appending records that did not come from the leader: they count as committed only after the leader has
-    /// accepted a fetch that follows them.
+    /// Caps the high watermark at `log_end`. Call it before appending records that did not come from the leader: they
+    /// count as committed only after the leader has accepted a fetch that follows them.
     pub fn limit_high_watermark(&mut self, log_end: i64) {
         self.leader_high_watermark = self.leader_high_watermark.min(log_end);
     }
@@ -145,8 +146,9 @@ impl PartitionFollower {
                 self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
                 FollowerStep::Append { max_epoch: self.leader_epoch }
             }
-            // If this log contains that epoch, it matches up to the smaller end offset. Otherwise everything after the
-            // preceding epoch has diverged, and the next fetch shows whether more has.
+            // If the local log contains the epoch that the leader returned, the logs match up to the smaller of its two
+            // end offsets. Otherwise everything after the preceding local epoch has diverged, and the next fetch shows
+            // whether earlier records have too.
             LeaderResponse::Diverging(leader_epoch_end) => {
                 self.truncate(leader_epoch_end.end.min(end_of_epoch(leader_epoch_end.epoch).end), log)
             }

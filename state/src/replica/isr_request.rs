@@ -10,15 +10,15 @@ const RETRY_BACKOFF_MS: u64 = 50;
 /// harmless.
 const METADATA_WAIT_MS: u64 = 2_000;
 
-/// At most one proposal is in flight. It is resent unchanged until it is resolved, either by metadata with a newer
-/// partition epoch or by a rejection that proves it can never be accepted.
+/// A leader's proposed ISR change. At most one proposal is in flight. It is resent unchanged until it is resolved,
+/// either by metadata with a newer partition epoch or by a rejection that proves it can never be accepted.
 #[derive(Clone, Debug, Default)]
 pub(super) struct IsrRequest {
     change: Option<IsrChange>,
     /// The brokers that are in the ISR if any attempt has been or will be accepted.
     maximal_isr: Vec<i32>,
     is_in_flight: bool,
-    /// Whether an earlier attempt has an unknown outcome. It may still arrive after later attempts.
+    /// Whether an earlier attempt has an unknown outcome. That attempt may still reach the controller after later ones.
     has_unknown_outcome: bool,
     next_try_ms: u64,
 }

@@ -82,9 +82,9 @@ impl FollowerProgress {
         is_at_end || self.caught_up_ms.is_some_and(|caught_up_ms| caught_up_ms >= since_ms)
     }
 
-    /// Whether the follower may join the ISR: it is active and has fetched with its registered broker epoch. A
-    /// follower that gave up the partition must first catch up again, or wait out the lag time if it has nothing to
-    /// fetch. A fetch alone proves nothing, because a follower with a full disk keeps fetching.
+    /// Whether the follower may join the ISR: it is active and has fetched with its registered broker epoch. A follower
+    /// that left the ISR on its own, as after a disk failure, must first catch up again, or wait out the lag time if it
+    /// has nothing to fetch. A fetch alone proves nothing, because a follower with a full disk keeps fetching.
     fn is_eligible(&self, since_ms: u64) -> bool {
         let incarnation = self.replica.incarnation;
         let is_fetching = |last_fetch: LastFetch| {
@@ -214,11 +214,13 @@ impl PartitionLeader {
         let leader_end = self.log.end;
         let caught_up_ms = match follower.last_fetch {
             _ if fetch.offset >= leader_end => Some(now_ms),
-            // The follower has reached the log end as of its previous fetch. Under steady load it never gets closer.
+            // The follower has reached what was the leader's log end at its previous fetch, so it was caught up as of
+            // then. Under steady load a follower never gets closer than that.
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
             _ => None,
         };
-        // Commits wait for a caught-up follower outside the ISR, but must not wait for one that cannot append.
+        // The high watermark waits for a caught-up follower outside the ISR, but must not wait for one that cannot
+        // append.
         follower.caught_up_ms = if is_stuck_outside_isr { None } else { follower.caught_up_ms.max(caught_up_ms) };
         let broker_epoch = fetch.replica.broker_epoch;
         // The offset may decrease if the follower has lost records.

@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 
 use crate::cluster::{EpochStart, LogSummary};
 
-/// Bounds the size of a log summary in the metadata log.
+/// The maximum number of leader epochs in a `LogSummary`, which bounds its size in the metadata log.
 const SUMMARY_EPOCHS_MAX: usize = 32;
 
 /// The offsets of a log.

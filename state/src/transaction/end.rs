@@ -61,7 +61,7 @@ fn end_with_new_epoch(
     request: &EndTxnRequest,
     wall_ms: i64,
 ) -> Result<EndTxnOutcome, Rejection> {
-    // Check this before the producer ID, which may be about to be rotated.
+    // Check for a prepared transaction before checking the producer ID, because the ID may be about to be rotated.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS.into());
     }

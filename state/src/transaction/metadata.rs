@@ -12,7 +12,7 @@ pub(crate) const NO_PRODUCER_ID: i64 = -1;
 /// No epoch.
 pub(crate) const NO_PRODUCER_EPOCH: i16 = -1;
 
-/// Topic to partitions. No topic is empty.
+/// Partition indexes by topic name. No topic has an empty set.
 pub type Partitions = BTreeMap<String, BTreeSet<i32>>;
 
 /// The state of a transactional ID.
@@ -126,7 +126,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// Whether the next epoch would be the last one, which is reserved for fencing.
+    /// Whether the next epoch would be the maximum epoch, which is reserved for fencing.
     pub(crate) fn is_epoch_exhausted(&self) -> bool {
         is_epoch_exhausted(self.producer_epoch)
     }
@@ -198,7 +198,7 @@ impl TransactionMetadata {
         wall_ms: i64,
     ) -> TransactionMetadata {
         let (producer_epoch, last_producer_epoch) = match version.bumps_epoch() {
-            // The last epoch is never given to a producer, so this cannot overflow.
+            // The maximum epoch is never given to a producer, so this cannot overflow.
             true => (self.producer_epoch.saturating_add(1), self.producer_epoch),
             false => (self.producer_epoch, self.last_producer_epoch),
         };
@@ -260,7 +260,7 @@ impl TransactionMetadata {
     }
 }
 
-/// Whether only the last epoch is left, which is reserved for fencing.
+/// Whether only the maximum epoch is left, which is reserved for fencing.
 pub(crate) fn is_epoch_exhausted(epoch: i16) -> bool {
     epoch >= i16::MAX - 1
 }

@@ -117,7 +117,7 @@ fn uniform_assignor_is_balanced_and_sticky() {
     }
 }
 
-/// Checks that only the minimum moves: the partitions of departed members and those above a remaining member's new
+/// Checks that as few partitions as possible move: those of departed members and those above a remaining member's new
 /// share.
 fn check_sticky(before: &Group, after: &Group) {
     let (old, new) = (before.owners(), after.owners());
@@ -189,7 +189,8 @@ fn range_assignor_orders_static_members_first_by_instance_id() {
     assert_eq!(first, [2, 1, 0]);
 }
 
-/// Timed attempts in release builds. Other load on the machine can only make an attempt slower.
+/// The number of timed attempts. Release builds take the fastest of several, because other load on the machine can only
+/// make an attempt slower.
 const ATTEMPTS: usize = if cfg!(debug_assertions) { 1 } else { 5 };
 
 /// Times an assignment from the same starting state and uses the fastest attempt.

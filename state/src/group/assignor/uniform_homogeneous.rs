@@ -28,8 +28,8 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     table.into_assignments(input)
 }
 
-/// Returns each member's partition quota. The remainder goes first to members that already have more than the minimum,
-/// so that they keep a partition.
+/// Returns each member's partition quota. If the partitions do not divide evenly, the extra ones go first to members
+/// that already have more than the minimum, so that those members keep a partition.
 fn quotas(counts: &[usize], partitions: usize) -> Vec<usize> {
     let (min_quota, mut extra) = (partitions / counts.len(), partitions % counts.len());
     let mut quotas = vec![min_quota; counts.len()];

@@ -51,7 +51,7 @@ impl ClassicGroup {
             || self.members.contains_key(new_member_id)
             || self.pending_members.contains_key(new_member_id)
         {
-            // The generated ID collides. The client retries and gets another one.
+            // The generated member ID is empty or already in use. The client retries and gets another one.
             return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");
         }
         match request.group_instance_id.as_ref().map(|instance| self.static_member_id(instance).cloned()) {
@@ -115,8 +115,8 @@ impl ClassicGroup {
         }
         self.insert_member(member_id, Member::from_join_request(request, copy_protocols(&request.protocols)));
         self.park_join(member_id, reply_to, ctx);
-        // A new member cannot heartbeat before it gets its response, and a disconnect goes unnoticed because its
-        // connection is not read meanwhile. Give it a long but finite timeout.
+        // A new member cannot heartbeat before it gets its JoinGroup response. A disconnect goes unnoticed, because the
+        // broker does not read from the connection meanwhile. Give the member a long but finite timeout.
         self.extend_session_by(member_id, ctx.config.new_member_join_timeout_ms, ctx);
         self.rebalance_or_complete_join(RebalanceReason::MemberJoined, ctx);
     }
@@ -174,8 +174,8 @@ impl ClassicGroup {
         }
     }
 
-    /// Admits a returning static member to the current stable generation if the selected protocol is unchanged. The
-    /// new member ID is logged, so that a new coordinator also fences the old one.
+    /// Admits a returning static member to the current stable generation if the selected protocol is unchanged. The new
+    /// member ID is written to the log, so that a new coordinator also fences the old member ID.
     fn try_keep_generation(
         &mut self,
         request: &JoinRequest,

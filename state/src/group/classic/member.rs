@@ -16,19 +16,21 @@ pub(crate) struct Member {
     pub(crate) client_host: String,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
-    /// Protocol names are unique. Modify only through the group, which keeps a count per protocol.
+    /// Protocol names are unique. Modify this field only through `ClassicGroup`, which keeps a member count per
+    /// protocol.
     pub(super) protocols: Protocols,
     pub(crate) assignment: Bytes,
     /// The assignment stored in the log, which the member may still be consuming during a rebalance.
     pub(super) logged_assignment: Bytes,
-    /// The member's parked JoinGroup request. Modify only through the group, which counts them.
+    /// The member's JoinGroup request that awaits a response. Modify this field only through `ClassicGroup`, which
+    /// counts such requests.
     pub(super) awaiting_join: Option<ReplyTo>,
     /// The member's parked SyncGroup request.
     pub(super) awaiting_sync: Option<ReplyTo>,
     /// Whether the member is still waiting for its first JoinGroup response and therefore cannot heartbeat.
     pub(super) is_new: bool,
-    /// When the session expires. `None` if the deadline passed while a request was parked; responding to that request
-    /// sets it again.
+    /// When the session expires. `None` if the deadline passed while a request awaited its response; sending that
+    /// response sets a new deadline.
     pub(super) session_deadline_ms: Option<u64>,
 }
 

@@ -7,7 +7,8 @@ use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
-/// Minimum delay before checking again whether a member has rejoined, for groups with a shorter rebalance timeout.
+/// The minimum delay before checking again whether a member has rejoined. It applies when the group's rebalance timeout
+/// is shorter than this.
 const MIN_RETRY_JOIN_MS: i32 = 1_000;
 
 impl ClassicGroup {
@@ -114,7 +115,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Logs a generation without members. The group becomes empty when the record is applied.
+    /// Appends the record of a generation without members. The group becomes empty when the record is applied.
     fn log_empty_generation(&self, ctx: &mut CallContext<'_>) {
         let value = GroupMetadata {
             protocol_type: self.protocol_type.clone().unwrap_or_default(),

@@ -275,8 +275,8 @@ impl ClassicGroup {
         self.remove_protocol_counts(&old);
     }
 
-    /// Parks a JoinGroup request. An earlier parked request of the same member is failed, so that every request gets a
-    /// response.
+    /// Parks a JoinGroup request, that is, holds it for a later response. An earlier parked request of the same member
+    /// is failed, so that every request gets a response.
     pub(super) fn park_join(&mut self, member_id: &str, reply_to: ReplyTo, ctx: &mut CallContext<'_>) {
         let Some(member) = self.members.get_mut(member_id) else {
             return ctx.reject_join(reply_to, ErrorCode::UNKNOWN_MEMBER_ID, "");

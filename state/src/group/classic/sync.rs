@@ -67,8 +67,9 @@ impl ClassicGroup {
         }
     }
 
-    /// Logs the leader's assignment. The group becomes stable when the record is applied. Responses are sent only
-    /// after it is committed, so that no member uses an assignment that a new coordinator would not know.
+    /// Appends the leader's assignment to the log. The group becomes stable when the record is applied. Responses are
+    /// sent only after the record is committed, so that no member uses an assignment that a new coordinator would not
+    /// know.
     fn store_assignment(&mut self, from_leader: &[(String, Bytes)], ctx: &mut CallContext<'_>) {
         let assignments: BTreeMap<String, Bytes> = from_leader
             .iter()

@@ -111,7 +111,8 @@ impl ConsumerGroup {
         if let Some(predecessor) = &existing.replaces
             && self.is_last_non_classic_member(predecessor)
         {
-            // Apply the step now, because the downgrade builds on it. It is applied again once it is logged.
+            // Apply the records now, because the downgrade needs the resulting state. They are applied again when they
+            // are appended to the log.
             step.records.iter().for_each(|record| self.apply(record));
             self.log_step(step.records, &request.topics, ctx);
             if let Some(classic) = self.downgrade(&[], true, ctx) {

@@ -40,7 +40,8 @@ pub(super) fn resolve_topic_ids(owned: &[TopicPartition], topics: &Topics) -> Ve
 
 /// The end of the error message for an embedded protocol that cannot be decoded.
 pub(super) const MALFORMED: &str = "because the embedded consumer protocol is malformed.";
-/// An upgrade would lose the assignor's user data, which clients such as Kafka Streams depend on.
+/// The end of the error message for an assignment with assignor user data. An upgrade would lose that data, which
+/// clients such as Kafka Streams depend on.
 const CUSTOM_ASSIGNOR: &str = "because an unsupported custom assignor is in use: it adds its own user data.";
 
 /// Decodes an assignment and marks its partitions as assigned at `epoch`. Empty bytes are an empty assignment.

@@ -18,13 +18,13 @@ use crate::group::record::{
 use crate::group::topics::{PatternCompiler, Topics};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
-/// A member that waits for unreleased partitions gets a heartbeat interval of its waiting time divided by this. It
-/// polls quickly at first and backs off if a revocation takes minutes.
+/// While a member waits for other members to release partitions, its heartbeat interval is its waiting time divided by
+/// this constant. The member thus polls quickly at first and backs off if a revocation takes minutes.
 const WAITING_INTERVAL_DIVISOR: u64 = 32;
-/// The lower bound of that heartbeat interval.
+/// The minimum heartbeat interval of a member that waits for partitions.
 const WAITING_INTERVAL_MIN_MS: u64 = 50;
 
-/// As in Kafka, the first epoch sent to a member is the one after this; epoch 1 is never sent.
+/// The group epoch before the first bump. As in Kafka, the first epoch sent to a member is 2; epoch 1 is never sent.
 const EPOCH_BEFORE_FIRST: i32 = 1;
 
 /// The state of the requesting member before the request.
@@ -318,8 +318,8 @@ impl ConsumerGroup {
         (own_target, records)
     }
 
-    /// Rejects records that the log would not accept. A failed append unloads the coordinator, and every retry would
-    /// do so again.
+    /// Rejects records that are too large for the log. A failed append unloads the coordinator, and every client retry
+    /// would unload it again.
     pub(super) fn check_record_sizes(&self, records: &[ConsumerRecord], ctx: &CallContext<'_>) -> Result<(), ApiError> {
         let limit = ctx.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
@@ -333,7 +333,7 @@ impl ConsumerGroup {
         }
     }
 
-    /// Logs the step, restarts the member's timers and builds the response.
+    /// Appends the reconciliation step's records, restarts the member's timers and builds the response.
     fn finish_heartbeat(
         &mut self,
         existing: &MemberSnapshot,

@@ -91,8 +91,8 @@ impl ConsumerGroup {
         downgraded
     }
 
-    /// Logs the removal of members. The epoch bump comes first, so that the next heartbeat recomputes the assignment
-    /// even if later records are lost.
+    /// Appends the records that remove members. The epoch bump comes first, so that the next heartbeat recomputes the
+    /// assignment even if later records are lost.
     ///
     /// If only classic members remain, the group is downgraded and the new classic group is returned.
     pub(super) fn remove_members(
@@ -128,7 +128,7 @@ impl ConsumerGroup {
         None
     }
 
-    /// Logs the tombstones that delete the group, which must be empty.
+    /// Appends the tombstones that delete the group, which must be empty.
     pub(crate) fn log_tombstones(&self, ctx: &mut CallContext<'_>) {
         for pattern in self.patterns.keys() {
             ctx.log(self.record(ConsumerRecord::Pattern { pattern: pattern.clone(), value: None }));

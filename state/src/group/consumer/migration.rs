@@ -169,7 +169,8 @@ impl ConsumerGroup {
             .filter_map(|id| {
                 let member = &self.members[&***id];
                 let classic_member = member.metadata.classic.as_ref()?;
-                // The target cannot be used instead, because other members may still own its partitions.
+                // Use the current assignment, not the target, because other members may still own partitions in the
+                // target.
                 let owned = member.current.owned_partitions();
                 Some((id.to_string(), write_assignment(&owned, &self.latest_topics, classic_member)))
             })

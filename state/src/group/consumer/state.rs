@@ -62,11 +62,13 @@ pub(crate) struct ConsumerGroup {
     /// The owner of each partition, whether assigned or pending revocation.
     pub(super) owners: BTreeMap<(Uuid, i32), Arc<str>>,
     pub(super) patterns: BTreeMap<String, ResolvedPattern>,
-    /// The topic metadata that the hash and patterns were last checked against. Not logged.
+    /// The topic metadata that the metadata hash and the regular expressions were last checked against. Not stored in
+    /// the log.
     pub(super) checked_topics: Option<Topics>,
     /// The topic metadata of the latest request, used to name topics in classic members' assignments. Not logged.
     pub(super) latest_topics: Topics,
-    /// Not logged. A member has an entry once it has sent a request or has been loaded.
+    /// Each member's deadlines, which are not stored in the log. A member has an entry once it has sent a request or
+    /// has been loaded.
     pub(super) timers: BTreeMap<Arc<str>, Timers>,
     /// A lower bound on the group's deadlines. It may be early, because heartbeats do not update it.
     wake_ms: Option<u64>,

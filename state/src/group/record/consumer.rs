@@ -178,7 +178,7 @@ impl ConsumerRecord {
     }
 }
 
-/// A topic's id and the lengths of its arrays.
+/// The maximum encoded size of a topic's ID and the lengths of its two arrays.
 const TOPIC_BYTES: usize = 16 + 2 * LENGTH_BYTES;
 
 /// The maximum encoded size of a string or array length.

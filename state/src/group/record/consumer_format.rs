@@ -210,7 +210,8 @@ fn read_current(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssi
         state: match value.state {
             0 => MemberState::Stable,
             1 => MemberState::UnrevokedPartitions,
-            // A state from a newer release. Reconciling from the current assignment is correct in any state.
+            // The record has an unknown state, from a newer release. This fallback reconciles from the current
+            // assignment, which is correct in any state.
             _ => MemberState::UnreleasedPartitions,
         },
         assigned: read_owned(value.assigned_partitions, epoch),

@@ -8,8 +8,8 @@ use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
 const OFFSET_VALUE_VERSION: i16 = 4;
-/// The last version with an expiry timestamp, written only if the client requested one (OffsetCommit v2-4). It has no
-/// topic ID field.
+/// The last version of the offset record that has an expiry timestamp. It is written only if the client requested its
+/// own retention (OffsetCommit v2-4), and has no topic ID field.
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;

@@ -176,6 +176,6 @@ impl GroupMetadata {
 }
 
 impl MemberMetadata {
-    /// Two timeouts and the lengths of six fields.
+    /// The encoded size of the two timeouts and of the length prefixes of six fields.
     const FIXED_BYTES: usize = 2 * 4 + 4 * 2 + 2 * 4;
 }

@@ -329,7 +329,7 @@ fn regex_subscription_matches_only_authorized_topics() {
     let request =
         ConsumerHeartbeatRequest { subscribed_topic_regex: Some("b".into()), ..join_request("m1", &["a"], &without_b) };
     assert_eq!(assigned(&fixture.consumer_heartbeat(request)), [(1, vec![0])]);
-    // A change of ACLs always comes with a new image.
+    // Use a new metadata image, as any change of ACLs would produce.
     let allowed = fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics(&[1, 1])));
     assert_eq!(assigned(&allowed), [(1, vec![0]), (2, vec![0])]);
 }
