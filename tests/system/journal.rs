@@ -87,6 +87,23 @@ async fn journal_restores_records_that_a_power_loss_dropped() {
 }
 
 #[tokio::test]
+async fn only_small_batches_are_written_twice() {
+    let broker = BrokerProcess::start(&[SMALL_JOURNAL]);
+    let Some(_) = produce_until_journaled(&broker).await else { return };
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let journaled_bytes = || {
+        let metrics = get(&broker.http_address(), "/metrics").body;
+        let value = metrics.lines().find_map(|line| line.strip_prefix("ottla_journal_written_bytes_total "));
+        value.unwrap().parse::<usize>().unwrap()
+    };
+    for (value_bytes, is_journaled) in [(16 << 10, true), (64 << 10, false)] {
+        let before = journaled_bytes();
+        send_once(&cluster, "orders", &vec![b'x'; value_bytes]).await.unwrap();
+        assert_eq!(journaled_bytes() - before >= value_bytes, is_journaled, "{value_bytes} bytes");
+    }
+}
+
+#[tokio::test]
 async fn clean_shutdown_removes_the_journal() {
     let mut broker = BrokerProcess::start(&[SMALL_JOURNAL]);
     let Some(values) = produce_until_journaled(&broker).await else { return };

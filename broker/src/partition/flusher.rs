@@ -1,13 +1,17 @@
-//! Group commit: each log directory runs one round of fdatasync calls at a time for all waiting appends.
+//! Group commit: each log directory runs one round of flushes at a time for all waiting appends.
 //!
 //! Appends accumulate while a round runs, so a slower disk gets larger groups. If the directory has a journal, all
-//! partitions with little to write share one journal commit. The others flush their segments concurrently, so that the
-//! file system commits its own metadata once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
+//! partitions with little to write share one journal commit. Otherwise they flush their segments concurrently, so that
+//! the file system commits its own metadata once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
+//!
+//! A round starts large flushes but does not wait for them. They gain nothing from larger groups, and would delay small
+//! ones.
 //!
 //! Unawaited appends (acks=0 and acks=1) are flushed within [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate
 //! threads write them a few megabytes at a time and yield to awaited flushes. In a shared round, commits would wait
 //! for all bulk data, which takes seconds on a slow disk.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -26,10 +30,12 @@ pub(super) const BACKGROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// How much unawaited data one partition may leave unflushed.
 pub(super) const BACKGROUND_MAX_BYTES: u64 = 16 << 20;
 
-/// Concurrent flushes per round. More gain little, because the file system, or else the disk, is the bottleneck.
+/// Larger batches bypass the journal, because writing them twice would cost more than the shared flush saves.
 ///
-/// Flushing continuously instead of in rounds gives 10% more throughput for large batches, but forms smaller groups:
-/// small records are 10% slower and tail latency doubles.
+/// The limit applies to a batch, not to all waiting bytes. Those grow whenever a round is slow, and bypassing the journal
+/// would then keep the rounds slow.
+const SMALL_BATCH_MAX_BYTES: u64 = 32 << 10;
+/// Concurrent flushes per lane. More gain little, because the file system, or else the disk, is the bottleneck.
 const CONCURRENT_FLUSHES: usize = 16;
 /// Above this size, a partition's unawaited data is written out in pieces before the flush.
 const INCREMENTAL_WRITE_BYTES: u64 = 2 << 20;
@@ -63,16 +69,20 @@ pub(super) enum FlushReason {
 
 /// The reasons for which a partition is queued.
 #[derive(Debug, Default)]
-pub(super) struct QueuedFlushes([AtomicBool; 3]);
+pub(super) struct QueuedFlushes {
+    is_queued: [AtomicBool; 3],
+    /// Held during an awaited flush. The next one stays queued meanwhile, so a partition occupies at most two threads.
+    awaited_flush: Mutex<()>,
+}
 
 impl QueuedFlushes {
     /// Marks the partition as queued. Returns false if it already was queued for this reason.
     pub(super) fn mark(&self, reason: FlushReason) -> bool {
-        !self.0[reason as usize].swap(true, Ordering::AcqRel)
+        !self.is_queued[reason as usize].swap(true, Ordering::AcqRel)
     }
 
     fn clear(&self, reason: FlushReason) {
-        self.0[reason as usize].store(false, Ordering::Release);
+        self.is_queued[reason as usize].store(false, Ordering::Release);
     }
 }
 
@@ -186,6 +196,7 @@ impl Lane {
             }
             pool.flush(round);
             if stopping {
+                pool.complete_round();
                 pool.shut_down();
                 return;
             }
@@ -244,7 +255,7 @@ struct PoolState {
 
 #[derive(Default)]
 struct Round {
-    remaining: Vec<Task>,
+    remaining: VecDeque<Task>,
     busy: usize,
     is_shut_down: bool,
 }
@@ -254,27 +265,42 @@ impl FlushPool {
         FlushPool { state: Arc::new(PoolState { priority_lane, ..PoolState::default() }), threads: Vec::new() }
     }
 
-    /// Flushes all tasks. The calling thread takes part, so a single task wakes no other thread.
+    /// Flushes all tasks, except that large awaited flushes may still be running when this returns.
     fn flush(&mut self, tasks: Vec<Task>) {
-        let (journaled, mut remaining): (Vec<_>, Vec<_>) = tasks.into_iter().partition(route_to_journal);
+        let (large, small): (Vec<_>, Vec<_>) = tasks.into_iter().partition(is_large_and_awaited);
+        self.share(large, 0);
+        let (journaled, mut remaining): (Vec<_>, Vec<_>) = small.into_iter().partition(route_to_journal);
         if !journaled.is_empty() {
-            let helpers = remaining.len();
-            self.share(remaining, helpers);
-            remaining = commit_to_journal(journaled);
+            remaining.extend(commit_to_journal(journaled));
         }
-        let helpers = remaining.len().saturating_sub(1);
-        self.share(remaining, helpers);
+        if !remaining.is_empty() {
+            // The calling thread takes part, so a single task wakes no other thread.
+            self.share(remaining, 1);
+            self.complete_round();
+        } else if self.threads.is_empty() {
+            self.complete_round();
+        }
+    }
+
+    /// Helps with the queued tasks, and waits until all have finished.
+    fn complete_round(&self) {
         self.state.drain_round(lock(&self.state.round));
         let round = lock(&self.state.round);
         drop(self.state.done.wait_while(round, |round| round.busy > 0).unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Adds tasks to the round, and wakes up to `helpers` threads for them.
-    fn share(&mut self, tasks: Vec<Task>, helpers: usize) {
-        let helpers = helpers.min(CONCURRENT_FLUSHES - 1);
+    /// Adds tasks to the round, and wakes a thread for all but the `kept` that the caller will take.
+    fn share(&mut self, tasks: Vec<Task>, kept: usize) {
+        if tasks.is_empty() {
+            return;
+        }
+        let wakeups = (tasks.len() - kept).min(CONCURRENT_FLUSHES);
+        let mut round = lock(&self.state.round);
+        round.remaining.extend(tasks);
+        let helpers = (round.busy + round.remaining.len()).min(CONCURRENT_FLUSHES) - kept;
+        drop(round);
         while self.threads.len() < helpers && self.spawn_helper() {}
-        lock(&self.state.round).remaining.extend(tasks);
-        for _ in 0..helpers {
+        for _ in 0..wakeups {
             self.state.work_available.notify_one();
         }
     }
@@ -315,9 +341,10 @@ impl PoolState {
 
     /// Takes and flushes tasks until none is left.
     fn drain_round<'a>(&'a self, mut round: MutexGuard<'a, Round>) {
-        while let Some((partition, reason)) = round.remaining.pop() {
+        while let Some((partition, reason)) = round.remaining.pop_front() {
             round.busy += 1;
             drop(round);
+            let turn = (reason == FlushReason::Awaited).then(|| lock(&partition.queued_flushes.awaited_flush));
             // Clear the flag before flushing, so that later appends request another flush.
             partition.queued_flushes.clear(reason);
             if let Some(priority_lane) = &self.priority_lane
@@ -328,6 +355,7 @@ impl PoolState {
                 let _ = partition.log.write_back(|| priority_lane.wait_until_idle());
             }
             flush(&partition);
+            drop(turn);
             round = lock(&self.round);
             round.busy -= 1;
         }
@@ -337,9 +365,15 @@ impl PoolState {
     }
 }
 
-/// Whether the task should go to the journal. If it could but there is none, this counts as demand for one.
+fn is_large_and_awaited((partition, reason): &Task) -> bool {
+    let log = &partition.log;
+    *reason == FlushReason::Awaited
+        && (log.last_batch_bytes() > SMALL_BATCH_MAX_BYTES || log.undurable_bytes() > Journal::ENTRY_MAX_BYTES)
+}
+
+/// Whether a small flush should go to the journal. If it could but there is none, this counts as demand for one.
 fn route_to_journal((partition, reason): &Task) -> bool {
-    if *reason != FlushReason::Awaited || partition.log.undurable_bytes() > Journal::ENTRY_MAX_BYTES {
+    if *reason != FlushReason::Awaited {
         return false;
     }
     let is_active = partition.log.journal().is_active();

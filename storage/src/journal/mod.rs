@@ -84,8 +84,7 @@ impl fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// A log with more undurable bytes than this flushes its segment instead. Writing them twice would cost more than
-    /// the flush.
+    /// A log with more undurable bytes than this must flush its segment instead, so that an entry fits in a frame.
     pub const ENTRY_MAX_BYTES: u64 = 256 << 10;
 
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, state: Arc<LogDirState>) -> Journal {

@@ -25,6 +25,11 @@ impl PartitionLog {
         self.segments().last().map_or(0, |active| active.size().saturating_sub(active.durable_size()))
     }
 
+    /// Returns the size of the newest batch in the active segment, or 0. A concurrent append can make it inexact.
+    pub fn last_batch_bytes(&self) -> u64 {
+        self.segments().last().map_or(0, |active| active.last_batch_bytes())
+    }
+
     /// Makes the appended data of `logs`, which must share a log directory, durable with one flush of the journal.
     /// Blocks on disk I/O.
     ///

@@ -493,6 +493,10 @@ impl Segment {
         self.set_journaled_size(0);
     }
 
+    pub(crate) fn last_batch_bytes(&self) -> u64 {
+        self.size().saturating_sub(self.last_position.load(Ordering::Acquire))
+    }
+
     pub(crate) fn synced_size(&self) -> u64 {
         self.synced_size.load(Ordering::Acquire)
     }
