@@ -84,7 +84,7 @@ fn report(name: &str, mut values: Vec<f64>, unit: &str, target: &str) {
     let first = values[0];
     values.sort_by(f64::total_cmp);
     let (min, median, max) = (values[0], values[values.len() / 2], values[values.len() - 1]);
-    println!("{name:<74} {median:>8.1} {unit:<4} (first {first:.1}, min {min:.1}, max {max:.1}; bar {target})");
+    println!("{name:<74} {median:>8.1} {unit:<4} (first {first:.1}, min {min:.1}, max {max:.1}; target {target})");
 }
 
 /// Flushes the files under `directory` and evicts them from the page cache, so that reads go to disk.

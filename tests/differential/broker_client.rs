@@ -99,7 +99,7 @@ impl BrokerClient {
         let stream = self.connections.entry(connection).or_insert_with(|| {
             let stream = TcpStream::connect(address).expect("the broker accepts connections");
             stream.set_nodelay(true).expect("TCP_NODELAY can be set");
-            stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).expect("TCP_NODELAY can be set");
+            stream.set_read_timeout(Some(RESPONSE_TIMEOUT)).expect("a read timeout can be set");
             stream
         });
         if stream.write_all(frame).is_err() {

@@ -82,11 +82,11 @@ impl CompactionModel {
         }
     }
 
-    /// Truncates the model at `compacted_end`, after the log lost its tail.
-    pub fn truncate(&mut self, compacted_end: i64) {
-        self.written.split_off(&compacted_end);
-        self.horizon_set_ms.split_off(&compacted_end);
-        self.removable.split_off(&compacted_end);
+    /// Truncates the model at `end_offset`, after the log lost its tail.
+    pub fn truncate(&mut self, end_offset: i64) {
+        self.written.split_off(&end_offset);
+        self.horizon_set_ms.split_off(&end_offset);
+        self.removable.split_off(&end_offset);
     }
 
     /// Compares the log with the model. Set `is_exact` if every pass so far succeeded; superseded records must then be
