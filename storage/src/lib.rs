@@ -36,8 +36,8 @@ mod validate;
 
 pub use config::{LogConfig, SharedLimits};
 pub use disk::fail_stop::{LogDirState, OfflineReason};
-pub use disk::file_system::FileSystem;
 pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
+pub use disk::syncfs::FileSystem;
 pub use disk::zero_copy::{FileLocation, file_location};
 pub use disk::{Disk, DiskFile, OsDisk};
 pub use error::{AppendError, ReadError, RecordError, StorageError};

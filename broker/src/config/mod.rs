@@ -5,7 +5,7 @@
 
 mod checks;
 mod dynamic;
-mod health_check;
+mod health_check_address;
 #[cfg(test)]
 mod kafka_samples_tests;
 mod keys;

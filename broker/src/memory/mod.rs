@@ -221,7 +221,7 @@ impl Memory {
         self.sizes.decompress_bytes
     }
 
-    /// The size limit of a response that has to be built whole and that the client could request in pages.
+    /// The size limit of a Schema Registry list response, which is built in memory. Larger lists must be requested in pages.
     pub(crate) fn list_max_bytes(&self) -> usize {
         self.sizes.limit_bytes.map_or(usize::MAX, |_| self.sizes.work_bytes)
     }

@@ -53,7 +53,7 @@ pub(crate) struct Hello {
     /// The newest metadata version that the node can apply.
     #[serde(default)]
     pub(crate) metadata_version: MetadataVersion,
-    /// Random for each process.
+    /// A random ID of the sending process, which distinguishes two processes with the same node ID.
     #[serde(default)]
     instance: Option<String>,
     /// `None` while the node has no log, and always in protocol 1.

@@ -62,7 +62,7 @@ fn rules(count: usize) -> String {
     format!(r#"{{"domainRules":[{}]}}"#, joined(count, ",", rule))
 }
 
-/// The requests that add one of each kind of state.
+/// Each function builds the nth request that adds one kind of registry state, such as a schema, a context or a mode.
 const WRITES: [fn(usize) -> (String, String); 8] = [
     |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(at, "")),
     |at| (format!("POST /subjects/s{at}/versions"), titled_schema_body(0, "")),

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use rustix::io::Errno;
 use tracing::error;
 
-use super::file_system::FileSystem;
+use super::syncfs::FileSystem;
 use super::{Disk, DiskFile};
 use crate::StorageError;
 

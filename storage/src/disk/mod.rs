@@ -6,10 +6,10 @@
 mod cachestat;
 mod direct_io;
 pub(crate) mod fail_stop;
-pub(crate) mod file_system;
 pub(crate) mod in_flight;
 pub(crate) mod mmap;
 mod page_in;
+pub(crate) mod syncfs;
 mod writeback;
 pub(crate) mod zero_copy;
 
@@ -29,8 +29,8 @@ use rustix::fs::{FallocateFlags, FlockOperation, OFlags, fallocate, fcntl_lock, 
 use rustix::io::Errno;
 
 use direct_io::read_direct;
-use file_system::FileSystem;
 use in_flight::IN_FLIGHT;
+use syncfs::FileSystem;
 use writeback::write_back;
 
 /// The `statfs` types of the file systems on which Ottla's write-ahead journal does not help: tmpfs and ramfs, where a
@@ -199,7 +199,7 @@ impl Disk for OsDisk {
     }
 
     fn open_file_system(&self, path: &Path) -> Option<Box<dyn FileSystem>> {
-        file_system::open(path)
+        syncfs::open(path)
     }
 
     fn restrict_permissions(&self, path: &Path) {

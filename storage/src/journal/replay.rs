@@ -43,7 +43,7 @@ pub(crate) enum JournalState {
     Damaged(String),
 }
 
-/// Replays the journal of the log directory `dir`. Call [`discard`] before any log is opened.
+/// Replays the journal of the log directory `dir`. Afterwards, remove the journal with [`discard`] before opening a log.
 pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> Result<JournalState, StorageError> {
     let path = dir.join(FILE_NAME);
     let (exists, journal) = open(disk, &path)?;

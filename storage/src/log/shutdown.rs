@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::{PartitionLog, WriterState};
 use crate::disk::Disk;
-use crate::disk::file_system::FileSystem;
+use crate::disk::syncfs::FileSystem;
 use crate::error::StorageError;
 use crate::metadata_files::manifest::{self, LastSegment};
 use crate::mutex::lock;

@@ -394,7 +394,8 @@ fn open_on_sim_disk(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageErr
     Ok((dir, log))
 }
 
-/// The power fails before each operation of two passes, and again while the log recovers.
+/// Runs two compaction passes once for each of their disk operations. The power fails before that operation, and again
+/// while the log recovers.
 #[test]
 fn compaction_survives_power_loss_at_every_operation() {
     run_seeds("compaction", 2, 200, |seed| {

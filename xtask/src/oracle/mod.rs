@@ -5,7 +5,7 @@
 
 mod cluster;
 mod jars;
-mod schemas;
+mod message_schemas;
 mod tools;
 
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &[String]) -> Outcome<()> {
             println!("{}", jars::fetch(&jars::selected_version())?.display());
             Ok(())
         }
-        "schemas" => schemas::write(rest.first().map(PathBuf::from)),
+        "schemas" => message_schemas::write(rest.first().map(PathBuf::from)),
         "start" => cluster::start(&path(0)?, &rest[1..]),
         "stop" => cluster::stop(&path(0)?),
         "kill" => {
