@@ -11,6 +11,8 @@ const HEAP: &str = "512m";
 /// The tool takes a record count, not a duration. Its approximate maximum rates are used to convert between them.
 const RECORDS_PER_SECOND: f64 = 500_000.0;
 const BYTES_PER_SECOND: f64 = 150e6;
+/// A paced producer first sends the records that fell due while its JVM started. Their latency says little about the broker.
+const PACED_WARM_UP_SECONDS: u64 = 3;
 /// Labels that follow the latency values in the tool's output.
 const LATENCIES: [(&str, Metric); 4] = [
     ("ms max latency", Metric::MaxMs),
@@ -27,9 +29,10 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
         Task::Produce { value_bytes, acks, seconds, rate } => {
             let max_rate = RECORDS_PER_SECOND.min(BYTES_PER_SECOND / *value_bytes as f64);
             let records = (seconds * rate.map_or(max_rate, f64::from)) as u64;
+            let warm_up_records = (records / 2).max(u64::from(rate.unwrap_or(0)) * PACED_WARM_UP_SECONDS);
             let mut tool = tool("producer-perf-test", bootstrap);
-            tool.args(["--num-records", &(records * 3 / 2).to_string()]);
-            tool.args(["--warmup-records", &(records / 2).to_string()]);
+            tool.args(["--num-records", &(warm_up_records + records).to_string()]);
+            tool.args(["--warmup-records", &warm_up_records.to_string()]);
             tool.args(["--record-size", &value_bytes.to_string()]);
             tool.args(["--throughput", &rate.map_or_else(|| "-1".to_owned(), |rate| rate.to_string())]);
             tool.args(["--command-property", &format!("acks={acks}")]);
