@@ -23,6 +23,8 @@ const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
 /// The part of a header block that the checksum covers. It is one sector, which disks write atomically.
 const HEADER_BYTES: usize = 512;
 const RING_START: u64 = 2 * BLOCK_BYTES as u64;
+/// A new file is flushed after this many bytes. One flush of the whole file would delay the flushes of running requests.
+const FILL_SYNC_BYTES: u64 = 2 << 20;
 
 /// The journal's parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,6 +93,9 @@ impl JournalFile {
                 return Err(io::ErrorKind::Interrupted.into());
             }
             file.write_at(&zeros.bytes()[..(end - position).min(FRAME_MAX_BYTES as u64) as usize], position)?;
+            if (position + FRAME_MAX_BYTES as u64).is_multiple_of(FILL_SYNC_BYTES) {
+                file.sync()?;
+            }
         }
         file.sync()?;
         // The keys of a `RandomState` come from the operating system's random source.
