@@ -184,9 +184,13 @@ impl Container {
         std::io::Write::write_all(&mut file, content.as_bytes()).unwrap();
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(file.path(), mode).unwrap();
-        let target = format!("{}:{path}", self.name);
-        let output = podman(&["cp", file.path().to_str().unwrap(), &target]);
-        assert!(output.status.success(), "{}", text(&output.stderr));
+        // `podman cp` creates the file before it sets its content and mode, and the container may be polling for it.
+        let partial = format!("{path}.partial");
+        let copy = ["cp", file.path().to_str().unwrap(), &format!("{}:{partial}", self.name)];
+        for arguments in [&copy[..], &["exec", "--user", "0", &self.name, "mv", &partial, path]] {
+            let output = podman(arguments);
+            assert!(output.status.success(), "{}", text(&output.stderr));
+        }
     }
 
     /// Starts another container of `image` that shares this one's network but not its resource limits.
