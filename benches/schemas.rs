@@ -149,7 +149,7 @@ fn first_registration() -> Vec<u8> {
     format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).into_bytes()
 }
 
-/// Produces directly to `_schemas`, as when the topic is migrated from another registry.
+/// Fills `_schemas` by producing to it directly, as when the topic is migrated from another registry.
 fn fill(broker: &BrokerProcess) {
     let mut producer = Command::new(ottla_path());
     producer.args(["kafka-console-producer", "--topic", "_schemas", "--bootstrap-server", &broker.address]);

@@ -37,7 +37,7 @@ impl ClusterBench {
     /// Estimated duration.
     pub(crate) fn estimate(&self) -> Duration {
         match self {
-            // Includes broker startup.
+            // The 10 s allow for broker startup.
             ClusterBench::Idle => SETTLE_TIME + IDLE + Duration::from_secs(10),
             ClusterBench::Load(workload) => match workload.length {
                 RunLength::Time(length) => workload.warmup + length,

@@ -1,4 +1,4 @@
-//! Runs the comparison in rounds, rotating the order of the contenders each round.
+//! Runs the comparison in rounds. The order of the contenders (the systems under test) rotates each round.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,9 +18,10 @@ use crate::workloads::{self, Benchmark, Group, Kind};
 use crate::{BenchResult, fd_limit, flame, targets, workspace};
 
 /// The maximum size of a file that is written and deleted twice before the first round, to fault in memory pages. On a
-/// fresh VM, the first access to a page is many times slower than later ones, which would penalize the first contender.
+/// fresh VM, the first access to a page is many times slower than later ones, which would penalize the system that is
+/// measured first.
 const PREFAULT_BYTES_MAX: u64 = 1 << 30;
-/// Limits the prefault file to this fraction (1/N) of memory.
+/// The file that faults in memory pages is no larger than the machine's memory divided by this.
 const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
 const DEFAULT_SECONDS: f64 = 2.0;
@@ -42,9 +43,9 @@ pub(crate) struct Options {
     pub(crate) all: bool,
     /// Whether the contenders are restarted for each round.
     pub(crate) is_cold: bool,
-    /// Workload files.
+    /// OpenMessaging Benchmark workload files to run.
     pub(crate) files: Vec<PathBuf>,
-    /// Whether stacks are sampled in the first round.
+    /// Whether Ottla is profiled in the first round, to draw flame graphs.
     pub(crate) flame: bool,
     /// The Ottla binary to use instead of building this tree.
     pub(crate) broker: Option<PathBuf>,
@@ -55,7 +56,7 @@ pub(crate) struct Options {
 impl Options {
     /// Whether only the `defaults` workload group runs. Such a run is meant to be repeated after each change to the
     /// broker, so it is kept to about eight minutes for three rounds: measurements are shorter, Ottla runs only with
-    /// its default durability, and only contenders with a JIT are warmed up until their performance is steady.
+    /// its default durability, and only systems with a JIT compiler are warmed up until their performance is steady.
     fn is_defaults_only(&self) -> bool {
         self.filters == [Group::Defaults.name()] && self.files.is_empty()
     }
@@ -181,7 +182,7 @@ impl Report {
     }
 }
 
-/// Builds or downloads the contenders and drivers. Returns the path of the Ottla binary.
+/// Builds or downloads the systems under test and the third-party clients. Returns the path of the Ottla binary.
 fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> {
     let required_fds = benchmarks.iter().map(Benchmark::required_fds).max().unwrap_or(0);
     if let Some(advice) = fd_limit::raise(required_fds) {

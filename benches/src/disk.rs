@@ -29,7 +29,8 @@ struct WritePattern {
 }
 
 impl WritePattern {
-    /// Assumes that all in-flight batches are written concurrently.
+    /// Derives the write pattern from the workload's producers, assuming that all in-flight batches are written
+    /// concurrently.
     fn for_workload(workload: &Workload) -> Option<WritePattern> {
         let (produce, create) = (workload.produce.as_ref()?, workload.topics.create.as_ref()?);
         let in_flight = produce.connections * produce.in_flight;
@@ -38,8 +39,8 @@ impl WritePattern {
     }
 }
 
-/// Returns the size of a real full batch, which is not page-aligned. Aligned writes use larger pages and are about a
-/// sixth faster.
+/// Returns the exact size of a full encoded batch, which is not page-aligned. A round size would overstate the disk's
+/// speed: aligned writes use larger pages and are about a sixth faster.
 fn full_batch_bytes(produce: &ProducerSettings) -> usize {
     let value = vec![0; produce.values.bytes()];
     let mut batch = BatchBuilder::new(0);

@@ -16,14 +16,15 @@ use crate::traffic::KIB;
 use crate::workloads::{self, Benchmark, Kind};
 use crate::{BenchResult, report, targets, workspace};
 
-/// Workloads that are measured together, on newly started contenders.
+/// Workloads that are measured together, on a newly started broker and baseline server.
 struct Stage {
     workloads: &'static [&'static str],
     /// The number of rounds. It is odd, so that the median is the result of one round.
     rounds: usize,
     /// Measurement time per workload and contender.
     seconds: f64,
-    /// Replaces the size of a catch-up workload's backlog, which is written and flushed before every measurement.
+    /// If set, overrides the size of the backlog that a catch-up workload reads. The backlog is written and flushed
+    /// before every measurement.
     backlog_bytes: Option<usize>,
 }
 
@@ -34,7 +35,7 @@ const STAGES: [Stage; 2] = [
         seconds: 1.2,
         backlog_bytes: None,
     },
-    // Default client settings. This stage has a budget of 10 s, including setup.
+    // These workloads use default client settings. The stage should take at most 10 s, including setup.
     Stage {
         workloads: &[workloads::DURABLE_DEFAULT_BATCHES, workloads::DAPR_CATCH_UP],
         rounds: 3,
@@ -111,7 +112,8 @@ impl Stage {
 mod tests {
     use super::*;
 
-    /// A threshold without a baseline result is skipped, so a missing workload would pass unnoticed.
+    /// The regression check skips a threshold that has no baseline result, so without this test a missing workload
+    /// would go unnoticed.
     #[test]
     fn every_gate_workload_exists_and_runs_on_the_baseline() {
         for stage in &STAGES {

@@ -1,4 +1,4 @@
-//! Runs a single workload against a running contender.
+//! Runs a single workload against a running contender (a system under test).
 
 use std::fs;
 use std::future::pending;
@@ -137,7 +137,7 @@ impl Instance {
         Ok(with_warm_up_time(measurements, warm_up))
     }
 
-    /// Runs a workload that does not use the `load` crate's record stream.
+    /// Runs a workload other than continuous producing or consuming, such as startup time or topic creation.
     async fn run_scenario(&self, kind: &Kind) -> BenchResult<Measurements> {
         let cluster = &self.cluster;
         match kind {
@@ -165,7 +165,7 @@ impl Instance {
     }
 }
 
-/// Returns a scenario's speed (higher is better), for warm-up detection.
+/// Returns a speed (higher is better) for a result of `run_scenario`, used to detect the end of the warm-up.
 fn speed(measurements: &Measurements) -> f64 {
     let per_second = [Metric::TransactionsPerSecond, Metric::MbPerSecond, Metric::RequestsPerSecond];
     let speed = per_second.iter().find_map(|metric| measurements.get(metric).copied());

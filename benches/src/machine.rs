@@ -31,8 +31,8 @@ pub(crate) struct MemoryInfo {
     pub(crate) swap_bytes: u64,
     /// The transparent huge page mode: always, madvise or never.
     pub(crate) huge_pages: String,
-    /// File write rates in MB/s for the first and second pass. A much slower first pass means that the pages were
-    /// untouched, and more such pages may remain.
+    /// The rates in MB/s at which a large file was written the first and the second time. A much slower first write
+    /// means that it used memory pages that had never been accessed, and more such pages may remain.
     pub(crate) first_touch_mb_per_second: f64,
     #[serde(rename = "again_mb_per_second")]
     pub(crate) second_touch_mb_per_second: f64,

@@ -96,7 +96,7 @@ pub(crate) fn memory_metrics(resident: ResidentMemory) -> [(Metric, f64); 3] {
 #[derive(Default)]
 pub(crate) struct ResultTable {
     workloads: Vec<String>,
-    /// Values are keyed by round because a failed round has none.
+    /// Values are keyed by round number because a failed round has no value.
     values: BTreeMap<(String, Metric, Contender), BTreeMap<usize, f64>>,
     failures: Vec<String>,
     /// The reason for each workload that this machine cannot run.
@@ -194,7 +194,7 @@ mod tests {
             table.add(round, "w", Contender::Ottla, &Measurements::from([(Metric::MbPerSecond, ottla)]));
             table.add(round, "w", Contender::Kafka, &Measurements::from([(Metric::MbPerSecond, kafka)]));
         }
-        // A round in which one contender failed.
+        // Add a round in which only Ottla has a result, as if the other system had failed.
         table.add(3, "w", Contender::Ottla, &Measurements::from([(Metric::MbPerSecond, 1000.0)]));
         let (ottla, kafka) = (Contender::Ottla, Contender::Kafka);
         assert_eq!(

@@ -89,7 +89,7 @@ fn write_logs(data: &Path, batches: i64) -> io::Result<()> {
         checkpoint.push_str(&format!("{TOPIC_NAME} {partition} {batches}\n"));
     }
     fs::write(data.join("recovery-point-offset-checkpoint"), checkpoint)?;
-    // Empty the partition inventory, because it holds checksums of the files that were just replaced.
+    // Empty the broker's partition inventory file, because it holds checksums of the files that were just replaced.
     fs::write(data.join("ottla-partition-inventory"), "")?;
     rustix::fs::sync();
     Ok(())

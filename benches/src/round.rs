@@ -1,4 +1,4 @@
-//! Runs one contender through all workloads of a round.
+//! Runs all workloads of one round against one contender (a system under test).
 
 use std::collections::BTreeSet;
 use std::path::Path;

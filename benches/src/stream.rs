@@ -9,7 +9,7 @@ use crate::BenchResult;
 use crate::metrics::{Measurements, Metric};
 use crate::usage::Usage;
 
-/// Resource usage and traffic between the first and last per-second samples of the measured phase. This excludes JVM
+/// Resource usage and traffic between the first and last per-second samples of the measured phase, which excludes JVM
 /// warm-up.
 #[derive(Default)]
 struct UsageWindow {

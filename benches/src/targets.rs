@@ -120,15 +120,16 @@ const TARGETS: &[PerfTarget] = &[
     absolute_target(w::CLUSTER_SNAPPY, RecordsPerSecond, Ottla, AtLeast(2_500_000.0)),
 ];
 
-/// Regression thresholds: two thirds of what the test build reaches, to allow for a few short rounds on a busy
-/// machine.
+/// The thresholds of the regression check. They are two thirds of what the test build reaches, because the check runs
+/// only a few short rounds, possibly on a busy machine.
 const GATE_THRESHOLDS: &[PerfTarget] = &[
     ratio_target(w::LARGE_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.35)),
     ratio_target(w::LARGE_BATCHES, CpuSecondsPerGb, Ottla, Baseline, AtMost(2.3)),
     ratio_target(w::SMALL_REQUESTS, RequestsPerSecond, Ottla, Baseline, AtLeast(0.4)),
     ratio_target(w::CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.5)),
     ratio_target(w::CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(1.85)),
-    // These are looser, because they come from three very short rounds, and the last depends on the disk.
+    // The next three thresholds are looser, because they are measured in three very short rounds. The last one also
+    // depends on the disk.
     ratio_target(w::DAPR_CATCH_UP, MbPerSecond, Ottla, Baseline, AtLeast(0.4)),
     ratio_target(w::DAPR_CATCH_UP, CpuSecondsPerGb, Ottla, Baseline, AtMost(2.4)),
     ratio_target(w::DURABLE_DEFAULT_BATCHES, MbPerSecond, Ottla, Baseline, AtLeast(0.25)),

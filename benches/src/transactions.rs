@@ -36,9 +36,10 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 const TRANSACTIONAL_IDS: usize = 100_000;
-/// Bytes of ordinary records produced before the measurement.
+/// The bytes of non-transactional records that are produced before measuring memory, to fill the broker's cache of
+/// recent writes.
 const PRELOAD_BYTES: u64 = 256 << 20;
-/// Concurrent connections, each with one request in flight.
+/// The number of connections that send InitProducerId concurrently, each with one request in flight.
 const INIT_CONNECTIONS: usize = 64;
 /// Time for the broker to release temporary memory.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
@@ -95,8 +96,8 @@ pub(crate) async fn measure_commits(cluster: &Cluster, producers: usize, seconds
 /// Registers 100,000 transactional IDs and measures the growth of anonymous RSS.
 pub(crate) async fn measure_idle_ids(cluster: &Cluster, server: &RunningServer) -> BenchResult<Measurements> {
     let (address, pid): (Arc<str>, u32) = (cluster.any().await?.address().into(), server.pid);
-    // Exclude one-time costs: the transaction state topic, its logs, the connections and the cache of recent writes,
-    // which is filled first.
+    // Keep one-time costs out of the measurement: first fill the broker's cache of recent writes, then register a few
+    // IDs to create the transaction state topic, its logs and the connections.
     ensure_no_losses(&load::run(&server.bootstrap, &backlog(PRELOAD_BYTES), &mut |_| (), pending()).await?)?;
     register_ids(&address, "first", INIT_CONNECTIONS * 10).await?;
     tokio::time::sleep(SETTLE_TIME).await;
@@ -222,7 +223,7 @@ impl TransactionalProducer {
         }
     }
 
-    /// Each transaction has a new epoch, so sequence numbers start at 0.
+    /// Builds a batch for the current transaction. Each transaction has a new epoch, so sequence numbers start at 0.
     fn batch(&self) -> Bytes {
         let timestamp_ms = crate::usage::now_seconds() as i64 * 1000;
         let value = [b'x'; VALUE_BYTES];

@@ -20,13 +20,13 @@ pub(crate) struct Usage {
 }
 
 impl Usage {
-    /// Fails if the process has exited.
+    /// Reads the usage of one process. Fails if the process has exited.
     pub(crate) fn of(pid: u32) -> io::Result<Usage> {
         let io_stats = fs::read_to_string(format!("/proc/{pid}/io"))?;
         Ok(Usage { cpu: cpu(&stat(pid)?), written_bytes: field(&io_stats, "write_bytes:") })
     }
 
-    /// Fails if any of the processes has exited.
+    /// Sums the usage of several processes. Fails if any of them has exited.
     pub(crate) fn of_all(pids: &[u32]) -> io::Result<Usage> {
         pids.iter().try_fold(Usage::default(), |sum, pid| {
             let Usage { cpu, written_bytes } = Usage::of(*pid)?;

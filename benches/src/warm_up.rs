@@ -33,7 +33,7 @@ pub(crate) async fn warm_up_workload(
         ensure_no_losses(&summary)?;
         let client_summary =
             summary.produced.or(summary.consumed).ok_or("the workload has no producer or consumer results")?;
-        // A rate-limited workload has constant throughput, so use latency instead.
+        // A rate-limited workload has constant throughput, so its speed is the inverse of its median latency.
         Ok(if is_paced { 1.0 / client_summary.latency.p50 } else { client_summary.megabytes_per_second })
     })
     .await

@@ -51,7 +51,7 @@ fn requests(criterion: &mut Criterion) {
     group.bench_function(BenchmarkId::new("Produce", "1 KB, acks=1"), |bencher| {
         bencher.iter(|| client.round_trip(&produce_request))
     });
-    // The batch gets its own partition, so it stays at the end of the log.
+    // Produce the batch to fetch to a partition of its own, so that it stays at the end of the log.
     client.round_trip(&produce(1, 1));
     let fetch = fetch(1);
     group.bench_function(BenchmarkId::new("Fetch", "1 KB at the end"), |bencher| {

@@ -1,4 +1,4 @@
-//! Strips comments from the console's assets. They make up a seventh of the bytes, and browsers do not need them.
+//! Strips comments from the console's assets. Comments make up a seventh of the bytes, and browsers do not need them.
 
 use std::path::Path;
 use std::{env, fs, io};
@@ -14,8 +14,8 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-/// Removes lines that contain only a comment. Assumes that no multi-line string in a script has a line that looks like
-/// one.
+/// Removes lines that contain only a comment. Assumes that no line of a multi-line string in a script looks like a
+/// comment.
 fn without_comments(text: &str) -> String {
     let (mut kept, mut in_comment) = (String::with_capacity(text.len()), false);
     for line in text.lines() {

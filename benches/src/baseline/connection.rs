@@ -19,7 +19,8 @@ use super::handlers::{self, ResponseChunk};
 const PRODUCE: i16 = 0;
 /// Maximum frame size, far above what the benchmark clients send.
 const FRAME_MAX_BYTES: usize = 100 << 20;
-/// As in Ottla, Produce responses are coalesced while more requests are pending, up to this many request bytes.
+/// As in Ottla, Produce responses are held back and written together while more requests are waiting, until the
+/// requests that they answer total this many bytes.
 const COALESCE_MAX_BYTES: usize = 256 << 10;
 
 /// A client connection.
@@ -205,7 +206,8 @@ impl<'a> Cursor<'a> {
         None
     }
 
-    /// The benchmark clients send no tagged fields in Produce requests.
+    /// Reads an empty list of tagged fields, or returns `None` if it is not empty. The benchmark clients send no tagged
+    /// fields in Produce requests.
     fn no_tags(&mut self) -> Option<()> {
         (self.uvarint()? == 0).then_some(())
     }

@@ -26,12 +26,13 @@ use protocol::wire::Decoder;
 use super::BaselineServer;
 use super::log::Log;
 
-/// File ranges, in the order of their placeholders in the response.
+/// The ranges of log files that a response sends with `sendfile`, in response order. In the encoded response, a slice
+/// of `PLACEHOLDER` stands in for each range.
 type FileRanges = Vec<(Arc<File>, Range<u64>)>;
 
 const NODE_ID: i32 = 1;
 const EARLIEST: i64 = -2;
-/// The only supported Produce version. It is parsed in place.
+/// The only supported Produce version. Produce requests are parsed in place, without being decoded into structs.
 const PRODUCE_VERSION: i16 = 9;
 /// The supported Fetch versions: from the first with record batches to the last that identifies topics by name.
 const FETCH_MIN_VERSION: i16 = 4;
@@ -42,7 +43,7 @@ const SENDFILE_MIN_BYTES: u64 = 4096;
 /// Placeholder for file-backed bytes in an encoded response. It is never read, so it uses address space but no memory.
 static PLACEHOLDER: LazyLock<Bytes> = LazyLock::new(|| Bytes::from(vec![0; 128 << 20]));
 
-/// A segment of a response.
+/// A part of a response: bytes in memory, or a range of a log file.
 pub(super) enum ResponseChunk {
     Memory(Bytes),
     File(Arc<File>, Range<u64>),
@@ -64,7 +65,8 @@ pub(super) fn handle_request(
     pieces.collect::<Option<_>>().ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-/// Encodes the response, with a placeholder for each range added to `files`.
+/// Handles a request and returns the encoded response. File ranges to send are added to `files`, and a slice of
+/// `PLACEHOLDER` stands in for each in the response.
 fn dispatch(
     header: &RequestHeader,
     body: Bytes,
@@ -228,7 +230,8 @@ fn read_all(
     Ok((total, responses))
 }
 
-/// Returns batches of a partition, or a placeholder of the same length.
+/// Reads a partition's batches from `offset`. A range large enough for `sendfile` is instead added to `files`, and a
+/// placeholder of the same length is returned.
 fn read(log: &Log, offset: i64, max_bytes: usize, files: &mut FileRanges) -> io::Result<Bytes> {
     let range = log.find(offset, max_bytes);
     let length = range.end - range.start;

@@ -12,7 +12,7 @@ const BASE_OFFSET: Range<usize> = 0..8;
 const CRC: Range<usize> = 17..21;
 const LAST_OFFSET_DELTA: Range<usize> = 23..27;
 
-/// One partition.
+/// The log of one partition.
 pub(super) struct Log {
     path: PathBuf,
     pub(super) file: Arc<File>,

@@ -1,8 +1,9 @@
-//! The baseline server, which approximates the machine's limit. It checks the CRC-32C of produced batches, writes them
-//! to a file and serves them back. It has no other validation, no fsync, no groups and no recovery.
+//! The baseline server: a minimal Kafka server that shows the best performance this machine allows. It checks the
+//! CRC-32C of produced batches, writes them to a file and serves them back. It has no other validation, no fsync, no
+//! groups and no recovery.
 //!
-//! It uses a thread per connection, blocking I/O and one allocation per response, so any further cost of a broker is
-//! that broker's overhead. With a keystore, it uses Ottla's TLS configuration.
+//! It uses a thread per connection, blocking I/O and one allocation per response, so whatever a real broker costs
+//! beyond this server is that broker's overhead. With a keystore, it uses Ottla's TLS configuration.
 
 mod connection;
 mod handlers;
@@ -57,7 +58,7 @@ pub(crate) fn serve(directory: &Path, key_store: Option<&Path>) -> io::Result<()
     std::fs::create_dir_all(directory)?;
     let tls = key_store.map(load_tls_config).transpose()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    // Use Reno to avoid pacing, as Ottla does on loopback.
+    // Use Reno congestion control, which does not pace packets, as Ottla does on loopback.
     socket2::SockRef::from(&listener).set_tcp_congestion(b"reno")?;
     println!("listening on {}", listener.local_addr()?);
     accept(&listener, directory, tls)

@@ -30,9 +30,9 @@ const VALUE_BYTES: usize = 100;
 const LAST_NAME_VERSION: i16 = 12;
 /// Produce timeout, after which the producer looks up the leader on another broker.
 const PRODUCE_TIMEOUT: Duration = Duration::from_millis(500);
-/// Delay between records, and retry backoff.
+/// The delay between two records, and before a retry.
 const SEND_INTERVAL: Duration = Duration::from_millis(5);
-/// Period of normal traffic before the fault and after recovery.
+/// How long the producers run undisturbed before the fault and after recovery.
 const STEADY_PERIOD: Duration = Duration::from_secs(1);
 /// Timeout for the cluster to recover.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
@@ -189,7 +189,7 @@ impl Producers {
         Ok(())
     }
 
-    /// Stops the producers and returns the longest gap of any of them.
+    /// Stops the producers and returns the longest time that any producer waited between two acknowledgements.
     async fn stop(self) -> BenchResult<Duration> {
         self.stop.store(true, Ordering::Release);
         let mut longest = Duration::ZERO;
@@ -224,7 +224,7 @@ impl PartitionProducer {
             }
             sleep(SEND_INTERVAL).await;
         }
-        // Include a gap that is still open at the end.
+        // Also count the time since the last acknowledgement, in case the partition is still unavailable.
         longest.max(last.map_or(Duration::ZERO, |last| last.elapsed()))
     }
 
@@ -249,7 +249,7 @@ impl PartitionProducer {
         }
     }
 
-    /// Looks up the partition leader on the next broker and connects to that leader.
+    /// Looks up the partition leader, asking a different broker each time, and connects to that leader.
     async fn connect_to_leader(&mut self) -> BenchResult<Connection> {
         let address = &self.addresses[self.lookups % self.addresses.len()];
         self.lookups += 1;

@@ -25,7 +25,8 @@ impl Certificates {
         self.0.join("server.pem")
     }
 
-    /// Client TLS settings, pinned to the cipher suite that all contenders prefer so that results are comparable.
+    /// Client TLS settings, pinned to the cipher suite that all systems under test prefer, so that results are
+    /// comparable.
     pub(crate) fn client_security(&self) -> Result<Arc<ClientSecurity>, String> {
         let ca_path = self.0.join("ca.crt").display().to_string();
         ClientSecurity::read(&|key| match key {

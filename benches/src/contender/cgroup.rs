@@ -1,7 +1,7 @@
 //! A temporary cgroup (v1 or v2) with the resources that the Helm chart requests: 64 MiB of memory and 0.1 CPU.
 //!
-//! The CPU limit is a quota, to show the least that a pod with this request gets on a busy node. Existing cgroups are
-//! never modified.
+//! The CPU is limited by a hard quota, which simulates the worst case for such a pod: a busy node that gives it only
+//! what it requested. Existing cgroups are never modified.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -55,7 +55,8 @@ impl Cgroup {
             cgroup.directories.push(directory.clone());
             for (file, value) in limits {
                 let path = directory.join(file);
-                // The file must already exist. Otherwise its controller is disabled, or this is not a cgroup.
+                // Do not create the control file. If it is missing, its cgroup controller is disabled or the directory
+                // is not a cgroup.
                 let opened = fs::File::options().write(true).open(&path);
                 opened
                     .and_then(|mut control| control.write_all(value.as_bytes()))
@@ -115,7 +116,8 @@ fn hierarchies(mount: &Path, membership: &str) -> Result<Vec<Hierarchy>, String>
         ]);
     }
     let own = own_cgroup("").ok_or("the memory and cpu cgroup controllers are not available")?;
-    // In v2, only the root can have both processes and children with controllers, so the new cgroup is a sibling.
+    // In cgroup v2, only the root may have both processes and children with controllers. The new cgroup is therefore a
+    // sibling of this process's cgroup, not a child.
     let parent = mount.join(own.parent().unwrap_or(&own));
     let limits = vec![("memory.max", MEMORY_BYTES.to_string()), ("cpu.max", format!("{CPU_QUOTA_US} {CPU_PERIOD_US}"))];
     Ok(vec![Hierarchy { parent, limits }])

@@ -17,7 +17,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Number of clusters that this process has started.
 static CLUSTERS_STARTED: AtomicU32 = AtomicU32::new(0);
 
-/// Starts a broker by ID on its existing data, if any, and waits until it listens.
+/// A function that starts the broker with the given ID, on its existing data if any, and waits until it listens.
 type StartFn = Box<dyn Fn(i32) -> Result<RunningServer, String> + Send + Sync>;
 
 /// The running brokers, stopped on drop.

@@ -20,8 +20,8 @@ pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> R
     let stop = move || {
         let mut command = workspace::xtask();
         command.args(["oracle", "stop"]).arg(&directory);
-        // `oracle stop` kills a broker that does not exit. A leftover process would show in the next round's memory
-        // figures.
+        // Errors are ignored: `oracle stop` kills a broker that does not exit, and a process that still survived would
+        // show in the next round's memory figures.
         let _ = workspace::output(command);
     };
     Ok(RunningServer { bootstrap, pid, stop: Box::new(stop) })
@@ -37,8 +37,8 @@ pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Ve
     Ok((0..nodes).map(|running_node| format!("{host}:{}", port + 2 * running_node)).collect())
 }
 
-/// Starts a broker and returns its TLS address. TLS is a second listener because the readiness check uses plaintext on
-/// the first.
+/// Starts a broker and returns its TLS address. The broker also has a plaintext listener, which the readiness check
+/// needs.
 fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<String, String> {
     let port = find_free_port_range()?;
     let plaintext = format!("PLAINTEXT://127.0.0.1:{port}");
@@ -54,7 +54,7 @@ fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<Stri
     Ok(address)
 }
 
-/// Runs `oracle start` and returns its output once all brokers are ready.
+/// Starts Apache Kafka with `xtask oracle start` and returns that command's output once all brokers are ready.
 fn launch(directory: &Path, heap: &str, arguments: &[String]) -> Result<String, String> {
     let mut command = workspace::xtask();
     command.args(["oracle", "start"]).arg(directory).args(["--heap", heap]).args(arguments).args(super::SETTINGS);

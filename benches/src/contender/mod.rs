@@ -1,4 +1,4 @@
-//! The systems under test. Each runs in its own process on a fresh directory.
+//! The contenders, that is, the systems under test. Each runs in its own process on a fresh directory.
 
 mod baseline;
 mod certificates;
@@ -144,7 +144,8 @@ impl RunningServer {
         RunningServer { bootstrap, pid, stop: Box::new(stop) }
     }
 
-    /// Waits until `address` extracts the listen address from a line of the child's output.
+    /// Waits until the child prints its listen address. The `address` function extracts the address from a line of
+    /// output.
     fn await_listening(
         process: Child,
         output: impl Read + Send + 'static,

@@ -8,10 +8,12 @@ use crate::workspace;
 
 /// The heap size that the tool's launch script uses.
 const HEAP: &str = "512m";
-/// The tool takes a record count, not a duration. Its approximate maximum rates are used to convert between them.
+/// The approximate maximum rates of the producer tool. The tool takes a record count, not a duration, so these rates
+/// convert a duration to a count.
 const RECORDS_PER_SECOND: f64 = 500_000.0;
 const BYTES_PER_SECOND: f64 = 150e6;
-/// A paced producer first sends the records that fell due while its JVM started. Their latency says little about the broker.
+/// The minimum warm-up of a rate-limited producer. It begins by catching up on the records that fell due while its JVM
+/// started, and their latency says little about the broker.
 const PACED_WARM_UP_SECONDS: u64 = 3;
 /// Labels that follow the latency values in the tool's output.
 const LATENCIES: [(&str, Metric); 4] = [

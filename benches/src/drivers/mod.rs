@@ -16,7 +16,7 @@ use crate::traffic::{TOPIC_NAME, backlog_across};
 use crate::usage::Usage;
 use crate::{BenchResult, scenarios, workspace};
 
-/// A client and its task.
+/// A third-party client and the task that it runs.
 #[derive(Clone, Debug)]
 pub(crate) struct DriverJob {
     pub(crate) tool: Tool,

@@ -64,7 +64,7 @@ impl Recording {
             return Err(format!("perf record: {}", stderr_text.trim()));
         }
         let mut script = Command::new("perf");
-        // Resolving inlined functions takes minutes.
+        // Pass `--no-inline`, because resolving inlined functions takes minutes.
         script.args(["script", "--no-inline", "--fields", "comm,ip,sym", "--input"]).arg(&self.data_path);
         let output = script.stdin(Stdio::null()).stderr(Stdio::null()).output();
         let output = output.map_err(|error| format!("perf script: {error}"))?;
@@ -132,7 +132,7 @@ mod tests {
                     eprintln!("not tested: {error}");
                     return;
                 }
-                // `perf` starts slowly on a busy machine.
+                // Retry until the deadline, because `perf` starts slowly on a busy machine.
                 Err(error) => assert!(Instant::now() < deadline, "{error}"),
             }
             length *= 2;

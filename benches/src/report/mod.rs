@@ -36,7 +36,7 @@ pub(crate) struct RunInfo {
 pub(crate) struct Report {
     pub(crate) run_info: RunInfo,
     pub(crate) table: ResultTable,
-    /// Workload, contender, SVG.
+    /// The flame graphs, each as (workload name, system under test, SVG text).
     pub(crate) flames: Vec<(String, Contender, String)>,
 }
 

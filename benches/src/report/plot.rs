@@ -15,8 +15,8 @@ const HEADER_HEIGHT: f64 = 34.0;
 /// Width and height of a line chart's plot area.
 const PLOT_SIZE: (f64, f64) = (620.0, 280.0);
 
-/// Each x-axis, identified by the suffix of a workload name ("produce 16 KB, 100 partitions"), with the metrics to
-/// plot over it.
+/// The x-axes of the line charts, each with the metrics to plot over it. An axis is named by the suffix of its
+/// workloads' names, such as "partitions" in "produce 16 KB, 100 partitions".
 const AXES: [(&str, &[(&str, Metric)]); 4] = [
     ("partitions", LOAD_METRICS),
     ("connections", LOAD_METRICS),

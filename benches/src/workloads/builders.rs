@@ -1,4 +1,4 @@
-//! Constructors for the catalog's entries.
+//! Constructors for the named workloads in `workloads/mod.rs`.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
-//! The `defaults` group: what users of common clients get without changing a setting.
+//! The `defaults` workload group: the performance that users of common clients get without changing a setting.
 //!
-//! The Dapr workloads imitate Sarama at Dapr's default `version`, 2.0.0, with the load generator. Sarama itself would
-//! use CPU that the broker needs on a shared machine.
+//! The Dapr workloads use the load generator to imitate Sarama, Dapr's Kafka client, at Dapr's default `version` of
+//! 2.0.0. Running Sarama itself would take CPU from the broker on the same machine.
 
 use client::Acks;
 use load::{ConsumerSettings, FetchSettings, ProducerSettings};
@@ -17,14 +17,14 @@ use super::{
 use crate::drivers::{DriverJob, Task, Tool};
 use crate::traffic::{KIB, produce_only, producers};
 
-/// Workloads of other groups that also belong to this one.
+/// Workloads that are defined in other workload groups but also belong to `defaults`.
 pub(super) const SHARED: [&str; 6] =
     [DURABLE_1_PRODUCER, DURABLE_4_PRODUCERS, DURABLE_16_PRODUCERS, JAVA_PRODUCE, JAVA_PACED, LIBRDKAFKA_CONSUME];
 
 const DAPR_PRODUCE_VERSION: i16 = 6;
 const DAPR_FETCH_VERSION: i16 = 8;
 
-/// The workloads that belong only to this group.
+/// Returns the workloads that belong only to the `defaults` workload group.
 pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let task = Task::Produce { value_bytes: 1024, acks: "all", seconds, rate: None };
     // Dapr waits for each event's acknowledgement, and an auto-created topic has one partition.
@@ -43,8 +43,8 @@ pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     benchmarks.into_iter().map(|benchmark| Benchmark { group: Group::Defaults, ..benchmark }).collect()
 }
 
-/// Two consumers read one partition each, 1 MiB per request and without a fetch session, as Sarama does. The workloads
-/// built from this differ only in the Fetch version, so that their results can be compared.
+/// A workload in which two consumers read one partition each, 1 MiB per request and without a fetch session, as Sarama
+/// does. Callers vary only the Fetch version, so that their results can be compared.
 fn sessionless_catch_up(name: &str, version: i16, seconds: f64) -> Benchmark {
     let fetch_settings = FetchSettings {
         partition_max_bytes: 1 << 20,

@@ -170,10 +170,10 @@ impl Benchmark {
             || self.name.replace('-', " ").contains(&filter.replace('-', " "))
     }
 
-    /// Whether the workload applies to the contender.
+    /// Whether this workload can run against `contender`.
     ///
-    /// The baseline server has no groups, producer IDs or realistic topics, uses a thread per client and supports only
-    /// Ottla's client. Nisshi runs only the startup and plain record workloads.
+    /// The baseline server has no consumer groups, producer IDs or realistic topics, uses a thread per client and
+    /// supports only Ottla's client. Nisshi runs only the startup and plain record workloads.
     pub(crate) fn applies_to(&self, contender: Contender) -> bool {
         let is_plain = match &self.kind {
             Kind::Load(workload) => {

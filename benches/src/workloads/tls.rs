@@ -10,7 +10,7 @@ use super::{Benchmark, Group, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, T
 use crate::tls::TlsBench;
 use crate::traffic::{KIB, produce_only, producers};
 
-/// Warm-up for the new topics and connections on an already warm broker.
+/// A short warm-up for a workload's new topics and connections. The broker itself is already warmed up.
 const WARM_UP: Duration = Duration::from_millis(500);
 
 pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {

@@ -34,8 +34,9 @@ pub(super) struct CommonAccounts {
     decoys: Mutex<Decoys>,
 }
 
-/// The salt formats and iteration counts of the stored SCRAM credentials, as of one metadata log index. The decoy
-/// parameters for unknown users imitate them, so that a client cannot tell which users exist.
+/// The salt formats and iteration counts of the stored SCRAM credentials, as of one metadata log index. The fake
+/// (decoy) salt and iteration count sent for an unknown user imitate them, so that a client cannot tell which users
+/// exist.
 #[derive(Default)]
 struct Decoys {
     applied_index: u64,
@@ -115,8 +116,9 @@ impl CommonAccounts {
         })
     }
 
-    /// Derives the salt and iteration count for a name without a stored credential: a configured user, a token or an
-    /// unknown user. The derivation key is the same on all brokers, and unauthenticated clients do not know it.
+    /// Derives the salt and iteration count for a name without a stored credential: a configured user, a delegation
+    /// token or an unknown user. The derivation key is the same on all brokers, and unauthenticated clients do not know
+    /// it.
     fn derived_parameters(&self, mechanism: Mechanism, user: &str) -> ScramParameters {
         let image = self.partitions.image();
         let key = image.brokers().next().map(|broker| broker.directory_id.to_string()).unwrap_or_default();
@@ -225,7 +227,8 @@ impl ListenerAccounts {
 }
 
 impl security::CredentialStore for ListenerAccounts {
-    /// A failure costs the same PBKDF2 work whether or not the user exists, so timing does not reveal user names.
+    /// Checks a SASL PLAIN password. A failure costs the same PBKDF2 work whether or not the user exists, so timing
+    /// does not reveal user names.
     fn plain(&self, user: &str, password: &Secret) -> PasswordCheck {
         let broker_wide = || self.common.users.get(user).map(|configured| &configured.password);
         let configured_password = self.settings.plain_users.get(user).or_else(broker_wide);

@@ -59,7 +59,7 @@ impl Authenticator {
     }
 
     /// Rate-limits the log line for a client that uses the wrong protocol, because such clients keep reconnecting.
-    /// Returns `None` to suppress it, or else the number of lines suppressed for that address.
+    /// Returns `None` if the line must be suppressed, or else the number of earlier lines suppressed for that address.
     pub(crate) fn record_protocol_mismatch(&self, peer: SocketAddr) -> Option<u64> {
         self.failures.record_protocol_mismatch(peer.ip(), &self.listener.name, self.clock.monotonic_ms())
     }
