@@ -22,7 +22,7 @@ use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
 
-/// The readable records at the end of a damaged log.
+/// How much of a damaged log's last segment is still readable.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadableTail {
     /// The offset after the last intact batch.
@@ -42,7 +42,8 @@ impl LogDir {
         !self.shared.disk.list(&self.partition_dir(partition)).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
-    /// The topic id of a partition directory. A damaged `partition.metadata` is restored from the inventory.
+    /// Returns the topic ID of a partition directory. If `partition.metadata` is damaged, it is restored from the
+    /// partition inventory.
     pub(super) fn stored_topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>, StorageError> {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         let found = partition_metadata::read(disk, &dir)?;
@@ -57,8 +58,8 @@ impl LogDir {
         Ok(Some(recorded))
     }
 
-    /// Returns what is recorded about a partition that should have a directory. A partition that the inventory does
-    /// not mention is recognized by its recovery point.
+    /// Returns the directory that a partition should have, if any. The partition inventory decides; a partition that is
+    /// not in the inventory should have a directory if its checkpointed recovery point is above 0.
     fn expected_dir(&self, partition: &TopicPartition) -> Option<PartitionDir> {
         let topic_id = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
         let is_checkpointed = !self.shared.inventory.has_entry(partition)
@@ -73,7 +74,8 @@ impl LogDir {
         absent.iter().filter_map(|partition| self.expected_dir(partition)).collect()
     }
 
-    /// Whether this topic's partition had a directory that is gone. [`LogDir::open_log`] would restart it at offset 0.
+    /// Whether the partition had a directory for `topic_id` that is now gone. [`LogDir::open_log`] would then create an
+    /// empty log at offset 0.
     pub fn is_missing(&self, partition: &TopicPartition, topic_id: Uuid) -> bool {
         let is_expected =
             self.expected_dir(partition).is_some_and(|recorded| recorded.topic_id.is_none_or(|id| id == topic_id));
@@ -119,8 +121,9 @@ impl LogDir {
         Ok(readable_tail)
     }
 
-    /// Lets a closed log open with its remaining records, if it has lost only its end or its whole directory. No
-    /// intact record is removed: a log that is damaged elsewhere is left unchanged.
+    /// Prepares a closed, damaged log so that it can be opened with its remaining records. This applies only if the log
+    /// lost its last records or its whole directory. A log that is damaged elsewhere is left unchanged, so no intact
+    /// record is removed.
     pub fn trim_to_intact(&self, partition: &TopicPartition) -> Result<(), StorageError> {
         if !self.has_dir(partition) {
             self.remove_missing_entries(partition);
@@ -163,8 +166,9 @@ impl LogDir {
         matches!(read_file(&*self.shared.disk, &self.accept_loss_file(partition)), Ok(Some(_)))
     }
 
-    /// Opens a damaged log through `open` with the segments that remain. Unreadable segments are set aside. A log
-    /// without records continues after its last known offset. Removes the operator's consent file.
+    /// Opens a damaged log with the segments that remain, by calling `open`. If the log is still corrupt, its whole
+    /// directory is set aside. A log that is left empty continues at its last known end offset. Finally removes the
+    /// operator's `.accept-loss` file.
     pub fn accept_loss(
         &self,
         partition: &TopicPartition,

@@ -1,4 +1,5 @@
-//! A damaged or missing journal. Any log may then lack acknowledged records, so none opens until the loss is accepted.
+//! Handles a damaged or missing journal (the write-ahead log that all partitions share). Any partition log may then
+//! lack acknowledged records, so no log opens until the loss is accepted.
 
 use std::path::PathBuf;
 

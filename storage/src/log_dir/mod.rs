@@ -43,7 +43,7 @@ const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 const DELETE_SUFFIX: &str = "-delete";
 const STRAY_SUFFIX: &str = "-stray";
-/// Logged at each start while stray directories exist.
+/// The warning that is logged at each start while there are partition directories that belong to no topic.
 const STRAYS_WARNING: &str = "found stray partition directories that belong to no topic; move or remove each -stray directory if you do not \
      need its records";
 /// The maximum file name length on common file systems.
@@ -107,8 +107,8 @@ impl LogDir {
             // process.
             remove_file(&*disk, &marker)?;
         }
-        // This fsync is also needed after a kill: the previous process's unsynced renames are visible now, and a power
-        // failure must not revert them.
+        // Fsync the directory even if nothing was removed above. If the previous process was killed, its unsynced
+        // renames are visible now, and a power failure must not revert them.
         disk.sync_dir(path).map_err(StorageError::io("flush", path))?;
         let journal_damage = match replay::replay(&*disk, path, &checkpoints)? {
             JournalState::Absent => None,
@@ -213,7 +213,7 @@ impl LogDir {
         &self.shared.journal
     }
 
-    /// Whether anything was flushed since [`LogDir::checkpoint`].
+    /// Whether any log data was flushed since the last call to [`LogDir::checkpoint`].
     pub fn needs_checkpoint(&self) -> bool {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire) > 0
     }
@@ -276,7 +276,8 @@ impl LogDir {
         let checkpointed = Checkpointed { clean, recovery_point, log_start_offset, epochs_checksum };
         let recovered = recovery::open(disk, &dir, &config, &self.shared.limits, checkpointed, wall_ms())?;
         if self.shared.checkpoints.cleaned_offset(partition) > recovered.log_end_offset {
-            // The cleaner offset refers to lost records, and must not apply to new records that reuse their offsets.
+            // The cleaner offset is beyond the log end, so it refers to lost records. Reset it, or new records at those
+            // offsets would count as already compacted.
             self.shared.checkpoints.set_cleaned_offset(disk, partition, 0)?;
         }
         if recovered.has_dir {
@@ -287,9 +288,9 @@ impl LogDir {
         Ok(PartitionLog::new(shared, partition.clone(), topic_id, dir, config, recovered))
     }
 
-    /// Moves aside an existing directory that does not belong to this topic. If it has another topic ID, it is
-    /// deleted, because a name can be reused only after its topic was deleted. Records of an unknown topic are kept in
-    /// a stray directory.
+    /// Renames an existing partition directory that does not belong to the topic being opened. A directory with another
+    /// topic ID is marked for deletion, because a name can be reused only after its topic was deleted. A directory with
+    /// records but no topic ID is kept as a stray directory.
     fn move_foreign_dir(&self, partition: &TopicPartition, dir: &Path, has_topic_id: bool) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         match disk.list(dir) {
@@ -328,7 +329,8 @@ impl LogDir {
     /// returned.
     pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
         let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
-        // If the inventory expects another topic's directory here, keep its entry: that directory is missing.
+        // Mark the inventory entry as removed only if it describes this directory. An entry with another topic ID is
+        // kept, because it shows that the other topic's directory is missing.
         let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
         if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
             self.shared.inventory.mark_removed(&*self.shared.disk, partition);
@@ -364,7 +366,8 @@ impl LogDir {
         let dir = self.path.join(partition.to_string());
         let renamed = self.path.join(aside_name(partition, suffix));
         if !delay.is_zero() {
-            // Register the delay before the rename, because `remove_pending` finds directories by their new name.
+            // Register the delay before the rename. Otherwise a concurrent `remove_pending` could see the renamed
+            // directory and remove it at once.
             self.shared.pending_deletes.add_dir(renamed.clone(), delay);
         }
         disk.rename(&dir, &renamed).map_err(StorageError::io("rename", &dir))?;
@@ -397,7 +400,8 @@ impl LogDir {
         let files = self.shared.pending_deletes.take_due(ignore_delay);
         let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
-        // Read the pending deletions after listing the directory, because a deletion is registered before its rename.
+        // Read the pending deletions after listing the directory. A deletion's delay is registered before its rename,
+        // so this order finds the delay of every listed directory.
         let not_due = self.shared.pending_deletes.dirs();
         for (name, is_dir) in names {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {
@@ -410,8 +414,8 @@ impl LogDir {
         removed.into_iter().collect()
     }
 
-    /// Writes recovery points, log start offsets and restart points, so that recovery can skip durable data. Does not
-    /// flush any log.
+    /// Writes recovery points, log start offsets and restart points (positions in an active segment from which recovery
+    /// can resume), so that recovery can skip durable data. Does not flush any log.
     ///
     /// # Errors
     /// [`StorageError::Offline`] if the directory rejects writes, or an I/O error.
@@ -440,8 +444,8 @@ impl LogDir {
         self.shared.inventory.save(&*self.shared.disk, &self.shared.checkpoints)
     }
 
-    /// Starts closing many logs. The first `fsynced_logs_max` that have changed fsync their own files. The others share
-    /// one flush of the file system, if it supports that.
+    /// Returns a helper for closing many logs. The first `fsynced_logs_max` modified logs fsync their own files. The
+    /// remaining logs share one flush of the whole file system, if the file system supports that.
     pub fn log_closer(&self, fsynced_logs_max: usize) -> LogCloser<'_> {
         LogCloser::new(&*self.shared.disk, &self.path, fsynced_logs_max)
     }

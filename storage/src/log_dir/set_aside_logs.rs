@@ -19,7 +19,8 @@ use crate::topic_partition::TopicPartition;
 
 const DAMAGED_SUFFIX: &str = "-damaged";
 const TRUNCATED_SUFFIX: &str = "-truncated";
-/// Copies of each kind that are kept per partition. The oldest is removed first.
+/// The maximum number of damaged logs, and of copies of truncated records, kept per partition. The oldest copy is
+/// removed first.
 const COPIES_MAX: usize = 2;
 /// `salvage_next_batches` stops after this many bytes, enough for a follower to get past the leader's next index entry.
 const SALVAGE_BYTES: usize = 64 << 10;
@@ -47,7 +48,7 @@ fn list_copies(disk: &dyn Disk, root: &Path, suffix: &str) -> Result<Vec<Damaged
     Ok(names.into_iter().filter_map(copy).collect())
 }
 
-/// The copies of one partition, the oldest first.
+/// Lists the directories in `root` that hold copies of `partition` and end in `suffix`, oldest first.
 fn partition_copies(
     disk: &dyn Disk,
     root: &Path,
@@ -99,8 +100,9 @@ impl PartitionLog {
         self.dir.parent().unwrap_or(&self.dir)
     }
 
-    /// Returns intact batches from this log's damaged copies that directly follow the log end offset, or nothing if
-    /// the copies are damaged there too. They let a follower get past an offset at which the leader's log is damaged.
+    /// Returns intact batches that directly follow the log end offset, read from the damaged copies of this log that
+    /// were set aside earlier. Returns nothing if the copies are damaged there too. A follower appends these batches to
+    /// get past an offset at which the leader's log is damaged.
     pub fn salvage_next_batches(&self) -> Result<Bytes, StorageError> {
         let disk = &*self.shared.disk;
         for copy in partition_copies(disk, self.root(), &self.partition, DAMAGED_SUFFIX)?.iter().rev() {
@@ -122,7 +124,8 @@ impl PartitionLog {
         };
         let (mut batches, mut next_position) = (Vec::new(), 0);
         visit_intact(disk, copy, base, |batch, position| {
-            // An offset gap can be attributed to compaction only if no damaged bytes were skipped.
+            // Check whether this batch directly follows the previous batch in the file. Only then can an offset gap
+            // between them be due to compaction rather than to skipped, damaged bytes.
             let is_adjacent = position == std::mem::replace(&mut next_position, position + batch.size_bytes() as u64);
             if batch.last_offset() < end {
                 return ControlFlow::Continue(());

@@ -144,8 +144,8 @@ impl Checkpoints {
     /// Persists the current offsets of `logs`. Entries of logs that failed to open are kept; without them, the next
     /// recovery would mistake corruption for a torn write.
     ///
-    /// `logs` is consumed under the lock and must read the offsets only then. Offsets read earlier could overwrite the
-    /// lower ones of a concurrent truncation.
+    /// The `logs` iterator is consumed under the checkpoint lock, and must read each log's offsets only then. Offsets
+    /// that were read earlier could overwrite the lower offsets that a concurrent truncation stored.
     pub(crate) fn update<'a>(
         &self,
         disk: &dyn Disk,
@@ -162,7 +162,7 @@ impl Checkpoints {
         tables.write(disk)
     }
 
-    /// Records that a log must reach `offset`. [`Checkpoints::save`] writes the file.
+    /// Raises a log's recovery point to at least `offset`, in memory. [`Checkpoints::save`] writes the file.
     pub(crate) fn raise_recovery_point(&self, partition: &TopicPartition, offset: i64) {
         let recovery_points = &mut lock(&self.tables).recovery_points;
         recovery_points.set(partition, recovery_points.get(partition).max(offset));
@@ -203,7 +203,7 @@ impl Checkpoints {
         if tables.stale.contains(partition) { tables.write(disk) } else { Ok(()) }
     }
 
-    /// Whether the files have a row for the partition, or may get one.
+    /// Whether the checkpoint files list the partition now, or will after the next write.
     pub(crate) fn may_have_entry(&self, partition: &TopicPartition) -> bool {
         let mut tables = lock(&self.tables);
         tables.stale.contains(partition) || tables.tables().iter().any(|table| table.offsets.contains_key(partition))

@@ -30,7 +30,7 @@ pub(crate) struct InventoryEntry {
     pub(crate) epochs_checksum: u32,
 }
 
-/// Marks a directory that the broker itself has removed.
+/// The entry for a partition whose directory the broker removed on purpose.
 const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
 
 /// The inventory of one data directory.
@@ -72,7 +72,7 @@ impl Inventory {
         state.entries.iter().filter(|(_, entry)| **entry != REMOVED).map(|(partition, _)| partition.clone()).collect()
     }
 
-    /// Records a directory. The directory must be durable.
+    /// Records that a partition has a directory. The directory must already be durable.
     pub(crate) fn record(&self, disk: &dyn Disk, partition: &TopicPartition, entry: InventoryEntry) {
         let mut state = lock(&self.state);
         if state.entries.insert(partition.clone(), entry) == Some(entry) {

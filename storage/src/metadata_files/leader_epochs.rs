@@ -67,7 +67,8 @@ impl LeaderEpochs {
         write_rows_without_dir_sync(disk, &path(dir), self.rows())
     }
 
-    /// Returns a checksum of the entries. Kafka's file format has no field for it, so the inventory stores it.
+    /// Returns a checksum of the entries. Kafka's file format has no field for a checksum, so it is stored in the
+    /// partition inventory.
     pub(crate) fn checksum(&self) -> u32 {
         let add = |checksum, (epoch, start): &(i32, i64)| {
             crc32c::crc32c_append(crc32c::crc32c_append(checksum, &epoch.to_be_bytes()), &start.to_be_bytes())
@@ -79,10 +80,11 @@ impl LeaderEpochs {
         self.entries.iter().map(|(epoch, start)| format!("{epoch} {start}"))
     }
 
-    /// Records that `epoch` wrote at `offset`, the log end offset. Returns true if an entry was added.
+    /// Records that the leader of `epoch` wrote a batch at `offset`, the log end offset. Returns true if an entry was
+    /// added.
     ///
-    /// A later epoch that starts at `offset` wrote nothing and is removed. Its entry would report that `epoch` ended
-    /// before this write, and followers would truncate their records.
+    /// A later epoch that starts at `offset` has no records, and its entry is removed. That entry would imply that
+    /// `epoch` ended before this batch, and followers would truncate their records.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
         self.assign_after_gap(offset, epoch, offset)
     }
@@ -107,8 +109,8 @@ impl LeaderEpochs {
         }
     }
 
-    /// Records that `epoch` wrote at `offset`, unless the same or a later epoch is already known. Returns true if an
-    /// entry was added.
+    /// Records that the leader of `epoch` wrote a batch at `offset`, unless the same or a later epoch is already known.
+    /// Returns true if an entry was added.
     pub(crate) fn assign_if_newer(&mut self, epoch: i32, offset: i64) -> bool {
         if epoch < 0 || self.entries.last().is_some_and(|(last, _)| *last >= epoch) {
             return false;
@@ -119,7 +121,7 @@ impl LeaderEpochs {
         true
     }
 
-    /// The epoch that wrote `offset`.
+    /// Returns the leader epoch in which `offset` was written.
     pub(crate) fn epoch_for_offset(&self, offset: i64) -> Option<i32> {
         self.entries.iter().rev().find(|(_, start)| *start <= offset).map(|(epoch, _)| *epoch)
     }
@@ -189,7 +191,7 @@ mod tests {
         assert_eq!((epochs.end_offset_for(3, 10), epochs.end_offset_for(7, 10)), (Some((3, 10)), Some((7, 10))));
         epochs.assign(3, 10);
         assert_eq!((epochs.end_offset_for(3, 15), epochs.end_offset_for(7, 15)), (Some((3, 15)), Some((3, 15))));
-        // The empty epoch is also removed when an epoch between it and the last written epoch writes next.
+        // Epoch 7 has no records, so it is also removed when the next batch is from epoch 5, which is new to this log.
         epochs.begin_epoch(7, 15);
         epochs.assign(5, 15);
         assert_eq!((epochs.end_offset_for(3, 20), epochs.end_offset_for(7, 20)), (Some((3, 15)), Some((5, 20))));

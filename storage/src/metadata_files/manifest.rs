@@ -1,8 +1,9 @@
 //! The segment manifest: the segments that a partition directory must contain.
 //!
-//! Retention removes the first segments and compaction leaves gaps, so the segment files alone cannot show that one of them
-//! is missing or truncated. The manifest lists only what is durable. It is written without an fsync, because a missing or
-//! older manifest only checks less, and it is removed durably before the log itself removes or shortens a segment.
+//! Retention removes the first segments and compaction leaves gaps, so the segment files alone cannot show that one of
+//! them is missing or truncated. The manifest lists only durable data. It is written without an fsync, because a
+//! missing or older manifest only means fewer checks. It is removed durably before the log itself removes or shortens a
+//! segment.
 
 use std::io::ErrorKind;
 use std::ops::ControlFlow;
@@ -104,8 +105,8 @@ impl Manifest {
     }
 }
 
-/// Returns a checksum of the index contents that no read can verify: the segment's maximum timestamp, which retention
-/// uses, and its aborted transactions.
+/// Returns a checksum of the index contents whose corruption a log read would not detect: the segment's maximum
+/// timestamp, which retention uses, and its aborted transactions.
 fn index_checksum(disk: &dyn Disk, segment: &Segment) -> Result<u32, StorageError> {
     let mut checksum = crc32c::crc32c(&segment.max_timestamp().max(-1).to_be_bytes());
     let _all = segment.for_each_aborted(disk, 0, |txn| {
@@ -128,7 +129,7 @@ fn render(disk: &dyn Disk, segments: &[Arc<Segment>], last: LastSegment) -> Resu
     Ok(format!("{}\n{rows}", crc32c::crc32c(rows.as_bytes())))
 }
 
-/// Whether the file lists exactly these segments, with the last one sealed.
+/// Whether the manifest file lists exactly these segments, and lists the last segment as sealed (no longer growing).
 pub(crate) fn lists_as_sealed(disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) -> bool {
     let Ok(Some(stored)) = read_file(disk, &dir.join(FILE)) else { return false };
     render(disk, segments, LastSegment::Sealed).is_ok_and(|text| text.as_bytes() == stored)

@@ -75,7 +75,7 @@ pub(crate) struct ProducerEntry {
     coordinator_epoch: i32,
     /// The first offset of the open transaction.
     txn_first_offset: Option<i64>,
-    /// The broker's time of the producer's last batch or marker.
+    /// The time, by the broker's clock, at which the producer's last batch or marker was applied.
     last_seen_ms: i64,
 }
 
@@ -222,7 +222,8 @@ impl ProducerStates {
         }
         let id = batch.producer_id();
         let producer = self.entry(batch, now_ms);
-        // Kafka's cleaner empties the marker of a fully removed transaction, but the header still has the epoch.
+        // Kafka's log cleaner removes the record from the marker of a fully compacted transaction. Such an empty marker
+        // only updates the producer epoch, which `entry` has taken from the batch header.
         let marker = marker?;
         producer.coordinator_epoch = marker.coordinator_epoch;
         producer.last_timestamp = batch.max_timestamp();
@@ -428,7 +429,8 @@ mod tests {
         apply(&mut producers, &marker(1, true, 5));
         producers.save(&OsDisk, &path, None).unwrap();
         let file = std::fs::read(&path).unwrap();
-        // Last sequence, last offset, offset delta, timestamp, coordinator epoch, first offset of the transaction.
+        // The entry's fields are: last sequence, last offset, offset delta, timestamp, coordinator epoch, and first
+        // offset of the transaction.
         let no_batch =
             [&(-1i32).to_be_bytes()[..], &(-1i64).to_be_bytes(), &0i32.to_be_bytes(), &2000i64.to_be_bytes()];
         assert_eq!(file[20..44], no_batch.concat());

@@ -1,8 +1,9 @@
 //! Producer snapshots: Kafka's file format with an extension.
 //!
 //! Kafka stores only each producer's last batch, so after a restart a producer with five batches in flight gets
-//! out-of-order errors for its retries. Ottla stores all five. The earlier four follow Kafka's entries, where Kafka
-//! ignores them, and are covered by the same checksum. A restart point (`segment/restart_point.rs`) may follow.
+//! out-of-order errors for its retries. Ottla stores all five. The four earlier batches are written after Kafka's
+//! entries, where Kafka ignores them, and are covered by the same checksum. The file may end with a restart point, from
+//! which recovery can resume (`segment/restart_point.rs`).
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -20,11 +21,13 @@ const SNAPSHOT_HEADER_BYTES: usize = 10;
 const SNAPSHOT_ENTRY_BYTES: usize = 46;
 /// Marks the start of the extension after Kafka's entries.
 const EXTENSION_MAGIC: &[u8; 4] = b"OTL1";
-/// Marks the start of a restart point. The earlier format without a transaction index used a different magic.
+/// Marks the start of the restart point in a snapshot file. An earlier restart point format, which did not cover the
+/// transaction index, used a different magic.
 const RESTART_MAGIC: &[u8; 4] = b"OTLT";
 
 impl ProducerStates {
-    /// Writes the state as of the offset in the file's name, in Kafka's format.
+    /// Writes a snapshot in Kafka's format. The offset in the name of `path` must be the offset that this state has
+    /// reached.
     pub(crate) fn save(
         &self,
         disk: &dyn Disk,

@@ -78,7 +78,7 @@ impl ProducerStates {
         Ok(SequenceCheck::New)
     }
 
-    /// Whether a transaction may begin in this log.
+    /// Checks that a producer may open a transaction in this log.
     fn check_txn_start(&self, producer_id: i64, check: TransactionCheck) -> Result<(), AppendError> {
         if !self.verifications.allows_txn_start(producer_id, check) {
             let reason = "no transaction is open in this partition, and none was verified since the last marker";
@@ -101,7 +101,7 @@ impl ProducerStates {
         }
         // Accept any sequence from an unknown producer, because its earlier batches may have expired.
         let Some(producer) = producer else { return Ok(()) };
-        // Earlier batches without an epoch do not determine the next sequence.
+        // Accept any sequence if the producer's earlier batches had no producer epoch.
         if producer.epoch < 0 {
             return Ok(());
         }

@@ -39,7 +39,8 @@ static NEXT_GUARD: AtomicU64 = AtomicU64::new(0);
 #[derive(Debug)]
 struct VerificationEntry {
     guard: VerificationGuard,
-    /// The lowest sequence awaiting verification. A later batch must not overtake it.
+    /// The lowest sequence among the producer's batches that await verification. A batch with a higher sequence must
+    /// not be appended first.
     lowest_sequence: i32,
     epoch: i16,
     supports_epoch_bump: bool,

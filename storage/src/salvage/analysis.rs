@@ -139,8 +139,8 @@ impl SegmentFile {
     }
 }
 
-/// Sorts the segments. Sets aside segments without an intact first batch, and segments that overlap a compacted
-/// segment, which has their surviving records.
+/// Sorts the segments and returns those to keep. A segment is added to `set_aside` instead if it has no intact first
+/// batch, is an incomplete result of compaction, or overlaps a compacted segment that replaces it.
 fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAside>) -> Vec<SegmentFile> {
     segments.sort_by_key(|segment| (segment.base_offset, !segment.name.ends_with(SWAP_SUFFIX)));
     let mut distinct: Vec<SegmentFile> = Vec::new();
@@ -164,7 +164,8 @@ fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAsi
 struct ContinuityRules {
     /// Records below this offset were deleted.
     log_start: i64,
-    /// Compaction leaves gaps between segments, which are indistinguishable from missing records.
+    /// Whether the log is compacted. Compaction leaves gaps between segments, which are indistinguishable from missing
+    /// records.
     is_compacted: bool,
 }
 

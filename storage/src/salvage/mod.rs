@@ -35,7 +35,8 @@ const SALVAGED_SUFFIX: &str = "-salvaged";
 pub struct PartitionPlan {
     /// The topic and the partition's index.
     pub partition: TopicPartition,
-    /// `None` if the directory or its `partition.metadata` is missing. A broker sets such a directory aside.
+    /// The topic ID, or `None` if the directory or its `partition.metadata` is missing. A broker does not open a
+    /// directory without a topic ID, but renames it.
     pub topic_id: Option<Uuid>,
     /// The first offset that is kept.
     pub first_offset: i64,
@@ -144,8 +145,8 @@ fn remove_derived_files(disk: &dyn Disk, dir: &Path, analysis: &PartitionAnalysi
     Ok(())
 }
 
-/// Durably moves the data that the plan sets aside into a new directory, and returns its path. File ends are copied
-/// here and truncated by [`finalize_segment`].
+/// Durably moves the data that the plan removes from the log into a new directory, and returns that directory's path.
+/// If only the end of a file is removed, the end is copied here and [`finalize_segment`] truncates the file later.
 fn move_aside(
     disk: &dyn Disk,
     data_dir: &Path,

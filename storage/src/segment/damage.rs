@@ -53,7 +53,8 @@ impl Segment {
         lock(&self.damage).retain(|known| !resolved.contains(known));
     }
 
-    /// Returns how often the segment was truncated. A truncation invalidates earlier positions.
+    /// Returns how many times the segment was truncated. A change shows that file positions obtained earlier are
+    /// invalid.
     pub(crate) fn truncations(&self) -> u64 {
         self.truncations.load(Ordering::Acquire)
     }

@@ -30,7 +30,8 @@ pub(crate) fn parse_file_offset(name: &str, suffix: &str) -> Option<i64> {
 }
 
 impl Segment {
-    /// Keeps all files open for the remaining readers, because other files are about to take their names.
+    /// Keeps all of the segment's files open, so that current readers can continue after a replacement segment takes
+    /// over the file names.
     pub(crate) fn pin(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.pinned.store(true, Ordering::Release);
         self.keep_open(disk)?;
@@ -40,7 +41,7 @@ impl Segment {
         indexes.aborted.pin(disk)
     }
 
-    /// Reverts `pin` after an aborted replacement.
+    /// Reverts `pin`, when the segment is not replaced after all.
     pub(crate) fn unpin(&self) {
         self.pinned.store(false, Ordering::Release);
         self.close();
@@ -60,7 +61,7 @@ impl Segment {
         indexes.aborted.rename(disk, to)
     }
 
-    /// Replaces the data file's suffix after `.log` with `suffix`.
+    /// Renames the data file, replacing the temporary suffix that follows `.log` with `suffix`.
     pub(crate) fn rename_data(&mut self, disk: &dyn Disk, suffix: &str) -> Result<(), StorageError> {
         let to = with_suffix(&self.path.with_extension(""), suffix);
         disk.rename(&self.path, &to).map_err(StorageError::io("rename", &self.path))?;

@@ -1,9 +1,9 @@
 //! A segment's sparse indexes in Kafka's formats: offset to position, and timestamp to offset. The aborted transaction
 //! index (`txn_index.rs`) uses the same file type.
 //!
-//! New entries are buffered in memory and written in blocks. An index is fsynced only when its segment is complete,
-//! because crash recovery rebuilds the active segment's entries from the newest restart point. Lookups search the file
-//! directly and rely on the page cache.
+//! New entries are buffered in memory and written in blocks. An index is fsynced only when its segment is sealed,
+//! because crash recovery rebuilds the active segment's entries from the newest restart point (`restart_point.rs`).
+//! Lookups search the file directly and rely on the page cache.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ pub(crate) struct IndexFile<const N: usize> {
     last: Option<[u8; N]>,
     /// Whether the file may contain stale entries after `written`, such as those of an earlier process.
     has_stale_tail: bool,
-    /// The file, held open because another file is about to take its name.
+    /// The file, held open for current readers because a replacement index is about to take over its name.
     pinned: Option<Arc<dyn DiskFile>>,
 }
 
@@ -80,9 +80,9 @@ impl<const N: usize> IndexFile<N> {
         Ok(Some(index))
     }
 
-    /// Opens the index with only the entries up to `mark`, an earlier length and last entry. Returns `None` unless the
-    /// file has all those entries in order. The file's later entries are compared with the entries pushed from now on.
-    /// An empty mark accepts any file.
+    /// Opens the index as it was at `mark`, which holds an earlier entry count and last entry. Returns `None` unless
+    /// the file has all those entries in order; a mark with no entries accepts any file. The file's entries after the
+    /// mark are kept only as long as they match the entries pushed from now on.
     pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
@@ -119,7 +119,7 @@ impl<const N: usize> IndexFile<N> {
         Ok((previous == Some(mark.last)).then_some(index))
     }
 
-    /// Returns the index's current end as a mark.
+    /// Returns the current entry count and last entry.
     pub(crate) fn mark(&self) -> IndexMark<N> {
         IndexMark { count: u32::try_from(self.len()).unwrap_or(0), last: self.last.unwrap_or([0; N]) }
     }
@@ -145,7 +145,7 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// Appends an entry, which must sort after the last entry. The index is only an optimization, so a failed write is
-    /// retried later; it is an error only when the segment is completed.
+    /// logged and retried later. It becomes an error only if it still fails when the segment is sealed.
     pub(crate) fn push(&mut self, disk: &dyn Disk, entry: [u8; N]) {
         self.pending.push(entry);
         self.last = Some(entry);
@@ -190,7 +190,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Truncates the stale entries unless they match the buffered entries that will overwrite them.
+    /// Truncates the file's old entries beyond `written`, unless they equal the buffered entries that will overwrite
+    /// them.
     fn check_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         let pending = self.pending.as_flattened();
         let mut found = vec![0; pending.len()];
@@ -201,7 +202,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Truncates durably: entries for removed batches must not reappear after a power failure and be taken as valid.
+    /// Truncates the file's old entries beyond `written`, and fsyncs the file. Otherwise entries for removed batches
+    /// could reappear after a power failure and be taken as valid.
     fn drop_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         file.truncate(self.end_bytes()).map_err(StorageError::io("truncate", &self.path))?;
         file.sync().map_err(StorageError::io("flush", &self.path))?;
@@ -228,7 +230,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Starts an in-place rebuild: the file's entries are compared with the entries pushed from now on.
+    /// Starts an in-place rebuild: the file's existing entries are kept only as long as they match the entries pushed
+    /// from now on.
     pub(crate) fn start_rebuild_in_place(&mut self) {
         self.has_stale_tail = true;
     }

@@ -48,7 +48,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Starts an in-place rebuild of the indexes, which compares existing entries with the new entries.
+    /// Starts an in-place rebuild of the indexes. Existing entries are kept only as long as they match the rebuilt
+    /// entries.
     pub(crate) fn start_index_rebuild_in_place(&self) {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.start_rebuild_in_place();
@@ -64,8 +65,8 @@ impl Segment {
         indexes.aborted.truncate_stale_tail(disk)
     }
 
-    /// Marks the index files dirty, so that sealing the segment writes them even if an earlier attempt failed to: see
-    /// [`files::rewrite_and_sync`].
+    /// Rewrites the index files with their own contents to mark their pages dirty. The fsync that seals the segment
+    /// then writes the pages even if an earlier fsync failed; see [`files::rewrite_and_sync`].
     pub(crate) fn rewrite_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         for path in self.index_files() {
             match disk.open(&path, false).and_then(|file| files::rewrite(&*file, 0..u64::MAX)) {

@@ -11,7 +11,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
 use crate::files::read_exact;
 
-/// How much is searched for a batch header at a time.
+/// The number of bytes that are read at a time when searching for the next batch header.
 const SEARCH_BYTES: usize = 256 << 10;
 /// The position of the magic byte in a batch.
 const MAGIC_POSITION: usize = 16;

@@ -1,7 +1,8 @@
 //! Finds the file range of the requested batches for a zero-copy send, without reading the records.
 //!
-//! The index gives a start position and a lower bound for the end, and a few batch headers are read from each. Unusual
-//! cases fall back to [`Segment::read`], which inspects every batch.
+//! The offset index gives one position shortly before the start of the range, and another shortly before its end.
+//! Reading a few batch headers from each position finds the exact bounds. Unusual cases fall back to [`Segment::read`],
+//! which inspects every batch.
 
 use std::collections::VecDeque;
 use std::io;
@@ -19,7 +20,7 @@ use crate::disk::zero_copy::SendMapping;
 use crate::files::read_exact;
 use crate::mutex::lock;
 
-/// Headers within this distance are fetched with one read.
+/// The size of one read of batch headers. All headers within that many bytes are fetched together.
 const BLOCK_BYTES: usize = 1024;
 /// The maximum number of headers to inspect. The index has an entry every few kilobytes, so few are needed.
 const HEADERS_MAX: usize = 256;
@@ -63,7 +64,8 @@ struct BatchLocation {
 }
 
 impl BatchLocation {
-    /// Whether a read that starts with this batch returns nothing because of its size limit.
+    /// Whether `request` returns nothing when it starts at this batch, because the batch exceeds the request's size
+    /// limit.
     fn exceeds_limit(&self, request: ReadParams) -> bool {
         !request.at_least_one && self.size_bytes > request.max_bytes as u64
     }
@@ -116,7 +118,8 @@ impl Segment {
             _ => self.read_ends.try_lock().ok()?.position_for(request.offset)?,
         };
         let limit = start.saturating_add(request.max_bytes as u64).min(self.size());
-        // Include the next batch's header, which is read to find that the batch does not fit.
+        // Also require the following batch's header to be in the page cache, because it is read to learn that this
+        // batch exceeds the limit.
         let end = limit.saturating_add(BLOCK_BYTES as u64).min(self.size());
         if !mapping.is_resident(&(usize::try_from(start).ok()?..usize::try_from(end).ok()?)) {
             return None;
@@ -183,7 +186,7 @@ impl Segment {
                 Some(header) if header.last_offset == self.base_offset + i64::from(relative) => {
                     (end, next_offset) = (header.position, header.base_offset)
                 }
-                // The index is wrong here.
+                // The index entry does not match the batch at its position, so fall back to a full read.
                 _ => return Ok(None),
             }
         }
@@ -251,8 +254,8 @@ impl<'a> HeaderReader<'a> {
         Ok(Some((end, next_offset)))
     }
 
-    /// Returns the header of the batch at `position`, or `None` if no whole batch starts there or the header budget is
-    /// exhausted.
+    /// Returns the header of the batch at `position`, or `None` if no whole batch starts there or `HEADERS_MAX` headers
+    /// were already inspected.
     fn header_at(&mut self, position: u64) -> Result<Option<BatchLocation>, StorageError> {
         let end = position.saturating_add(HEADER_LEN as u64);
         if end > self.size || self.headers_remaining == 0 {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crate::disk::DiskFile;
 use crate::files::read_exact;
 
-/// A smaller file range is copied instead of mapped, because a mapping costs more than the copy.
+/// The minimum size of a memory-mapped read. A smaller range is copied, because a mapping costs more than the copy.
 const MAP_MIN_BYTES: usize = 16 * 1024;
 /// The maximum copy size when the mapping budget is exhausted, unless a single batch is larger.
 pub(crate) const COPY_MAX_BYTES: usize = 256 * 1024;
@@ -31,8 +31,9 @@ impl MapBudget {
         MapBudget { mapped_bytes: Arc::default(), limit_bytes }
     }
 
-    /// Returns between `needed` and `length` bytes of a file, which must contain that range. The flag is true if the
-    /// bytes are mapped, in which case the file range must not change while they are in use.
+    /// Reads at least `needed` and at most `length` bytes at `position`; the file must contain that whole range. The
+    /// returned flag is true if the bytes are memory-mapped rather than copied. The file range must then not change
+    /// while the bytes are in use.
     pub(crate) fn window(
         &self,
         file: &dyn DiskFile,

@@ -42,11 +42,13 @@ pub(crate) use truncation::TruncationPlan;
 /// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
 const PREALLOCATE_MIN_BYTES: u64 = 64 * 1024;
 const PREALLOCATE_MAX_BYTES: u64 = 4 << 20;
-/// Preallocation makes small flushes cheap. It is skipped for flushes larger than this: it gains nothing there, and
-/// the writer would wait for the file system's free block lists behind all pending writes.
+/// The largest flush size for which the file is preallocated. Preallocation makes small flushes cheap. For larger
+/// flushes it gains nothing, and allocating blocks would make the writer wait behind all of the file system's pending
+/// writes.
 const PREALLOCATE_FLUSH_MAX_BYTES: u64 = 1 << 20;
 
-/// The writeback chunk size, which bounds how long other disk operations are delayed.
+/// The number of bytes that one writeback call sends from the page cache to disk. This bounds how long other disk
+/// operations are delayed.
 const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
 
 /// Marks a timestamp that has not been read from the file yet.
@@ -86,7 +88,8 @@ pub(crate) struct Segment {
     torn: AtomicBool,
     /// Whether an index error has been logged, so that it is logged only once.
     index_error_logged: AtomicBool,
-    /// Whether the files are held open because other files are taking their names.
+    /// Whether the files are held open for current readers, because a replacement segment is taking over the file
+    /// names.
     pinned: AtomicBool,
     /// The data file, kept open while the segment is written.
     file: Mutex<Option<Arc<dyn DiskFile>>>,
@@ -97,9 +100,9 @@ pub(crate) struct Segment {
     read_ends: Mutex<ReadEnds>,
     /// Held shared while searching the file for batches, and exclusively while truncating.
     truncation_lock: RwLock<()>,
-    /// The end of the furthest range that was handed out as mapped file memory.
+    /// The highest file position that any reader has received as memory-mapped data.
     mapped_until: AtomicU64,
-    /// Damage found by the scrubber, in file order.
+    /// The corrupt ranges that the scrubber (the background checksum scan) found, in file order.
     damage: Mutex<Vec<Damage>>,
     truncations: AtomicU64,
 }
@@ -217,8 +220,8 @@ impl Segment {
         self.last_position.store(position, Ordering::Release);
     }
 
-    /// Makes the next append truncate the file at the published end first, for example to release space that was
-    /// preallocated before a crash.
+    /// Makes the next append first truncate the file after the last complete batch, for example to release space that
+    /// was preallocated before a crash.
     pub(crate) fn mark_torn(&self) {
         self.torn.store(true, Ordering::Release);
     }
@@ -298,7 +301,8 @@ impl Segment {
 
     /// Returns the data file, opening it if necessary.
     pub(crate) fn file(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>, StorageError> {
-        // Open under the lock, because after `pin` the name may refer to another file.
+        // Open the file under the lock, because after a concurrent `pin` the path may refer to a replacement segment's
+        // file.
         let open_file = lock(&self.file);
         if let Some(file) = &*open_file {
             return Ok(Arc::clone(file));
@@ -351,7 +355,7 @@ impl Segment {
         self.preallocate(&*file, position + bytes.len() as u64, preallocate_bytes)?;
         if let Err(error) = file.write_at(bytes, position) {
             self.torn.store(true, Ordering::Release);
-            // If this fails too, the next append retries it, and recovery truncates whatever remains.
+            // If the truncation fails too, the next append retries it, and recovery truncates whatever remains.
             if let Err(error) = self.truncate_file_at(&*file, position) {
                 warn!(%error, "failed to truncate a partially written batch");
             }
@@ -457,7 +461,8 @@ impl Segment {
         unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
     }
 
-    /// Writes back one chunk of published data from `position`. Returns the start of the next chunk.
+    /// Writes one chunk of appended data, starting at `position`, from the page cache to disk. Returns the start of the
+    /// next chunk.
     pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
         let _syncing = lock(&self.sync_lock);
         let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
@@ -539,7 +544,7 @@ impl Segment {
         self.release_excess_space(disk)
     }
 
-    /// Whether preallocated space or a partial batch may follow the published end.
+    /// Whether preallocated space or a partial batch may follow the last complete batch in the file.
     pub(crate) fn has_excess_space(&self) -> bool {
         self.preallocated_bytes.load(Ordering::Acquire) > self.size() || self.torn.load(Ordering::Acquire)
     }
@@ -551,7 +556,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Closes the data file unless it is pinned. Later reads reopen it each time.
+    /// Closes the data file unless `pin` holds it open. Each later read opens the file again.
     pub(crate) fn close(&self) {
         let mut open_file = lock(&self.file);
         if !self.pinned.load(Ordering::Acquire) {

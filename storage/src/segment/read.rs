@@ -122,7 +122,8 @@ pub(crate) struct ReadParams {
 
 enum BatchSelection {
     Range(std::ops::Range<usize>),
-    /// The requested batch starts after the bytes that were read. They begin with `skipped` bytes of earlier batches.
+    /// The requested batch starts beyond the bytes that were read. The first `skipped` of those bytes are earlier
+    /// batches.
     BeyondWindow {
         skipped: usize,
     },
