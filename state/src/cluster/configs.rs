@@ -17,7 +17,8 @@ impl Image {
     /// Returns the overrides that a resource would have after a change. Used both for `validate_only` and to apply the
     /// change.
     ///
-    /// The proposer must validate keys and values, because the config definitions are not known here.
+    /// The caller that proposes the change must validate keys and values, because this crate does not have the config
+    /// definitions.
     pub fn altered_configs(&self, alteration: &ConfigAlteration) -> Result<BTreeMap<String, String>, ApiError> {
         self.check_resource(&alteration.resource)?;
         let configs = match &alteration.change {
@@ -61,8 +62,8 @@ impl Image {
         }
     }
 
-    /// Re-evaluates partitions after a config change: `min.insync.replicas` determines the ELR, and
-    /// `unclean.leader.election.enable` may allow an immediate election.
+    /// Reruns leader election for the affected partitions after a config change: `min.insync.replicas` determines the
+    /// eligible leader replicas (ELR), and `unclean.leader.election.enable` may allow an immediate election.
     fn reelect_after_config_change(&mut self, changed: &ConfigResource) {
         let topics = match changed {
             ConfigResource::Topic(name) => self.topic(name).into_iter().cloned().collect(),
@@ -97,7 +98,8 @@ impl Image {
         }
     }
 
-    /// Enforces the subscription limit. It applies only to new subscriptions, not to changes or deletions.
+    /// Enforces the limit on the number of client metrics subscriptions. Changing or deleting an existing subscription
+    /// is always allowed.
     fn check_subscription_limit(
         &self,
         resource: &ConfigResource,

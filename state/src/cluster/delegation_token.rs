@@ -17,7 +17,7 @@ pub struct DelegationToken {
     pub issue_timestamp_ms: i64,
     /// The expiry time, which a renewal can extend.
     pub expiry_timestamp_ms: i64,
-    /// The maximum lifetime, which no renewal can exceed.
+    /// The latest possible expiry time, which no renewal can exceed.
     pub max_timestamp_ms: i64,
 }
 

@@ -18,15 +18,16 @@ pub(super) struct ElectionRules {
     pub(super) use_preferred_leader: bool,
     /// Whether a replica that may lack committed records can be elected.
     pub(super) allow_unclean: bool,
-    /// Whether an operator demands a leader now, even if replicas have not reported their logs.
+    /// Whether an operator requested an immediate election, without waiting for the replicas to report their log
+    /// positions to the controller.
     pub(super) is_forced: bool,
 }
 
 /// How a leader was chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ElectionMethod {
-    /// Without comparing logs: from the ISR or ELR, or by the rules of metadata version 1. Also used when no leader was
-    /// elected.
+    /// The leader came from the ISR or the eligible leader replicas (ELR), or was chosen by the rules of metadata
+    /// version 1, so no replica logs were compared. Also used when no leader was elected.
     Direct,
     /// By comparing the replicas' logs. `is_complete` means that the winner is known to have all committed records.
     ByLog { is_complete: bool },
@@ -38,8 +39,8 @@ impl Image {
     /// Returns a topic's `min.insync.replicas`: its override, else the cluster-wide default, else the controller's
     /// static setting.
     ///
-    /// Leaders must use this value, never their own static setting. Leader eligibility is derived from the same
-    /// number, and committed records could be lost if the two differed.
+    /// Partition leaders must use this value, never their broker's static setting. The controller uses this value to
+    /// decide which replicas are eligible to lead, so committed records could be lost if a leader used another.
     pub fn min_insync_replicas(&self, topic: &str) -> usize {
         self.election_rules(topic).min_isr
     }
@@ -71,7 +72,8 @@ impl Image {
         let leader_before_election = next.leader;
         let method = self.elect(rules, &mut next);
         if next.isr.len() >= next.min_isr(rules.min_isr) {
-            // From now on records can be committed without the ELR members.
+            // The ISR is large enough to commit records again, so the eligible leader replicas (ELR) outside it may
+            // fall behind and are no longer safe to elect.
             next.elr.clear();
         }
         let isr = &next.isr;
@@ -111,8 +113,8 @@ impl Image {
             return;
         }
         if partition.replicas.len() == 1 {
-            // A sole replica commits records without first confirming its ISR with the controller, so clear the
-            // election state now.
+            // A sole replica commits records without first confirming its ISR with the controller. That confirmation
+            // normally clears the election state, so clear the state here instead.
             partition.log_election = LogElection::default();
         }
         let isr = &partition.isr;
@@ -147,7 +149,8 @@ impl Image {
         ElectionMethod::Direct
     }
 
-    /// Elects a leader when no member of the ISR or ELR is active.
+    /// Elects a leader by comparing the logs that the replicas have reported. Used when no member of the ISR or ELR is
+    /// active.
     fn elect_by_log(&self, rules: ElectionRules, partition: &mut PartitionState) -> ElectionMethod {
         let accepts_loss = rules.is_forced || rules.allow_unclean && self.all_active_replicas_reported(partition);
         let winner = match self.compare_logs(partition) {

@@ -1,7 +1,7 @@
 //! Estimates of the heap memory that cluster metadata takes on one broker.
 //!
-//! They include what the broker derives from the image (open partitions, the authorizer, quota tables), map nodes that may be
-//! half empty, and the allocator's rounding.
+//! The estimates include what the broker derives from the metadata image (open partitions, the authorizer, quota
+//! tables), B-tree nodes that may be half empty, and the allocator's rounding.
 
 use super::client_quota::QuotaEntity;
 use super::delegation_token::DelegationToken;

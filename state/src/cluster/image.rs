@@ -47,7 +47,7 @@ pub struct Image {
     pub(super) applied_index: u64,
 }
 
-/// The overrides of one resource: config key to value.
+/// The dynamic config overrides of one resource: config key to value.
 pub type Configs = Arc<BTreeMap<String, String>>;
 
 impl Image {
@@ -121,17 +121,17 @@ impl Image {
         self.topics.iter().map(|(_, topic)| topic)
     }
 
-    /// The overrides of a resource, or `None` when it has none.
+    /// The config overrides of a resource, or `None` when it has none.
     pub fn configs(&self, resource: &ConfigResource) -> Option<&Configs> {
         self.configs.get(resource)
     }
 
-    /// One override of a resource.
+    /// The value of one config override of a resource.
     pub fn config(&self, resource: &ConfigResource, key: &str) -> Option<&str> {
         self.configs.get(resource)?.get(key).map(String::as_str)
     }
 
-    /// The overrides of one topic. Allocates, so avoid it on the produce and fetch paths.
+    /// The config overrides of one topic. Allocates, so avoid this method on the produce and fetch paths.
     pub fn topic_configs(&self, name: &str) -> Option<&Configs> {
         self.configs.get(&ConfigResource::Topic(name.to_owned()))
     }
@@ -313,7 +313,8 @@ pub enum ConfigResource {
     DefaultBroker,
     /// One group (KIP-848).
     Group(String),
-    /// A client metrics subscription (KIP-714). Must be the last variant; see [`Image::client_metrics`].
+    /// A client metrics subscription (KIP-714). Must be the last variant, because [`Image::client_metrics`] expects
+    /// these resources to sort last.
     ClientMetrics(String),
 }
 

@@ -6,10 +6,11 @@ use super::command::PartitionId;
 use super::image::Image;
 
 impl Image {
-    /// Returns the partitions led by `leader` that could move to their preferred replica. Skips a preferred replica if,
-    /// of the partitions that prefer it, at most `tolerated_percent` are led by other brokers.
+    /// Returns the partitions led by broker `leader` whose leadership could move to their preferred replica. A
+    /// partition is included only if its preferred broker's imbalance exceeds `tolerated_percent`. The imbalance is the
+    /// share of the partitions preferring that broker that it does not lead.
     pub fn non_preferred_leaderships(&self, leader: i32, tolerated_percent: usize) -> Vec<PartitionId> {
-        // Per broker: how many of the partitions that prefer it are not led by it, and how many prefer it in total.
+        // Maps a broker ID to (partitions that prefer the broker but are not led by it, all partitions that prefer it).
         let mut imbalance: BTreeMap<i32, (usize, usize)> = BTreeMap::new();
         let mut non_preferred_leaderships = Vec::new();
         for topic in self.topics() {

@@ -1,8 +1,9 @@
-//! Leader election by comparing logs (metadata version 2).
+//! Leader election by comparing the replicas' logs (metadata version 2).
 //!
-//! A restarted broker may have lost records without noticing, for example when its volume was rolled back. It therefore
-//! leaves the ISR and the ELR when it registers, and becomes a *candidate*. If a partition has no live ISR or ELR member, its
-//! replicas report their logs, and the controller elects the most complete log once it can be sure (compare KIP-966).
+//! A restarted broker may have lost records without noticing, for example when its volume was rolled back. The broker
+//! therefore leaves the ISR and the eligible leader replicas (ELR) when it registers, and becomes a *candidate*. If a
+//! partition has no live ISR or ELR member, its replicas report their log offsets and epochs. The controller elects the
+//! replica with the most complete log once enough replicas have reported (compare KIP-966).
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -12,10 +13,11 @@ use super::log_election_state::{LogReport, Loss, ReplicaLoss};
 use super::log_summary::{LogPosition, LogSummary};
 use super::partition::PartitionState;
 
-/// Why the reported logs do not decide an election.
+/// Why the controller cannot elect a leader from the logs that the replicas have reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LeaderlessReason {
-    /// Some reports are still pending, or other brokers may be about to start.
+    /// Some replicas have not reported their logs yet, or the controller is still waiting for brokers that may be about
+    /// to start.
     Collecting,
     /// These brokers are down and may have committed records that the others lack.
     ReplicasDown(Vec<i32>),
@@ -40,11 +42,12 @@ impl fmt::Display for LeaderlessReason {
     }
 }
 
-/// The best of the reported logs.
+/// The most complete of the logs that a partition's replicas have reported.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BestLog {
     pub(super) broker_id: i32,
-    /// Whether this log has all committed records, because it has every record of a trusted replica (see `is_trusted`).
+    /// Whether this log has all committed records. That is assumed if it has every record of a former ISR or ELR member
+    /// with no known data loss (see `is_trusted`).
     pub(super) is_complete: bool,
     end: i64,
 }
@@ -73,8 +76,9 @@ impl PartitionState {
         }
     }
 
-    /// Whether a replica is trusted: it is an election candidate with no known loss. It then has all committed records,
-    /// unless it lost some without noticing.
+    /// Whether a replica is trusted: it is a candidate (a former ISR or ELR member without which nothing has been
+    /// committed) and has no known data loss. A trusted replica has all committed records, unless it lost some without
+    /// noticing.
     fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
     }
@@ -84,18 +88,20 @@ impl PartitionState {
         self.log_election.uncommitted_epoch.map_or(log.end_position(), |epoch| log.end_before_epoch(epoch))
     }
 
-    /// Keeps the logs that have every record that any replica knows to be committed. If no log does, keeps all of them.
+    /// Returns the reports whose logs have every record that any replica knows to be committed. If no log qualifies,
+    /// returns all the reports.
     fn consistent_reports<'a>(&self, reports: Vec<&'a LogReport>) -> Vec<&'a LogReport> {
-        // An unclean election may have discarded committed records, so ignore what a log that ends before that election
-        // considers committed, unless its replica is trusted.
+        // An unclean election may have discarded committed records. So ignore the high watermark of a log that ends
+        // before that election, unless the replica is trusted (see `is_trusted`).
         let is_current = |report: &&&LogReport| {
             self.is_trusted(report.broker_id)
                 || self.unclean_epoch.is_none_or(|epoch| report.log.end_position().epoch >= epoch)
         };
         let current_reports = reports.iter().filter(is_current);
         let committed = current_reports.clone().map(|report| report.log.committed_position()).max();
-        // Retention deletes only committed records, so a log must reach every log start offset. This check also covers
-        // logs without records, which have no epoch to compare.
+        // Retention deletes only committed records, so every record below any replica's log start offset was committed,
+        // and a complete log must reach that offset. This check also covers logs without records, which have no epoch
+        // to compare.
         let deleted_end = current_reports.map(|report| report.log.start).max().unwrap_or(0);
         let is_consistent = |report: &&LogReport| {
             report.log.end >= deleted_end && committed.is_none_or(|position| report.log.contains(position))
@@ -106,7 +112,7 @@ impl PartitionState {
 }
 
 impl Image {
-    /// The reports of brokers that may lead now.
+    /// The log reports from active brokers (unfenced and not shutting down), which are the only ones that may lead.
     fn active_reports<'a>(&self, partition: &'a PartitionState) -> impl Iterator<Item = &'a LogReport> {
         partition.log_election.reports.iter().filter(|report| self.is_active(report.broker_id))
     }
@@ -120,12 +126,12 @@ impl Image {
             (partition.end_without_uncommitted(&report.log), report.log.end_position(), Reverse(preference))
         };
         let trusted = reports.iter().filter(|report| partition.is_trusted(report.broker_id)).max_by_key(rank);
-        // A higher epoch alone does not beat a trusted replica's log, because the records of that epoch may be a
-        // deposed leader's uncommitted ones.
+        // The winner must contain the records of the best trusted replica (see `is_trusted`). Ending in a higher leader
+        // epoch is not enough, because that epoch's records may be a deposed leader's uncommitted writes.
         let extends_trusted = |report: &&&LogReport| {
             let Some(end) = trusted.map(|trusted| partition.end_without_uncommitted(&trusted.log)) else { return true };
-            // If retention has emptied the trusted replica's log, it has no epoch to compare. Only the high watermark
-            // then shows that the reported log continues it.
+            // If retention has emptied the trusted replica's log, that log has no epoch to compare. In that case
+            // require the reported log's high watermark to reach the end of the trusted log.
             let is_comparable = end.epoch >= 0 || report.log.high_watermark >= end.end;
             partition.is_trusted(report.broker_id) || is_comparable && report.log.contains(end)
         };
@@ -133,7 +139,7 @@ impl Image {
         Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
     }
 
-    /// The replicas that are registered and have no usable report.
+    /// The replicas on registered brokers that are inactive or have not reported their logs.
     fn unreported_replicas(&self, partition: &PartitionState) -> Vec<i32> {
         let has_reported = |id: i32| self.active_reports(partition).any(|report| report.broker_id == id);
         partition.replicas.iter().copied().filter(|id| self.broker(*id).is_some() && !has_reported(*id)).collect()
@@ -168,16 +174,18 @@ impl Image {
         best.filter(|best| best.end > 0 || !was_wiped).ok_or(LeaderlessReason::AllDataLost)
     }
 
-    /// Whether an election need not wait for the replicas that are down, although no trusted log is complete.
+    /// Whether the election may proceed without the `down` replicas, although no reported log is known to have all
+    /// committed records.
     fn can_elect_without(&self, partition: &PartitionState, down: &[i32]) -> bool {
         let election = &partition.log_election;
         let readable = self.active_reports(partition).filter(|report| !report.is_damaged);
         let candidates: Vec<i32> =
             readable.map(|report| report.broker_id).filter(|id| election.candidates.contains(id)).collect();
-        // A topic that acknowledges unflushed records accepts their loss when most replicas lose power together.
+        // Proceed if a majority of the replicas lost power together. A topic that acknowledges records before flushing
+        // them has accepted the risk of losing records that way.
         let lost_power = candidates.iter().filter(|id| election.loss_of(**id) == Some(Loss::Unflushed)).count();
-        // Do not wait either if a trusted replica lacks committed records that another replica has, and the replicas
-        // that are down were already behind (neither ELR members nor candidates).
+        // Also proceed if another replica's log turned out to be ahead of a trusted one (see `is_trusted`), and the
+        // replicas that are down were already behind (neither ELR members nor candidates).
         let is_eligible = |id: &i32| partition.elr.contains(id) || election.candidates.contains(id);
         let is_surpassed = candidates.iter().any(|id| partition.is_trusted(*id)) && !down.iter().any(is_eligible);
         lost_power * 2 > partition.replicas.len() || is_surpassed

@@ -1,5 +1,5 @@
-//! What a partition's metadata records for an election by log comparison: candidates, losses and reported logs.
-//! `log_election.rs` runs the election.
+//! The partition metadata for electing a leader by comparing replica logs: the candidates, known data losses and
+//! reported logs. `log_election.rs` runs the election.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,7 @@ pub struct ReplicaLoss {
     pub loss: Loss,
 }
 
-/// One replica's log while the partition has no leader.
+/// A summary of one replica's log, which the replica reports to the controller while the partition has no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogReport {
     /// The replica.
@@ -34,12 +34,12 @@ pub struct LogReport {
     pub log: LogSummary,
     /// Whether the log cannot be opened, so that the replica cannot lead.
     pub is_damaged: bool,
-    /// Whether the broker has been active for the grace period in which brokers that started at the same time can
-    /// report too.
+    /// Whether the reporting broker has been active for a grace period (at least one session timeout), which gives
+    /// brokers that started at about the same time a chance to report too.
     pub has_waited: bool,
 }
 
-/// The state of elections by log comparison. It is empty while all replicas are in sync.
+/// A partition's state for electing a leader by comparing replica logs. Empty while all replicas are in sync.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LogElection {
@@ -53,13 +53,14 @@ pub struct LogElection {
     /// The logs reported since the partition lost its leader.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reports: Vec<LogReport>,
-    /// Replicas whose logs lost the comparison that elected the current leader.
+    /// Replicas that took part in the log comparison that elected the current leader, and did not win.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<i32>,
-    /// Replicas that missed the last log comparison. They request a new comparison before they truncate any record.
+    /// Replicas that did not take part in the last election by log comparison. Such a replica requests a new comparison
+    /// before it truncates any record.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<i32>,
-    /// No record of this leader epoch or a later one has been committed.
+    /// If set, no record of this leader epoch or of a later epoch has been committed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub uncommitted_epoch: Option<i32>,
 }
@@ -79,9 +80,9 @@ impl LogElection {
         self.reports.iter().find(|report| report.broker_id == broker_id)
     }
 
-    /// Whether the leader must confirm its ISR with the controller before it commits records. Until that confirmation,
-    /// the controller knows that the `candidates` still have all committed records, even if the leader it elected was
-    /// already dead.
+    /// Whether the leader must confirm its ISR with the controller before it commits records. Because nothing is
+    /// committed until then, the controller knows that the `candidates` still have all committed records, even if the
+    /// elected leader turns out to be dead.
     pub fn awaits_confirmation(&self) -> bool {
         !self.candidates.is_empty() || self.uncommitted_epoch.is_some()
     }

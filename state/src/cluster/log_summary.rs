@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The end of a sequence of records. Two logs that contain the same position are identical up to it.
+/// A position in a log: an end offset and the leader epoch of the record before it. Two logs that contain the same
+/// position are identical up to that position.
 ///
 /// Positions are ordered by epoch, then by offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +32,8 @@ pub struct LogSummary {
     pub high_watermark: i64,
     /// The log end offset.
     pub end: i64,
-    /// The newest epochs that have records, in ascending order, back to the last committed record.
+    /// The newest leader epochs that have records, in ascending order. The list reaches back to the epoch of the last
+    /// committed record.
     pub epochs: Vec<EpochStart>,
 }
 
@@ -65,7 +67,7 @@ impl LogSummary {
         }
         match self.position_at(position.end).epoch {
             _ if position.epoch < 0 => true,
-            // The position precedes the reported epochs.
+            // The position is older than every epoch in this summary, so check only that the epochs are in order.
             -1 => self.epochs.first().is_none_or(|first| first.epoch >= position.epoch),
             epoch => epoch == position.epoch,
         }

@@ -36,15 +36,15 @@ pub struct PartitionState {
     /// Replicas that are removed when the reassignment completes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub removing: Vec<i32>,
-    /// Whether the leader was elected without being known to have all committed records, and has not proposed an ISR
-    /// since.
+    /// Whether the leader was elected although it may lack committed records, and has not proposed an ISR change since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovering: bool,
     /// The leader epoch of the last unclean election. A log that ends in an earlier epoch may be truncated below its high
     /// watermark. Recorded from metadata version 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<i32>,
-    /// What the controller knows about replicas outside the ISR and ELR. Recorded from metadata version 2.
+    /// The state for electing a leader by comparing the logs of replicas outside the ISR and ELR. Recorded from
+    /// metadata version 2.
     #[serde(default, skip_serializing_if = "LogElection::is_empty")]
     pub log_election: LogElection,
 }
@@ -96,8 +96,8 @@ impl PartitionState {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Handles a broker that is unavailable but has kept its log: moves it from the ISR to the ELR and revokes its
-    /// leadership.
+    /// Moves a broker from the ISR to the eligible leader replicas (ELR) and revokes its leadership. Used when the
+    /// broker is unavailable but has kept its log.
     pub(super) fn move_to_elr(&mut self, broker_id: i32) {
         if self.isr.contains(&broker_id) {
             self.isr.retain(|id| *id != broker_id);
@@ -106,8 +106,8 @@ impl PartitionState {
         self.revoke_leadership(broker_id);
     }
 
-    /// Handles a broker that may have lost the tail of its log: removes it from the ISR and ELR and revokes its
-    /// leadership.
+    /// Removes a broker from the ISR and the ELR and revokes its leadership. Used when the broker may have lost the
+    /// tail of its log.
     pub(super) fn remove_from_isr_and_elr(&mut self, broker_id: i32) {
         self.isr.retain(|id| *id != broker_id);
         self.elr.retain(|id| *id != broker_id);

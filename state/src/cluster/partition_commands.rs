@@ -29,8 +29,8 @@ impl Image {
             if next.isr.len() >= next.min_isr(rules.min_isr) {
                 next.log_election.confirm();
             }
-            // Bump the epoch even if nothing changed: a leader that sent two proposals and got one response must know
-            // that the other can no longer apply.
+            // Bump the partition epoch even if the ISR is unchanged. A leader that sent two proposals and got only one
+            // response then knows that the unanswered proposal can no longer be accepted.
             let partition_epoch = partition.partition_epoch + 1;
             *partition = PartitionState { partition_epoch, ..image.finalize_partition(rules, partition, next) };
             if partition.leader == leader.broker_id {
@@ -56,7 +56,7 @@ impl Image {
                 return Err(ApiError::new(error, error.default_message()));
             }
             let mut next = partition.clone();
-            // The state of the broker's log is unknown, so it must not enter the ELR.
+            // The broker may have lost records, so do not make it an eligible leader replica (ELR).
             next.remove_from_isr_and_elr(replica.broker_id);
             *partition = image.finalize_partition(rules, partition, next);
             Ok(())

@@ -143,9 +143,10 @@ struct Candidate<'a> {
     is_inactive: bool,
 }
 
-/// Assigns leaders round-robin over the active brokers. Followers are the brokers after the leader, except that every
-/// rack gets one replica before any gets two and inactive brokers come last. The distance from the leader to its
-/// followers grows with each full round, so that a failed leader's partitions spread over all other brokers.
+/// Assigns leaders round-robin over the active brokers. A partition's followers are the next brokers in the list, with
+/// two exceptions: every rack gets one replica before any rack gets two, and inactive brokers come last. After each
+/// pass over the brokers, the followers start further along the list from their leader, so that a failed broker's
+/// leaderships spread over all other brokers.
 fn assign_replicas(
     image: &Image,
     partitions: std::ops::Range<usize>,
@@ -194,8 +195,8 @@ fn choose_replicas(candidates: &[Candidate<'_>], leader: usize, follower_shift: 
     chosen
 }
 
-/// Returns all brokers, active ones first, each group interleaved by rack. Inactive brokers are included because they
-/// are usually just restarting.
+/// Returns all brokers: first the active ones, then the inactive ones, each ordered so that racks alternate. Inactive
+/// brokers are included because they are usually just restarting.
 fn candidates(image: &Image) -> Vec<Candidate<'_>> {
     let mut candidates = Vec::new();
     for is_inactive in [false, true] {

@@ -1,4 +1,5 @@
-//! Rewrites the image for `ottla cluster recover`, with which one node restarts a cluster from its own data directory.
+//! Rewrites the metadata image for `ottla cluster recover`, the command that restarts a cluster from the data directory
+//! of a single node.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,9 +8,9 @@ use super::image::{Image, Topic};
 use super::metadata_version::MetadataVersion;
 use super::partition::{NO_LEADER, PartitionState};
 
-/// How far a recovery advances the epochs and producer IDs. The data directory may be an old copy, so clients and other
-/// replicas may have seen later values. Those values must not be reused: clients ignore metadata with a lower leader
-/// epoch, and replicas compare their logs by epoch.
+/// How far `ottla cluster recover` advances the epochs and producer IDs. The data directory may be an old copy, so
+/// clients and other replicas may have seen later values. Those values must not be reused: clients ignore metadata with
+/// a lower leader epoch, and replicas compare their logs by epoch.
 const LEADER_EPOCH_GAP: i32 = 10_000;
 const BROKER_EPOCH_GAP: i64 = 1_000_000;
 const PRODUCER_ID_GAP: i64 = 1_000_000_000;
@@ -21,13 +22,14 @@ pub enum RecoveryOutcome {
     InSync,
     /// The recovered node becomes the leader although it was out of sync.
     OutOfSync,
-    /// The partition waits for other brokers: the recovered node has no replica, or is behind a broker that is not
-    /// among the lost voters.
+    /// The partition stays leaderless until other brokers return. Either the recovered node has no replica of it, or
+    /// the node is out of sync and an up-to-date replica is on a broker other than the lost Raft voters.
     AwaitsOtherBrokers,
 }
 
 impl PartitionState {
-    /// Whether no other broker can have committed records: the other replicas, if any, are still being added.
+    /// Whether `broker_id` is the only broker that can have committed records: any other replicas are still being added
+    /// by a reassignment.
     pub fn is_sole_replica(&self, broker_id: i32) -> bool {
         let is_self_or_adding =
             |id: &i32| *id == broker_id || self.adding.contains(id) && !self.complete_replicas().contains(id);
@@ -36,7 +38,8 @@ impl PartitionState {
             && self.replicas.iter().all(is_self_or_adding)
     }
 
-    /// Returns this partition's outcome in a recovery from `node_id`, when the other `voters` are lost.
+    /// Returns what happens to this partition when the cluster is recovered from node `node_id` and the other Raft
+    /// `voters` are lost.
     pub fn recovery_outcome(&self, node_id: i32, voters: &BTreeSet<i32>) -> RecoveryOutcome {
         let complete = self.complete_replicas();
         if complete.contains(&node_id) {
@@ -61,7 +64,8 @@ impl PartitionState {
 }
 
 impl Image {
-    /// Fences every broker, and prepares `node_id` to lead the partitions that [`PartitionState::recovery_outcome`] gives to it.
+    /// Fences every broker, and prepares `node_id` to lead the partitions that it can take over according to
+    /// [`PartitionState::recovery_outcome`].
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
         // The latest version is safe: every other node is fenced, and only nodes of this release or a later one can
         // rejoin.

@@ -1,5 +1,5 @@
-//! Handles replicas' reports to the controller: lost records, log summaries, and leaders that lack records (metadata
-//! version 2).
+//! Applies the reports that replicas send to the controller: a loss of records, a summary of the replica's log, or a
+//! leader that lacks records (metadata version 2).
 
 use protocol::ErrorCode;
 
@@ -33,8 +33,8 @@ impl Image {
             let mut next = image.finalize_partition(rules, partition, next);
             let fences_fetches = matches!(report.finding, ReplicaFinding::Loss(loss) if loss > Loss::Unflushed);
             if fences_fetches && next.leader != NO_LEADER && next.leader_epoch == partition.leader_epoch {
-                // Bump the leader epoch to fence the replica's fetches from before the loss. Otherwise such a fetch
-                // could make the leader add the replica to the ISR.
+                // Bump the leader epoch to fence the fetches that the replica sent before it lost records. Otherwise
+                // such a fetch could make the leader add the replica to the ISR.
                 next.leader_epoch += 1;
                 next.partition_epoch = partition.partition_epoch + 1;
             }
@@ -62,7 +62,8 @@ impl Image {
         let error = match finding {
             _ if !partition.replicas.contains(&broker_id) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
             _ if !is_current => ErrorCode::FENCED_LEADER_EPOCH,
-            // Deposing the leader would be pointless, because the log comparison ignores inactive brokers.
+            // The reporting broker is inactive, so the next election would ignore its log. Deposing the leader would
+            // achieve nothing.
             ReplicaFinding::LeaderLacksRecords { .. } if !self.is_active(broker_id) => ErrorCode::INELIGIBLE_REPLICA,
             _ => return Ok(()),
         };
@@ -71,12 +72,13 @@ impl Image {
 }
 
 impl PartitionState {
-    /// Deposes the leader after `broker_id` reported that it lacks records, so that no log changes while the logs are
-    /// compared.
+    /// Deposes the leader after follower `broker_id` reported that the leader lacks records. Without a leader, no log
+    /// changes while the controller compares the replicas' logs.
     fn dispute_leader(&mut self, broker_id: i32) {
         if self.log_election.compared.contains(&broker_id) {
-            // The reporting replica's log already lost the comparison, so the leader has committed other records at
-            // these offsets. Mark the epoch as unclean, which lets the replica truncate.
+            // The current leader has already won a log comparison against the reporting replica, so the leader has
+            // committed other records at these offsets. Keep the leader and mark its epoch as unclean, which lets the
+            // replica truncate.
             self.unclean_epoch = Some(self.leader_epoch);
             return;
         }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::serde_form;
 
-/// A server-side SCRAM credential (RFC 5802). It is not sufficient to authenticate, but is still redacted in `Debug`
-/// output.
+/// A server-side SCRAM credential (RFC 5802). Knowing it is not enough to authenticate as the user, but it is still
+/// redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredScramCredential {
     /// The PBKDF2 salt.

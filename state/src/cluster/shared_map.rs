@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// A chunk is split when it would hold more entries than this.
 const CHUNK_ENTRIES_MAX: usize = 64;
-/// A smaller chunk is merged with a neighbor if the result leaves space to grow.
+/// A chunk with fewer entries than this is merged with a neighbor, if the merged chunk still has space to grow.
 const CHUNK_ENTRIES_MIN: usize = 16;
 
 type Chunk<K, V> = Arc<Vec<(K, V)>>;
@@ -224,7 +224,8 @@ mod tests {
         map.iter().map(|(key, value)| (key.clone(), value.clone())).collect()
     }
 
-    /// Random inserts and removals, against the standard map: contents, order, lookups, ranges and differences agree.
+    /// Applies random inserts and removals to a `SharedMap` and a `BTreeMap`, and checks that contents, order, lookups,
+    /// ranges and differences agree.
     #[test]
     fn behaves_like_a_btree_map() {
         for seed in 0..40 {

@@ -1,7 +1,7 @@
-//! The snapshot format: an image as a list of records.
+//! The snapshot format: a metadata image as a list of human-readable records.
 //!
-//! For compatibility, fields may only be added, with a default, and old variants must stay readable. A newer release
-//! can therefore open an older snapshot, and a dump is human-readable.
+//! So that a newer release can open an older snapshot, fields may only be added, each with a default, and old variants
+//! must stay readable.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use super::serde_form;
 /// One record of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
-    /// The cluster-wide singleton values.
+    /// The values that exist once per cluster.
     Cluster {
         /// The cluster's id.
         cluster_id: Option<String>,
@@ -31,7 +31,7 @@ pub enum Record {
         controller_id: Option<i32>,
         /// The number of controller elections.
         controller_epoch: i32,
-        /// The epoch of the next registration.
+        /// The broker epoch that the next broker registration gets.
         next_broker_epoch: i64,
         /// The first unallocated producer ID.
         next_producer_id: i64,
@@ -57,7 +57,7 @@ pub enum Record {
         /// The partitions, by index.
         partitions: Vec<PartitionState>,
     },
-    /// The overrides of a resource.
+    /// The config overrides of a resource.
     Configs {
         /// The resource.
         resource: ConfigResource,

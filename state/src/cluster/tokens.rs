@@ -25,7 +25,7 @@ impl Image {
         self.tokens.iter().map(|(_, token)| token)
     }
 
-    /// Adds a token. Repeating an identical token succeeds.
+    /// Adds a token. Succeeds if an identical token already exists.
     pub(super) fn create_token(&mut self, token: &DelegationToken) -> Result<(), ApiError> {
         match self.token(&token.id) {
             Some(old) if **old == *token => return Ok(()),

@@ -84,7 +84,7 @@ impl Image {
 
     fn create_topic(&mut self, new: &NewTopic, partitions_left: &mut usize) -> Result<(), ApiError> {
         if self.topic(&new.name).is_some_and(|existing| existing.id == new.id) {
-            // A retry of the same proposal after a timeout.
+            // The topic already exists with this ID, so this command is a retry after a timeout.
             return Ok(());
         }
         self.check_new_topic(new)?;
@@ -97,7 +97,8 @@ impl Image {
         Ok(())
     }
 
-    /// Only active brokers start in the ISR, because an offline broker does not even have an empty log.
+    /// Builds the state of a new partition. Only active brokers start in the ISR, because an offline broker has not
+    /// created the partition's log.
     fn new_partition(&self, replicas: &[i32]) -> PartitionState {
         let isr: Vec<i32> = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
         let leader = isr.first().copied().unwrap_or(NO_LEADER);

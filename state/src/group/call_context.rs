@@ -39,7 +39,7 @@ impl CallContext<'_> {
         self.out.records.push(record);
     }
 
-    /// Reports a step of a rebalance, for the broker's log.
+    /// Emits a rebalance event, which the broker writes to its application log.
     pub(crate) fn report_rebalance(&mut self, group_id: &str, stage: RebalanceStage, epoch: i32, members: usize) {
         self.out.effects.push(RebalanceEvent { group_id: group_id.to_owned(), stage, epoch, members });
     }

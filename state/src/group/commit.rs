@@ -85,7 +85,8 @@ pub(super) fn commit_in_transaction(
     let mut pending = entry.map_or(0, |entry| entry.offsets.pending_len());
     log_commits(request.topics, ctx, |topic, partition, ctx| {
         let value = offset_value(topic, partition, None, ctx)?;
-        // Each transaction stores its own copy, even if the group already has an offset for the partition.
+        // The pending offset counts against the limit even if the group already has an offset for the partition,
+        // because each transaction stores its own copy.
         let index = partition.partition_index;
         if !entry.is_some_and(|entry| entry.offsets.has_pending_offset(producer_id, &topic.name, index)) {
             if pending >= ctx.config.max_offsets_per_group {
@@ -100,9 +101,9 @@ pub(super) fn commit_in_transaction(
     })
 }
 
-/// Checks that the committer may commit every partition. One reassigned partition fails the whole request, because a
-/// partial commit could be mistaken for a complete one. As in Kafka, partitions with oversized metadata are not
-/// checked.
+/// Checks that the committer may commit offsets for every partition in the request. If one partition has moved to
+/// another member, the whole request fails, because a partial commit could be mistaken for a complete one. As in Kafka,
+/// partitions with oversized metadata are not checked.
 fn check_commit_scope(scope: CommitScope<'_>, topics: &[CommitTopic], config: &GroupConfig) -> Result<(), ErrorCode> {
     for topic in topics {
         for partition in topic.partitions.iter().filter(|partition| !has_too_much_metadata(partition, config)) {
@@ -112,7 +113,8 @@ fn check_commit_scope(scope: CommitScope<'_>, topics: &[CommitTopic], config: &G
     Ok(())
 }
 
-/// Measures the length in UTF-16 code units, as Kafka does.
+/// Whether the offset's metadata exceeds `offset.metadata.max.bytes`. As in Kafka, the length is measured in UTF-16
+/// code units.
 fn has_too_much_metadata(partition: &CommitPartition, config: &GroupConfig) -> bool {
     let limit = config.offset_metadata_max_bytes;
     let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
@@ -184,7 +186,7 @@ fn offset_value(
     })
 }
 
-/// Kafka's topic name limit. The request handlers check that topics exist; this only bounds the record size.
+/// Kafka's topic name limit. Used here only to bound the record size; the request handlers check that topics exist.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 
 /// Counts a new offset against the group's offset limit.
@@ -273,7 +275,7 @@ pub(super) fn log_group_tombstones(group_id: &str, entry: &GroupEntry, ctx: &mut
 }
 
 impl GroupEntry {
-    /// Validates a commit according to the group's protocol and returns the partitions that it may cover.
+    /// Validates a commit according to the group's protocol, and returns which partitions the committer may commit.
     fn validate_commit(&self, committer: &Committer, kind: CommitKind) -> Result<CommitScope<'_>, ErrorCode> {
         match &self.consumer {
             Some(group) => group.validate_commit(committer, kind),

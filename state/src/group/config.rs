@@ -9,7 +9,7 @@ pub struct GroupConfig {
     pub min_session_timeout_ms: i32,
     /// `group.max.session.timeout.ms`: a JoinGroup with a longer session timeout is rejected.
     pub max_session_timeout_ms: i32,
-    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after its first.
+    /// `group.initial.rebalance.delay.ms`: how long an empty group waits for more members after the first one joins.
     pub initial_rebalance_delay_ms: i32,
     /// How long a new member's first JoinGroup may wait for its response. Kafka fixes this at five minutes.
     pub new_member_join_timeout_ms: i32,
@@ -121,6 +121,6 @@ pub(crate) const SWEEP_GROUPS_PER_STEP: usize = 256;
 /// An offset expiration step stops after this many tombstones, because its records must fit in one batch.
 pub(crate) const SWEEP_TOMBSTONES_PER_STEP: usize = 1_000;
 
-/// Maximum number of topics parsed from one subscription. A longer one is treated as unparsable, so the group's
-/// offsets are retained.
+/// Maximum number of topics parsed from one subscription. A subscription with more topics is treated as unparsable, so
+/// the group's offsets do not expire.
 pub(crate) const MAX_SUBSCRIBED_TOPICS: usize = 100_000;

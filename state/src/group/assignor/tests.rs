@@ -74,7 +74,8 @@ impl Group {
         }
     }
 
-    /// Checks that no member has two more partitions than another member that could take one of them.
+    /// Checks that no member has at least two more partitions than another member that subscribes to the topic of one
+    /// of those partitions.
     fn check_balanced(&self) {
         for ((topic, _), owner) in self.owners() {
             for (other, (topics, _)) in &self.members {
@@ -117,8 +118,8 @@ fn uniform_assignor_is_balanced_and_sticky() {
     }
 }
 
-/// Checks that as few partitions as possible move: those of departed members and those above a remaining member's new
-/// share.
+/// Checks that as few partitions as possible move: only those of departed members, and those by which a remaining
+/// member exceeds its new share.
 fn check_sticky(before: &Group, after: &Group) {
     let (old, new) = (before.owners(), after.owners());
     let moved = old.iter().filter(|(key, owner)| after.members.contains_key(**owner) && new[*key] != **owner).count();
@@ -193,7 +194,7 @@ fn range_assignor_orders_static_members_first_by_instance_id() {
 /// make an attempt slower.
 const ATTEMPTS: usize = if cfg!(debug_assertions) { 1 } else { 5 };
 
-/// Times an assignment from the same starting state and uses the fastest attempt.
+/// Runs the assignor `ATTEMPTS` times from the same starting state and checks the time of the fastest run.
 #[allow(clippy::disallowed_methods, reason = "the one place that measures")]
 fn assert_assigns_quickly(group: &mut Group, assignor: Assignor, label: &str) {
     let attempt = || {

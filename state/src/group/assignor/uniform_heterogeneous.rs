@@ -1,7 +1,7 @@
-//! The uniform assignor for heterogeneous subscriptions.
+//! The uniform assignor for groups whose members subscribe to different topics.
 //!
-//! Unassigned partitions go to the least loaded subscriber. Partitions then move one at a time from any member that
-//! has at least two more than another subscriber. Every move improves the balance, so the algorithm terminates.
+//! Unassigned partitions go to the least loaded subscriber. Partitions then move one at a time from any member that has
+//! at least two more partitions than another subscriber. Every move improves the balance, so the algorithm terminates.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};

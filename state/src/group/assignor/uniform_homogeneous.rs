@@ -1,4 +1,5 @@
-//! The uniform assignor for homogeneous subscriptions, in a single pass over the partitions.
+//! The uniform assignor for groups whose members all subscribe to the same topics. It makes a single pass over the
+//! partitions.
 
 use std::collections::VecDeque;
 
@@ -6,7 +7,7 @@ use super::GroupSpec;
 use super::owner_table::OwnerTable;
 use crate::group::record::Assignment;
 
-/// Gives all members the same number of partitions, within one, while moving as few as possible.
+/// Assigns partitions so that the members' counts differ by at most one, while moving as few partitions as possible.
 pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     let mut table = OwnerTable::from_previous(input);
     let subscribed = &input.members[0].topics;
@@ -16,7 +17,8 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
         (0..quotas.len()).filter(|&member| table.counts[member] < quotas[member]).collect();
     for &topic in subscribed.iter() {
         for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
-            // The quotas sum to the partition count, so every partition is assigned and every quota is met.
+            // The members' quotas (target partition counts) sum to the number of partitions, so every partition is
+            // assigned and every quota is met.
             let Some(member) = below_quota.pop_front() else { continue };
             *owner = Some(member);
             table.counts[member] += 1;
@@ -28,8 +30,8 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
     table.into_assignments(input)
 }
 
-/// Returns each member's partition quota. If the partitions do not divide evenly, the extra ones go first to members
-/// that already have more than the minimum, so that those members keep a partition.
+/// Returns each member's quota: the number of partitions that it should own. If the partitions do not divide evenly,
+/// the larger quotas go first to members that already own more than the smaller quota, so that fewer partitions move.
 fn quotas(counts: &[usize], partitions: usize) -> Vec<usize> {
     let (min_quota, mut extra) = (partitions / counts.len(), partitions % counts.len());
     let mut quotas = vec![min_quota; counts.len()];

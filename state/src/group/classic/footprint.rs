@@ -6,7 +6,7 @@ use super::state::ClassicGroup;
 use crate::group::SyncRequest;
 use crate::group::footprint::{MEMBERSHIP_BYTES, member_bytes, protocols_bytes, text_bytes};
 
-/// The memory used by a classic group's members. Takes time proportional to their number.
+/// The memory used by a classic group's members. The running time is proportional to the number of members.
 pub(crate) fn classic_bytes(group: &ClassicGroup) -> usize {
     let members = group.members().map(|(member_id, member)| {
         member_bytes(member_id, member.group_instance_id.as_deref(), &member.client_id)

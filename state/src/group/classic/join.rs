@@ -28,8 +28,8 @@ impl ClassicGroup {
 
     /// Whether `group.max.size` admits this member.
     ///
-    /// During a rebalance only the members that have rejoined are counted, so if the limit was lowered, the last to
-    /// rejoin are rejected.
+    /// During a rebalance only the members that have rejoined are counted, so if the limit was lowered, the last
+    /// members to rejoin are rejected.
     fn has_capacity_for(&self, member_id: &str, ctx: &CallContext<'_>) -> bool {
         let max_size = ctx.config.max_size;
         match self.state {
@@ -76,7 +76,8 @@ impl ClassicGroup {
         ctx.reply_now(reply_to, GroupResponse::Join(response));
     }
 
-    /// Handles a join with a member ID, from a pending or an existing member.
+    /// Handles a JoinGroup with a member ID. The sender is an existing member, or has just received its ID with
+    /// `MEMBER_ID_REQUIRED`.
     fn join_existing_member(&mut self, reply_to: ReplyTo, request: &JoinRequest, ctx: &mut CallContext<'_>) {
         let member_id = &request.member_id;
         let instance = request.group_instance_id.as_deref();
@@ -89,8 +90,9 @@ impl ClassicGroup {
         let is_unchanged = self.members.get(member_id).is_some_and(|member| member.protocols == request.protocols);
         match self.state {
             ClassicGroupState::PreparingRebalance => self.rejoin(reply_to, request, member_id, ctx),
-            // The previous JoinGroup response was probably lost, so resend the current generation. The exception is
-            // the leader of a stable group, which rejoins to trigger a rebalance after topic changes.
+            // A member that rejoins with unchanged protocols probably missed the previous JoinGroup response, so resend
+            // it. The exception is the leader of a stable group, which rejoins to trigger a rebalance after topic
+            // changes.
             ClassicGroupState::CompletingRebalance if is_unchanged => {
                 self.resend_join_response(reply_to, member_id, ctx)
             }
@@ -115,8 +117,9 @@ impl ClassicGroup {
         }
         self.insert_member(member_id, Member::from_join_request(request, copy_protocols(&request.protocols)));
         self.park_join(member_id, reply_to, ctx);
-        // A new member cannot heartbeat before it gets its JoinGroup response. A disconnect goes unnoticed, because the
-        // broker does not read from the connection meanwhile. Give the member a long but finite timeout.
+        // A new member cannot heartbeat before it gets its JoinGroup response, so it needs a long timeout. The timeout
+        // must be finite, because the broker does not read from the connection meanwhile and would not notice a
+        // disconnect.
         self.extend_session_by(member_id, ctx.config.new_member_join_timeout_ms, ctx);
         self.rebalance_or_complete_join(RebalanceReason::MemberJoined, ctx);
     }
@@ -136,8 +139,8 @@ impl ClassicGroup {
     }
 
     /// Replaces a static member that restarted or whose instance ID is used by another client. The new member inherits
-    /// the assignment and the old one is fenced (KIP-345). No rebalance is needed, even if its metadata differs, as
-    /// long as the selected protocol is unchanged.
+    /// the assignment and the old member is fenced (KIP-345). As long as the selected protocol is unchanged, no
+    /// rebalance is needed, even if the new member's metadata differs.
     fn replace_static_member(
         &mut self,
         reply_to: ReplyTo,
@@ -192,8 +195,9 @@ impl ClassicGroup {
             return false;
         }
         ctx.log(record);
-        // A leader that does not support skipping the assignment (KIP-814) receives the old leader ID, so that it
-        // does not compute an assignment that would be ignored.
+        // If the returning member is the group leader and its client cannot skip the assignment (KIP-814), respond with
+        // the old leader ID. The client then acts as a follower and does not compute an assignment that would be
+        // ignored.
         let mut response = if request.supports_skipping_assignment {
             self.join_response(member_id, self.leader.clone().unwrap_or_default())
         } else {

@@ -28,8 +28,8 @@ impl ClassicGroup {
         if self.members.len() < members_before {
             self.rebalance_or_complete_join(RebalanceReason::MemberLeft, ctx);
         } else {
-            // Pending members are not part of the generation, but removing one may complete a join that was waiting
-            // for it.
+            // A pending member (issued an ID, but not joined yet) is not part of the generation, so no rebalance is
+            // needed. Removing it may still complete a join phase that was waiting for it.
             self.maybe_complete_join(ctx);
         }
         results

@@ -20,17 +20,18 @@ pub(crate) struct Member {
     /// protocol.
     pub(super) protocols: Protocols,
     pub(crate) assignment: Bytes,
-    /// The assignment stored in the log, which the member may still be consuming during a rebalance.
+    /// The member's last assignment that was written to `__consumer_offsets`. The member may still be consuming these
+    /// partitions during a rebalance.
     pub(super) logged_assignment: Bytes,
     /// The member's JoinGroup request that awaits a response. Modify this field only through `ClassicGroup`, which
     /// counts such requests.
     pub(super) awaiting_join: Option<ReplyTo>,
-    /// The member's parked SyncGroup request.
+    /// The member's SyncGroup request that awaits a response.
     pub(super) awaiting_sync: Option<ReplyTo>,
     /// Whether the member is still waiting for its first JoinGroup response and therefore cannot heartbeat.
     pub(super) is_new: bool,
-    /// When the session expires. `None` if the deadline passed while a request awaited its response; sending that
-    /// response sets a new deadline.
+    /// When the session expires. `None` if the deadline passed while the member was waiting for a JoinGroup or
+    /// SyncGroup response; sending that response sets a new deadline.
     pub(super) session_deadline_ms: Option<u64>,
 }
 
@@ -71,7 +72,8 @@ impl Member {
         }
     }
 
-    /// Converts a member of a consumer protocol group. Returns `None` if it does not use the classic protocol.
+    /// Converts a member of a consumer protocol (KIP-848) group. Returns `None` if the member does not use the classic
+    /// protocol.
     pub(super) fn from_consumer_member(metadata: &ConsumerMemberMetadata) -> Option<Member> {
         let classic = metadata.classic.as_ref()?;
         Some(Member {
@@ -100,7 +102,8 @@ impl Member {
         &self.logged_assignment
     }
 
-    /// Whether this member matches `record`, including its protocol metadata. If not, it is from an older generation.
+    /// Whether this member matches `record`, including its protocol metadata. A member that does not match is from an
+    /// older generation.
     pub(super) fn matches_record(&self, protocol: &str, record: &MemberMetadata) -> bool {
         self.group_instance_id == record.group_instance_id
             && self.protocols.iter().any(|(name, metadata)| name == protocol && *metadata == record.subscription)
@@ -144,8 +147,8 @@ impl Member {
     }
 }
 
-/// Copies the protocols of a JoinGroup request, so that they do not keep the whole request buffer alive. Of duplicate
-/// names, the first is kept.
+/// Copies the protocols of a JoinGroup request, so that they do not keep the whole request buffer alive. If a protocol
+/// name appears twice, the first entry is kept.
 pub(super) fn copy_protocols(protocols: &[(String, Bytes)]) -> Protocols {
     let mut names = std::collections::BTreeSet::new();
     protocols

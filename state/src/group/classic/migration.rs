@@ -35,8 +35,9 @@ impl ClassicGroup {
         group.protocol.is_some().then_some(group)
     }
 
-    /// Builds the metadata record of a downgraded group. If a rebalance must follow, the record has no leader, which
-    /// triggers the rebalance both now and after a reload.
+    /// Builds the metadata record of a group that was downgraded from the consumer protocol. If a rebalance must
+    /// follow, the record names no leader. The missing leader triggers the rebalance both now and after the coordinator
+    /// reloads its log.
     pub(crate) fn downgrade_record(
         &mut self,
         assignments: &BTreeMap<String, Bytes>,
@@ -49,7 +50,8 @@ impl ClassicGroup {
         self.metadata_record(assignments, ctx)
     }
 
-    /// Starts the rebalance that a downgraded group needs. Called before any other decision about the group.
+    /// Starts a rebalance if one is still due after a downgrade from the consumer protocol. Called before any other
+    /// decision about the group.
     pub(crate) fn start_pending_rebalance(&mut self, ctx: &mut CallContext<'_>) {
         if self.must_rebalance() {
             self.prepare_rebalance(RebalanceReason::Downgraded, ctx);
@@ -61,7 +63,8 @@ impl ClassicGroup {
         self.state == ClassicGroupState::Stable && self.leader.is_none() && !self.members.is_empty()
     }
 
-    /// Fails all parked requests before an upgrade, so that their members rejoin the upgraded group.
+    /// Fails all waiting JoinGroup and SyncGroup requests before an upgrade to the consumer protocol, so that their
+    /// members rejoin the upgraded group.
     pub(crate) fn fail_parked_requests(&mut self, ctx: &mut CallContext<'_>) {
         for (member_id, member) in &mut self.members {
             if let Some(to) = member.awaiting_join.take() {

@@ -1,7 +1,7 @@
 //! The classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup.
 //!
 //! Once all members have joined or the rebalance timeout expires, the group leader receives the members and their
-//! metadata and returns an assignment. The coordinator treats both as opaque; assignment is done by the clients.
+//! metadata and returns an assignment. The coordinator treats the metadata and the assignment as opaque bytes.
 //!
 //! [`state`] defines the group. Each other file adds the methods for one request or phase to [`state::ClassicGroup`].
 

@@ -7,12 +7,12 @@ use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupMetadata, GroupRecord, GroupResponse, RebalanceReason, RebalanceStage};
 
-/// The minimum delay before checking again whether a member has rejoined. It applies when the group's rebalance timeout
-/// is shorter than this.
+/// The minimum time by which the join phase is extended when only static members remain and none has rejoined. The
+/// extension is otherwise the group's rebalance timeout.
 const MIN_RETRY_JOIN_MS: i32 = 1_000;
 
 impl ClassicGroup {
-    /// Handles a membership change: starts a rebalance, or completes the ongoing join phase if all members have
+    /// Reacts to a membership change: starts a rebalance, or completes the ongoing join phase if all members have
     /// joined.
     pub(super) fn rebalance_or_complete_join(&mut self, reason: RebalanceReason, ctx: &mut CallContext<'_>) {
         match self.state {
@@ -129,7 +129,8 @@ impl ClassicGroup {
         ctx.log(GroupRecord::GroupMetadata { group_id: self.id.to_string(), value: Some(value) });
     }
 
-    /// Keeps the leader if it has rejoined, else picks a member that has. Returns false if there is none.
+    /// Keeps the group leader if it has rejoined, else picks a member that has rejoined. Returns false if no member
+    /// has.
     fn elect_leader(&mut self) -> bool {
         let has_joined =
             |member_id: &String| self.members.get(member_id).is_some_and(|member| member.is_awaiting_join());
@@ -142,7 +143,7 @@ impl ClassicGroup {
         true
     }
 
-    /// Handles expired deadlines and computes the next wake-up time.
+    /// Removes the members and ends the rebalance phases whose deadlines have passed, then computes when to run next.
     pub(crate) fn expire(&mut self, ctx: &mut CallContext<'_>) {
         self.expire_pending_members(ctx);
         self.expire_sessions(ctx);
@@ -212,7 +213,7 @@ impl ClassicGroup {
     }
 }
 
-/// Generation IDs start at 1 and wrap around to 1 on overflow.
+/// Returns the next generation ID. IDs start at 1 and wrap around to 1 on overflow.
 fn next_generation(generation_id: i32) -> i32 {
     generation_id.checked_add(1).unwrap_or(1).max(1)
 }

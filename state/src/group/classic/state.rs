@@ -54,13 +54,14 @@ pub(crate) struct ClassicGroup {
     pub(super) pending_sync: BTreeSet<String>,
     /// The number of members that support each protocol.
     supported_protocols: BTreeMap<String, usize>,
-    /// The number of members with a parked JoinGroup request.
+    /// The number of members that are waiting for a JoinGroup response.
     awaiting_join: usize,
     /// Set if and only if the state is PreparingRebalance.
     pub(super) join_timer: Option<JoinTimer>,
     /// The deadline for the members in `pending_sync`.
     pub(super) sync_deadline_ms: Option<u64>,
-    /// A lower bound on the group's deadlines. It may be early, because heartbeats do not update it.
+    /// When `expire` must next run. This may be earlier than the group's earliest deadline, because heartbeats extend
+    /// sessions without updating this field.
     wake_ms: Option<u64>,
 }
 
@@ -128,12 +129,12 @@ impl ClassicGroup {
         self.pending_members.len()
     }
 
-    /// The number of members, including pending members.
+    /// The number of members, including pending members (issued an ID, but not joined yet).
     pub(crate) fn member_count(&self) -> usize {
         self.members.len() + self.pending_members.len()
     }
 
-    /// Whether the group has neither members nor pending members.
+    /// Whether the group has neither members nor pending members (issued an ID, but not joined yet).
     pub(crate) fn is_vacant(&self) -> bool {
         self.state == ClassicGroupState::Empty && self.pending_members.is_empty()
     }
@@ -225,8 +226,8 @@ impl ClassicGroup {
         self.members.insert(member_id.to_owned(), member);
     }
 
-    /// Removes and returns a member without responding to its parked requests. If it was the leader, an arbitrary member
-    /// replaces it.
+    /// Removes and returns a member without responding to its waiting JoinGroup or SyncGroup request. If the member was
+    /// the leader, an arbitrary member becomes leader.
     pub(super) fn take_member(&mut self, member_id: &str) -> Option<Member> {
         self.pending_members.remove(member_id);
         self.pending_sync.remove(member_id);
@@ -244,7 +245,8 @@ impl ClassicGroup {
         Some(member)
     }
 
-    /// Removes a member and fails its parked requests, so that the client rejoins if it is alive.
+    /// Removes a member and fails its waiting JoinGroup or SyncGroup request, so that the client rejoins if it is
+    /// alive.
     pub(super) fn remove_member(&mut self, member_id: &str, ctx: &mut CallContext<'_>) {
         let Some(member) = self.take_member(member_id) else { return };
         if let Some(to) = member.awaiting_join {
@@ -287,7 +289,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Takes the member's parked JoinGroup request, to which the caller must respond.
+    /// Takes the member's waiting JoinGroup request, to which the caller must respond.
     pub(super) fn unpark_join(&mut self, member_id: &str) -> Option<ReplyTo> {
         let to = self.members.get_mut(member_id)?.awaiting_join.take()?;
         self.awaiting_join -= 1;
@@ -319,8 +321,8 @@ impl ClassicGroup {
         self.wake_ms
     }
 
-    /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
-    /// once per session timeout.
+    /// Recomputes `wake_ms` by scanning all deadlines. The scan runs only once the previous `wake_ms` has passed, so
+    /// about once per session timeout.
     pub(super) fn recompute_next_wake(&mut self) {
         let sessions = self.members.values().filter_map(|member| member.session_deadline_ms);
         let timers = [self.join_timer.as_ref().map(|timer| timer.deadline_ms), self.sync_deadline_ms];
@@ -353,8 +355,9 @@ impl ClassicGroup {
 
     /// Applies a group metadata record.
     ///
-    /// If this coordinator just wrote the record, the members already exist and keep their timers and their other,
-    /// unlogged protocols. During loading, members are created from the record and have no timers yet.
+    /// If this coordinator just wrote the record, the members already exist. They keep their timers and their full
+    /// protocol lists, although the record stores only the selected protocol. During loading, members are created from
+    /// the record and have no timers yet.
     pub(crate) fn apply(&mut self, value: &GroupMetadata) {
         let logged: BTreeSet<&str> = value.members.iter().map(|member| member.member_id.as_str()).collect();
         let removed: Vec<String> = self.members.keys().filter(|id| !logged.contains(id.as_str())).cloned().collect();

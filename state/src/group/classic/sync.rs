@@ -12,7 +12,7 @@ use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, 
 use crate::machine::ReplyTo;
 
 impl ClassicGroup {
-    /// Responds with the member's assignment, or parks the request until the leader's assignment is logged.
+    /// Responds with the member's assignment, or holds the request until the leader's assignment is written to the log.
     pub(crate) fn sync(&mut self, reply_to: ReplyTo, request: SyncRequest, ctx: &mut CallContext<'_>) {
         if let Err(error) = self.validate_sync(&request) {
             return ctx.reject_sync(reply_to, error);
@@ -78,7 +78,8 @@ impl ClassicGroup {
             .collect();
         let record = self.metadata_record(&assignments, ctx);
         if record.size_bytes() > ctx.config.max_record_bytes {
-            // The log would reject the record. As in Kafka, fail with this error and rebalance again.
+            // The record exceeds the log's size limit. As in Kafka, respond with `UNKNOWN_SERVER_ERROR` and rebalance
+            // again.
             self.fail_parked_syncs(ErrorCode::UNKNOWN_SERVER_ERROR, ctx);
             return self.prepare_rebalance(RebalanceReason::AssignmentTooLarge, ctx);
         }
@@ -92,7 +93,7 @@ impl ClassicGroup {
         }
     }
 
-    /// Fails every parked SyncGroup request with `error`.
+    /// Fails every waiting SyncGroup request with `error`.
     pub(super) fn fail_parked_syncs(&mut self, error: ErrorCode, ctx: &mut CallContext<'_>) {
         for member in self.members.values_mut() {
             member.assignment = Bytes::new();
