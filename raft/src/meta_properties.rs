@@ -20,7 +20,8 @@ const VERSION: &str = "1";
 const GENERATION: &str = "ottla.quorum.generation";
 const MEMBER_ID: &str = "ottla.quorum.member.id";
 const RECOVERY: &str = "ottla.quorum.recovery";
-/// The number of leading bytes that every member id of a directory shares with its directory.id.
+/// The number of leading bytes that a member id (the node's id in the quorum) shares with the directory.id of its data
+/// directory.
 const DIRECTORY_PREFIX_BYTES: usize = 10;
 
 /// Identifies the last `ottla cluster recover` in a data directory's history. Nodes with different ids reject each
@@ -47,8 +48,8 @@ pub(crate) struct MetaProperties {
     pub(crate) directory_id: Uuid,
     /// The number of earlier metadata logs that this node has had in the quorum.
     pub(crate) generation: u32,
-    /// The node's id in the quorum after it rejoined with a new metadata log. The partitions are kept, so directory.id
-    /// does not change.
+    /// The UUID that identifies the node in the quorum after it has rejoined with a new metadata log. The node keeps
+    /// its partitions when it rejoins, so directory.id does not change.
     pub(crate) member_id: Option<Uuid>,
     pub(crate) recovery: RecoveryId,
 }
@@ -98,7 +99,7 @@ impl MetaProperties {
         Ok(found.and_then(|found| Self::from_text(&String::from_utf8_lossy(&found))))
     }
 
-    /// Whether a data directory has the file.
+    /// Whether a data directory has a `meta.properties` file.
     pub(crate) fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool, RaftError> {
         let path = dir.join(FILE_NAME);
         Ok(files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some())

@@ -155,14 +155,15 @@ fn unreachable<E: std::error::Error>(error: io::Error) -> PeerError<E> {
     RPCError::Unreachable(Unreachable::new(&error))
 }
 
-/// A vote that is higher than every real vote of `term`, and makes a leader of that term step down.
+/// Builds a vote that is higher than every real vote of `term`. A leader of that term steps down when it sees this
+/// vote.
 fn step_down_vote(term: u64) -> Vote {
     Vote::new(term, RaftId::MAX)
 }
 
-/// Adjusts a follower's vote before it is reported to the leader. The follower may have voted for the same node in a
-/// later term, during a campaign that overlapped the election. openraft would adopt that vote without stepping down,
-/// and never campaign again.
+/// Adjusts a follower's vote before it is reported to the leader. The follower may have voted for the leader's own node
+/// in a later term, during a campaign that overlapped the election. openraft would adopt such a vote without stepping
+/// down and never campaign again, so this returns a vote that forces it to step down.
 fn to_step_down_vote(leader: Vote, follower: Vote) -> Vote {
     let is_own_later_vote = follower > leader && follower.leader_id.node_id == leader.leader_id.node_id;
     if is_own_later_vote { step_down_vote(follower.leader_id.term) } else { follower }
@@ -194,7 +195,7 @@ impl RaftNetwork<TypeConfig> for Peer {
         _: InstallSnapshotRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<RaftId>, PeerError<RaftError<RaftId, InstallSnapshotError>>> {
-        // Chunked transfer is openraft's legacy API; it calls `full_snapshot` instead.
+        // Chunked snapshot transfer is openraft's legacy API. openraft calls `full_snapshot` instead of this method.
         Err(unreachable(io::Error::new(io::ErrorKind::Unsupported, "chunked snapshot transfer is not supported")))
     }
 

@@ -1,8 +1,8 @@
 //! `ottla-metadata/node.state`: whether this node's data directory is intact, stale or restored.
 //!
-//! The file holds a checksummed copy of `meta.properties`, which has no checksum. It also records its own identity in
-//! the file system. Copying a directory file by file changes that identity, so the copy is detected even without
-//! evidence from other nodes.
+//! The file holds a checksummed copy of `meta.properties`, which has no checksum of its own. The file also records the
+//! identity that the file system gave it. Copying a directory file by file changes that identity, so the copy is
+//! detected even without evidence from other nodes.
 
 use std::path::{Path, PathBuf};
 
@@ -21,9 +21,11 @@ const KIND: u8 = 25;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeState {
     pub(crate) meta: MetaProperties,
-    /// The metadata log may lack votes or entries that this node acknowledged. Cleared when it has caught up with a leader.
+    /// Whether the metadata log may lack votes or entries that this node acknowledged. Cleared when the node has caught
+    /// up with a leader.
     pub(crate) is_stale: bool,
-    /// The partitions may lack records that this node acknowledged. Cleared when the controller has been informed.
+    /// Whether the partitions may lack records that this node acknowledged. Cleared when the controller has been
+    /// informed.
     pub(crate) is_restored: bool,
 }
 

@@ -153,7 +153,7 @@ async fn propose_batch(raft: &Raft, timeout: Duration, batch: Vec<QueuedCommand>
     match result {
         Ok((index, outcomes)) => {
             for (reply, applied) in replies.into_iter().zip(outcomes) {
-                // The proposer may have been cancelled.
+                // Ignore a send error: the proposer may have been cancelled.
                 drop(reply.send(Ok(ProposalOutcome { applied, index })));
             }
         }
@@ -168,7 +168,7 @@ pub(crate) fn to_propose_error<M: openraft::Node>(error: RaftError<u64, ClientWr
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {
             ProposeError::NotLeader { leader_id: forward.leader_id.map(node_id) }
         }
-        // Only membership changes cause this error, and none is proposed here.
+        // Only membership changes cause this error, and this queue never proposes one.
         RaftError::APIError(ClientWriteError::ChangeMembershipError(_)) => ProposeError::NotLeader { leader_id: None },
     }
 }

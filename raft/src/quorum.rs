@@ -103,8 +103,8 @@ impl Quorum {
                 handles.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
             node.catch_up(handles).await?;
-            // Always rewrite `node.state`, which gives it a new file system identity. An older copy that later
-            // overwrites the file in place is then detected.
+            // Always rewrite `node.state`, so that the file gets a new identity in the file system. If an older copy
+            // later overwrites the file in place, the identity stored in that copy no longer matches.
             quorum.write_node_state(quorum.0.was_restored).await?;
             node.mark_intact();
             // A node that joins an existing cluster must not add initial users.
@@ -128,7 +128,7 @@ impl Quorum {
         if self.was_restored() { self.write_node_state(false).await } else { Ok(()) }
     }
 
-    /// Records that the metadata log is up to date.
+    /// Writes `node.state` with the given restored flag, and marks the metadata log as not stale.
     async fn write_node_state(&self, is_restored: bool) -> Result<(), RaftError> {
         let state = NodeState { meta: self.0.meta.clone(), is_stale: false, is_restored };
         run_blocking(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
@@ -303,7 +303,8 @@ impl Quorum {
         Quorum::start_raft(config, opened, network, None, watch::Sender::new(false)).await
     }
 
-    /// If `should_commit`, commits the initial users that the directory was formatted with. Then deletes their file.
+    /// If `should_commit`, commits the initial users that the directory was formatted with. Then deletes the file that
+    /// lists them.
     async fn commit_initial_users(&self, config: &Arc<QuorumConfig>, should_commit: bool) -> Result<(), RaftError> {
         let users = run_blocking(config, initial_users::read).await?;
         if users.is_empty() {
@@ -375,7 +376,8 @@ impl Quorum {
         Ok(Some(started))
     }
 
-    /// Rejects the directory of a multi-node cluster, which would wait for the other voters forever.
+    /// Fails if the data directory belongs to a multi-node cluster, because this node would wait for the other voters
+    /// forever.
     fn check_single_node(&self) -> Result<(), RaftError> {
         let status = self.status();
         let others = status.voters.iter().map(|voter| voter.node_id).filter(|id| *id != self.0.meta.node_id);
@@ -404,8 +406,8 @@ impl Quorum {
         Ok(Some(started))
     }
 
-    /// Waits until this node is the leader and its first commands are applied, which implies that all earlier entries
-    /// are too.
+    /// Waits until this node is the leader and has applied the first commands of its term, and therefore all earlier
+    /// entries too.
     async fn become_controller(&self, election_start: Option<Instant>) -> Result<(), RaftError> {
         let mut metrics = self.0.handles.raft.metrics();
         let running = metrics
@@ -427,8 +429,8 @@ impl Quorum {
             unclean_leader_election: self.0.config.unclean_leader_election,
         };
         let upgrade = async {
-            // Do not raise the metadata version if there are observers. They may run an older release, which only a
-            // controller that is connected to them can find out.
+            // Do not raise the metadata version if there are observers. They may run an older release, and a single
+            // node has no connection to them through which to find out.
             if self.image().metadata_version() < MetadataVersion::LATEST && self.status().observers.is_empty() {
                 self.propose(Command::RaiseMetadataVersion(MetadataVersion::LATEST)).await?;
             }

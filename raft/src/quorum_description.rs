@@ -1,5 +1,4 @@
-//! The description of the quorum that its leader provides. It is sent between nodes, because the leader may not be a
-//! broker.
+//! The leader's description of the quorum. Nodes request it from each other, because the leader may not be a broker.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,9 +17,9 @@ pub struct QuorumDescription {
     pub term: u64,
     /// The last entry that the leader has applied.
     pub last_applied_index: Option<u64>,
-    /// Ascending by node id.
+    /// The voters, sorted by node id.
     pub voters: Vec<MemberDescription>,
-    /// Ascending by node id.
+    /// The non-voting members, sorted by node id.
     pub observers: Vec<MemberDescription>,
 }
 

@@ -38,7 +38,7 @@ pub struct RecoveryPlan {
     pub unreadable_entries: u64,
     /// Every partition of the cluster.
     pub partitions: Vec<RecoveredPartition>,
-    /// Partition directories whose topic the metadata does not have. The broker moves them aside.
+    /// Partition directories whose topic is not in the recovered metadata. The broker moves them aside.
     pub orphaned_dirs: Vec<String>,
     /// The new location of the old metadata log, once the recovery has been executed.
     pub old_metadata: Option<PathBuf>,
@@ -105,8 +105,8 @@ impl SalvagedMetadata {
         let lock = directory::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;
         let (file, copy) = (MetaProperties::read_any(disk, data_dir)?, NodeState::read(disk, data_dir)?);
-        // Ignore the identity in `node.state` if it names another node: the metadata directory may have been copied
-        // from there.
+        // Ignore the identity in `node.state` if it names another node than `meta.properties` does: the metadata
+        // directory may have been copied from that node.
         let copy =
             copy.map(|state| state.meta).filter(|copy| file.as_ref().is_none_or(|file| file.node_id == copy.node_id));
         let meta =
@@ -149,7 +149,7 @@ impl SalvagedMetadata {
         for topic in self.image.topics() {
             for (partition, state) in (0..).zip(&topic.partitions) {
                 let name = format!("{}-{partition}", topic.name);
-                // A log with another id belongs to an earlier or later topic of the same name.
+                // A partition log with another topic id belongs to an earlier or later topic of the same name.
                 let is_same_topic =
                     logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
                 let log = if is_same_topic { logs.remove(&name) } else { None };

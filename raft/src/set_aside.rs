@@ -8,7 +8,8 @@ use crate::dir_listing::list;
 use crate::error::RaftError;
 
 const PREFIX: &str = "set-aside-";
-/// The number of set-aside logs to keep, so that repeated restores do not fill the disk.
+/// The number of old metadata logs to keep after they were moved aside. The limit stops repeated restores from filling
+/// the disk.
 const RETAINED_LOGS: usize = 3;
 /// The file suffixes of a log and its snapshots. The checkpoint is moved last: while it remains, a partly moved log is
 /// recognised as damaged.

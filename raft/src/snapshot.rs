@@ -19,7 +19,7 @@ use crate::error::RaftError;
 use crate::frame::{self, FrameReader, ReadError};
 use crate::types::{SnapshotFile, SnapshotMeta};
 
-/// The number of snapshots to keep. The older one is a fallback in case the newest is unreadable.
+/// The number of snapshots to keep. The older snapshot is a fallback in case the newest is unreadable.
 const RETAINED_SNAPSHOTS: usize = 2;
 const SUFFIX: &str = ".snapshot";
 const FORMAT_VERSION: u16 = 1;
@@ -57,7 +57,7 @@ pub(crate) struct LoadedSnapshot {
 pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
     match last {
         Some(last) => format!("{:020}-{:020}-{}", last.index, last.leader_id.term, last.leader_id.node_id),
-        // Sorts before all other ids, because the newest snapshot is found by name order.
+        // This id must sort before all others, because the newest snapshot is the one whose file name sorts last.
         None => "-empty".to_owned(),
     }
 }
@@ -69,14 +69,14 @@ pub(crate) fn temp_file_for_receiving(dir: &Path) -> SnapshotFile {
     SnapshotFile { path: dir.join(format!("received-{number}{}", files::TEMP_SUFFIX)) }
 }
 
-/// Writes a snapshot, durably, and removes those that are no longer needed. Blocks.
+/// Writes a snapshot durably, and removes the older snapshots that are no longer needed. Blocks on disk I/O.
 pub(crate) fn write(disk: &dyn Disk, dir: &Path, meta: &SnapshotMeta, image: &Image) -> io::Result<PathBuf> {
     let path = write_without_cleanup(disk, dir, meta, image)?;
     remove_old(disk, dir);
     Ok(path)
 }
 
-/// Writes a snapshot, durably. Blocks.
+/// Writes a snapshot durably. Blocks on disk I/O.
 pub(crate) fn write_without_cleanup(
     disk: &dyn Disk,
     dir: &Path,
@@ -146,7 +146,7 @@ pub(crate) fn read_newest(disk: &dyn Disk, dir: &Path) -> Result<Option<LoadedSn
     Ok(None)
 }
 
-/// Reads a snapshot. Blocks.
+/// Reads a snapshot. Blocks on disk I/O.
 pub(crate) fn read(disk: &dyn Disk, path: &Path) -> Result<LoadedSnapshot, RaftError> {
     let file = disk.open(path, false).map_err(RaftError::io("open", path))?;
     let mut frames = FrameReader::new(FileReader::new(file));

@@ -195,8 +195,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, RaftStorageError> {
         let newest_snapshot = lock(&self.newest_snapshot).clone();
         let Some((meta, path)) = newest_snapshot else { return Ok(None) };
-        // Verify the file, except in openraft's first call: that happens at startup, when the file has just been
-        // verified. Later calls send the snapshot to a follower.
+        // Verify the snapshot file, unless this is openraft's first call, which comes at startup just after the file
+        // was verified. Later calls are for sending the snapshot to a follower.
         if !std::mem::take(&mut self.is_snapshot_verified) {
             let (disk, checked) = (Arc::clone(&self.disk), path.clone());
             if let Err(error) =

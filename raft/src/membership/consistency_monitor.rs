@@ -1,8 +1,8 @@
 //! Background checks of a running node against its peers.
 //!
-//! The node polls the configured nodes. That keeps every node informed of every other node's address and log position, and it
-//! detects two conditions under which the node must stop: its image differs from the cluster's, or it has been fenced by
-//! `ottla cluster recover`.
+//! The node polls the configured nodes, so every node learns every other node's address and log position. Polling also
+//! detects two conditions under which the node must stop: its metadata image differs from the cluster's, or it has been
+//! fenced by `ottla cluster recover`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,8 +19,8 @@ use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, R
 use crate::types::{is_quorum, node_id};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The poll interval while there is no controller. It is shorter, because a restarting controller waits for its
-/// observers to connect.
+/// The poll interval while there is no controller. It is shorter than `POLL_INTERVAL`, because a restarting controller
+/// waits for its observers to connect.
 const LEADERLESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
 /// A node stops after its metadata image has differed from the controller's in this many consecutive comparisons, if no
@@ -32,9 +32,9 @@ pub(super) const MISMATCHES_MAX: u32 = 5;
 pub(super) enum ImageComparison {
     /// The controller or a majority has the same image.
     Equal,
-    /// Too few peers had applied exactly the same entries for a comparison.
+    /// Too few peers had applied exactly the same log entries as this node, so the images could not be compared.
     Unknown,
-    /// The controller's image differs, and no majority says which one is right.
+    /// The controller's image differs from this node's, and no majority shows which image is right.
     DiffersFromController,
     /// A majority agrees on another image.
     DiffersFromMajority,
@@ -74,7 +74,7 @@ pub(super) fn divergence_message() -> String {
     )
 }
 
-/// Compares this node's image with those of the voters that have applied exactly the same entries.
+/// Compares this node's metadata image with the images of the voters that have applied exactly the same log entries.
 pub(super) async fn compare_images(node: &Node, handles: &RaftHandles, round: &PollRound) -> ImageComparison {
     let index = handles.published.image().applied_index();
     let at_index = |info: &NodeInfo| info.status.as_ref().is_some_and(|status| status.applied_index == index);

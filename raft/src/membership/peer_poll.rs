@@ -25,9 +25,9 @@ pub(super) struct PollRound {
     pub(super) responses: Vec<(Hello, NodeInfo)>,
     /// The nodes that did not respond, with the errors.
     pub(super) failures: Vec<(Address, CallError)>,
-    /// Whether this node is in the configured list.
+    /// Whether this node is in the configured list of voters.
     pub(super) is_self_listed: bool,
-    /// Whether every other node of the configured list responded.
+    /// Whether every other node in the configured list of voters responded.
     pub(super) is_list_complete: bool,
 }
 
@@ -50,7 +50,7 @@ impl PollRound {
 }
 
 impl Node {
-    /// Polls all other nodes of the configured list concurrently.
+    /// Polls all other nodes in the configured list of voters concurrently.
     pub(super) async fn poll_peers(&self) -> PollRound {
         self.poll_peers_within(self.connections.request_timeout / 2).await
     }
@@ -89,7 +89,7 @@ impl Node {
         for (address, call) in calls {
             let error = match call.await.unwrap_or_else(|_| Err(CallError::NoResponse(io::ErrorKind::TimedOut.into())))
             {
-                // The configured list uses a different host name for this node.
+                // This node has polled itself: the configured voter list names it by a different host name.
                 Ok(CallResponse { peer, .. }) if self.me.is_own_process(&peer) => {
                     round.is_self_listed = true;
                     continue;
@@ -107,7 +107,8 @@ impl Node {
             round.is_list_complete &= !self.connections.is_listed(&address);
             round.failures.push((address, error));
         }
-        // A node without a log can also reach nodes that a later cluster recovery has fenced, and must not join them.
+        // Ignore nodes that a later `ottla cluster recover` has fenced. A node without a log can still connect to them,
+        // but must not join them.
         let recovery = round.recovery();
         round.responses.retain(|(peer, _)| peer.recovery().is_none_or(|peer_recovery| peer_recovery == recovery));
         round.responses.iter().for_each(|(_, info)| self.connections.record_addresses(info));

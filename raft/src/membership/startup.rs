@@ -35,12 +35,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// node may be the only one that can reveal that a data directory was restored from a backup.
 const ABSENT_PEER_GRACE: Duration = Duration::from_secs(3);
 
-/// A node that may start openraft.
+/// A node that has been admitted to the quorum and may now start openraft.
 pub(crate) struct AdmittedNode {
     pub(crate) opened: OpenedDirectory,
     /// The initial voters, if this node bootstraps the cluster.
     pub(crate) initial_voters: Option<BTreeMap<RaftId, Member>>,
-    /// Whether the node bootstraps the cluster or continues with its own log.
+    /// True if the node bootstraps the cluster or resumes from its own metadata log; false if it joins or rejoins.
     pub(crate) keeps_own_log: bool,
 }
 
@@ -62,7 +62,7 @@ impl Node {
         let stored = if is_formatted { Some(self.open_stored(config).await?) } else { None };
         let summary = stored.as_ref().map(|stored| stored.summary.clone()).unwrap_or_default();
         if summary.committed.is_none() && summary.last_log_id.is_none() {
-            // A node with an empty log may join the cluster even if it missed an `ottla cluster recover`.
+            // Clear the recovery id: a node with an empty log may join even if it missed an `ottla cluster recover`.
             self.me.set_recovery(None);
         }
         let was_member = summary.was_member();
@@ -109,7 +109,8 @@ impl Node {
         Ok(stored)
     }
 
-    /// The members that may still lack the cluster secret: all of them at this node's first start with one.
+    /// Returns the members that may still lack `ottla.cluster.secret`. When this node first starts with the secret, all
+    /// other members may.
     async fn members_without_secret(
         &self,
         config: &Arc<QuorumConfig>,
@@ -151,8 +152,8 @@ impl Node {
                 AdmissionInputs { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
             match admission::decide(&inputs) {
                 AdmissionDecision::Resume { has_controller } => {
-                    // A leader must have every entry that a peer reports as committed. Raft alone guarantees that only
-                    // if no voter has been rolled back unnoticed.
+                    // Support no candidate that lacks an entry which a peer reports as committed. Raft alone guarantees
+                    // this only if no voter's disk has been rolled back unnoticed.
                     self.elections.set_min_log_id(peers.iter().filter_map(NodeReport::committed).max());
                     return self.resume(stored, has_controller);
                 }
@@ -181,8 +182,8 @@ impl Node {
         }
     }
 
-    /// Durably marks the directory as restored if a peer shows that it was rolled back. Returns whether the mark is
-    /// new.
+    /// Durably marks the data directory as restored if a peer's report shows that the directory was rolled back.
+    /// Returns whether the mark is new.
     async fn check_rollback(
         &self,
         stored: &mut StoredState,
@@ -209,7 +210,8 @@ impl Node {
             log.wal.forget_leader();
         }
         if has_controller {
-            // The previous process may have promised the controller not to vote for a while.
+            // Before this restart, the node may have granted the controller a lease, so reject vote requests for one
+            // lease period.
             self.elections.renew_leader_lease();
         }
         Ok(AdmittedNode { opened: OpenedDirectory::new(directory, log), initial_voters: None, keeps_own_log: true })
@@ -282,7 +284,7 @@ impl Node {
 }
 
 impl StoredState {
-    /// Blocks on the disk.
+    /// Opens the data directory and its metadata log. Blocks on disk I/O.
     fn open(config: &QuorumConfig) -> Result<StoredState, RaftError> {
         let (disk, directory) = (&*config.disk, Directory::open(config)?);
         if directory.state.is_stale {

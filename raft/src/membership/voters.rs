@@ -201,7 +201,7 @@ fn replace_superseded_voters(
     (next_voters != *voters).then_some(next_voters)
 }
 
-/// Returns the Raft ids of the listed nodes, if all of them are ready to vote.
+/// Returns the Raft ids of the nodes in the configured voter list, if all of them are ready to vote.
 async fn listed_voters(
     node: &Node,
     handles: &RaftHandles,

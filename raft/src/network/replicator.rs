@@ -2,8 +2,8 @@
 //!
 //! openraft times out a batch after one heartbeat interval and resends it. A large command would never complete that
 //! way, and the member would start an election in the meantime. A batch therefore stays in flight after the timeout.
-//! When openraft resends it, the replicator returns the original batch's result, or sends an empty heartbeat and reports no
-//! progress.
+//! When openraft resends the batch, the replicator returns the original's result if it has arrived. Otherwise the
+//! replicator sends an empty heartbeat and reports no progress.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -57,8 +57,9 @@ impl Replicator {
         if response == AppendEntriesResponse::Conflict
             && prev_log_id <= self.leader_lease.matched(vote.leader_id, self.link.target)
         {
-            // openraft cannot lower a follower's progress within a term. Reporting a higher vote makes this leader step
-            // down, and the next leader finds out where each follower's log ends.
+            // The follower has lost entries that it acknowledged, but openraft cannot lower a follower's progress
+            // within a term. Reporting a higher vote makes this leader step down, and the next leader finds out where
+            // each follower's log ends.
             tracing::warn!(
                 node = self.link.member.node_id,
                 "a follower has lost metadata that it acknowledged; starting a new term"
@@ -87,8 +88,8 @@ impl Replicator {
             let Some((sent, reply)) = wait_for_reply(&mut self.batch, timeout).await else {
                 return self.send_heartbeat(&request, timeout).await;
             };
-            // Ignore a failure or the result of a different batch: the reply to the current request will show the
-            // member's state.
+            // Use the reply only if it is for the same batch and is not a failure. Otherwise the current request is
+            // sent, and its reply shows the member's state.
             if let Ok(PeerReply::AppendEntries(Ok(response))) = reply
                 && (sent.vote, sent.prev_log_id) == (vote, prev_log_id)
             {
@@ -132,7 +133,7 @@ impl Replicator {
             return Err(self.timeout_error(timeout));
         };
         match self.handle_reply(&sent, reply)? {
-            // The reply is to an earlier heartbeat, which does not match the current request.
+            // The reply belongs to an earlier heartbeat with another vote or `prev_log_id`, so report a timeout.
             _ if (sent.vote, sent.prev_log_id) != (vote, prev_log_id) => Err(self.timeout_error(timeout)),
             AppendEntriesResponse::Success if request.entries.is_empty() => Ok(AppendEntriesResponse::Success),
             AppendEntriesResponse::Success if prev_log_id.is_some() => {

@@ -24,7 +24,7 @@ pub(crate) struct BrokerSessions {
     sessions: Mutex<Option<Sessions>>,
     /// The log index that all brokers have applied; `u64::MAX` while this node is not the active controller.
     propagated: watch::Sender<u64>,
-    /// Notified after a heartbeat or a disconnect that may require a decision.
+    /// Notified after a broker's heartbeat or disconnect that may require the controller to act, such as by fencing.
     wakeup: Notify,
 }
 
@@ -79,12 +79,13 @@ impl BrokerSessions {
         idle_times.into_iter().map(|(id, ms)| (id, Duration::from_millis(ms))).collect()
     }
 
-    /// Waits for a heartbeat or a disconnect that may require a decision.
+    /// Waits for a broker's heartbeat or disconnect that may require the controller to act, such as by fencing.
     pub(crate) fn changed(&self) -> Notified<'_> {
         self.wakeup.notified()
     }
 
-    /// Returns the commands that the state of the sessions calls for.
+    /// Returns the commands that the controller must now propose because of the broker sessions, such as fencing a
+    /// broker.
     pub(crate) fn poll_commands(&self, image: &Image) -> Vec<Command> {
         let commands = self.with_sessions(|sessions, now_ms| {
             sessions.on_image(now_ms, image.applied_index(), image);

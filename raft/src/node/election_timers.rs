@@ -29,7 +29,7 @@ pub(crate) struct ElectionTimers {
 struct ElectionState {
     campaign_at: Instant,
     lease_until: Instant,
-    /// This node's request while it collects votes.
+    /// This node's own vote request, while it is a candidate that collects votes.
     candidacy: Option<VoteRequest<RaftId>>,
     /// No node whose log ends before this id may be elected. The id comes from the peers' reports at startup, because
     /// this node's own log may be stale.
@@ -87,7 +87,7 @@ impl ElectionTimers {
         lock(&self.state).campaign_at
     }
 
-    /// Sets this node's request while it collects votes, or clears it afterwards.
+    /// Stores this node's own vote request while it collects votes. `None` clears the request afterwards.
     pub(crate) fn set_candidacy(&self, candidacy: Option<VoteRequest<RaftId>>) {
         lock(&self.state).candidacy = candidacy;
     }

@@ -9,7 +9,8 @@ use crate::handles::RaftHandles;
 use crate::mutex::lock;
 use crate::runtime::blocking;
 
-/// After a hash, the next one waits this many times as long as the hash took, which bounds the CPU use.
+/// After hashing the image, the node waits this many times as long as the hashing took before it hashes again. That
+/// bounds the CPU use.
 const HASH_DUTY_DIVISOR: u32 = 20;
 
 /// The last hash of this node's image.

@@ -1,7 +1,7 @@
 //! This node's state in a multi-node quorum, shared by the request handlers and the background tasks.
 //!
-//! This module starts no task and sends no request. `consensus/`, `controller/`, `membership/` and
-//! `failure_detector.rs` do, and `server/` starts them.
+//! This module starts no task and sends no request. The tasks are in `consensus/`, `controller/`, `membership/` and
+//! `failure_detector.rs`, and `server/` starts them.
 
 mod broker_sessions;
 mod election_timers;
@@ -56,9 +56,10 @@ pub(crate) struct Node {
     pub(crate) unclean_leader_election: bool,
     /// Serializes join requests.
     pub(crate) join_lock: tokio::sync::Mutex<()>,
-    /// The members being probed after a disconnect, and whether another disconnect occurred during the probe.
+    /// The members being probed after a disconnect. The value says whether the member disconnected again during the
+    /// probe.
     pub(crate) probing: Mutex<BTreeMap<String, bool>>,
-    /// Notified when a node arrives, because the membership may need to change.
+    /// Notified when another node contacts this one or joins the quorum, because the membership may need to change.
     pub(crate) node_arrived: Notify,
     pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,
@@ -171,7 +172,7 @@ impl Node {
         }
     }
 
-    /// How much longer than usual an election takes: the candidate and its voters each flush a vote.
+    /// The extra time to allow for an election, because the candidate and its voters each flush a vote to disk.
     pub(crate) fn election_flush_allowance(&self) -> Duration {
         self.handles()
             .map_or(Duration::ZERO, |handles| handles.wal.flush_state().flush_time().min(self.disk_stall_timeout) * 2)
@@ -186,7 +187,7 @@ impl Node {
         self.connections.close();
     }
 
-    /// Sets what this node reports about its log until openraft runs.
+    /// Sets the summary of the metadata log that this node reports to its peers until openraft has started.
     pub(crate) fn set_log_summary(&self, summary: LogSummary) {
         *lock(&self.startup_summary) = Some(summary);
     }

@@ -72,7 +72,7 @@ impl CrashTest {
             let _ = self.run_process().await;
             crash(&self.disk, &mut self.rng);
             while self.rng.u32(..3) == 0 {
-                // Fail again during recovery.
+                // Cut the power again while the log is being recovered.
                 self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 crash(&self.disk, &mut self.rng);
@@ -80,7 +80,7 @@ impl CrashTest {
             self.recover_and_check().await;
             states += 1;
             if self.rng.bool() {
-                // State that was recovered once must survive another failure.
+                // Crash again, to check that the state that was just recovered is durable.
                 crash(&self.disk, &mut self.rng);
                 self.recover_and_check().await;
                 states += 1;
@@ -213,7 +213,7 @@ async fn is_pending<T>(future: &mut Pin<Box<dyn Future<Output = T>>>) -> bool {
     std::future::poll_fn(|cx| Poll::Ready(future.as_mut().poll(cx).is_pending())).await
 }
 
-/// Runs the writer whenever `operation` waits for it.
+/// Awaits `operation`, and runs the log writer on this thread whenever the operation is pending.
 async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>) -> T {
     let mut operation = pin!(operation);
     std::future::poll_fn(|cx| {
@@ -227,7 +227,8 @@ async fn drive<T>(writer: &mut WriterThread, operation: impl Future<Output = T>)
     .await
 }
 
-/// A directory is formatted exactly once, regardless of crashes.
+/// Crashes repeatedly during formatting and startup, and checks that the ids never change after the first successful
+/// start.
 #[test]
 fn cluster_id_survives_crashes_after_the_first_start() {
     run_seeds("meta.properties", FORMAT_SEEDS, 3_000, |seed| {
@@ -244,7 +245,7 @@ fn cluster_id_survives_crashes_after_the_first_start() {
             if rng.u32(..4) > 0 {
                 disk.fail_power_after(rng.u64(..16));
             }
-            // The directory may be formatted explicitly before the first start.
+            // Sometimes format the directory explicitly, as an operator may do before the first start.
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
                 crash(&disk, &mut rng);
                 let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();

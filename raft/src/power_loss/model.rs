@@ -35,7 +35,7 @@ impl LogContent {
 pub(super) struct History {
     /// The state after each record since the last start. The first is the recovered state.
     steps: Vec<LogContent>,
-    /// The index of the last acknowledged step.
+    /// The index in `steps` of the last state whose write was acknowledged as durable.
     acknowledged: usize,
     term: u64,
     /// All committed entries, including purged ones. They are never truncated.

@@ -10,7 +10,8 @@ pub(crate) use tokio::net::{TcpListener, TcpStream};
 
 use crate::config::MultiNodeConfig;
 
-/// A peer that disappears without closing its connections is detected by keepalive probes and unacknowledged data.
+/// The idle time before TCP keepalive probes start. These probes and `TCP_USER_TIMEOUT` detect a peer that disappears
+/// without closing its connections.
 const KEEPALIVE: Duration = Duration::from_secs(3);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const TCP_USER_TIMEOUT: Duration = Duration::from_secs(6);

@@ -1,9 +1,9 @@
 //! Authenticates a peer that has no credential by its listening address.
 //!
-//! Neither the address in a handshake nor the source address of the connection is evidence: the first is a claim, and
-//! the second is shared by every process on a host and rewritten by NAT and sidecar proxies. This node therefore
-//! connects to the peer's address from the configuration or the metadata log, and asks the process there whether it
-//! sent the handshake.
+//! The address in a handshake proves nothing, because the peer can claim any address. Neither does the connection's
+//! source address, which every process on a host shares and which NAT and sidecar proxies rewrite. This node therefore
+//! connects to the address that the configuration or the metadata log has for the peer, and asks the process there
+//! whether it sent the handshake.
 
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -14,7 +14,8 @@ use crate::transport::message::HandshakeRejected;
 use crate::transport::pending_handshakes::Origin;
 use crate::types::{Address, Member};
 
-/// Limits the checks in progress, so that a flood of handshakes is not passed on to the other nodes.
+/// Limits the concurrent address checks. Each check connects to another node, so a flood of handshakes would otherwise
+/// be passed on.
 pub(super) struct AddressChecks {
     from_nodes: Semaphore,
     from_unknown: Semaphore,
@@ -65,7 +66,8 @@ fn candidate_addresses(node: &Node, caller: &Hello) -> Vec<Address> {
     if is_known {
         return vec![caller.address.clone()];
     }
-    // The configured list may use a different host name for the caller.
+    // The configured voter list may name the caller by a different host name, so try every entry that could be the
+    // caller's.
     let listed =
         connections.configured_voters().iter().filter(|listed| listed.node_id.is_none_or(|id| id == caller.node_id));
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()

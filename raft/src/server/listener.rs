@@ -64,7 +64,8 @@ pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::
     }
 }
 
-/// Accepts without backpressure, because limits depend on the source address, which is known only after accepting.
+/// Accepts connections without backpressure, because the connection limits depend on the source address, which is known
+/// only after accepting.
 async fn accept(listener: Arc<Listener>, socket: TcpListener, mut stop: watch::Receiver<bool>) {
     loop {
         let accepted = tokio::select! {

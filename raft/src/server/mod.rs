@@ -58,8 +58,8 @@ pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::
     });
 }
 
-/// Listens on behalf of a standalone node until a node of the same cluster has passed the handshake. That node receives
-/// a response that makes it retry. The sockets are closed when this returns.
+/// Listens on behalf of a standalone node until another node of the same cluster has passed the handshake. The other
+/// node gets a response that makes it retry. The sockets are closed when this returns.
 ///
 /// # Errors
 /// If the data directory cannot be read, or the sockets cannot be used.

@@ -174,7 +174,8 @@ impl ConnectionPool {
                     return Ok((address, connection));
                 }
                 Ok(connection) => {
-                    // Not logged: another member now has this address, as happens after a disk is replaced.
+                    // Another member now has this address, as happens after a disk is replaced. That is expected, so it
+                    // is not logged.
                     let message = format!("{address} now belongs to node {}", connection.peer.node_id);
                     self.pool(&address).put_back(connection);
                     last_error
@@ -189,8 +190,8 @@ impl ConnectionPool {
         }))
     }
 
-    /// Returns a member's candidate addresses, most likely first. An address that appears only in the log is never
-    /// dialed: this directory may be a copy, and the address may belong to the original cluster.
+    /// Returns a member's candidate addresses, most likely first. An address that appears only in the metadata log is
+    /// never dialed: this node's data directory may be a copy, and the address may belong to the original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
         let advertised = self.advertised(&member.directory_id);
         let listed =
@@ -216,10 +217,10 @@ impl ConnectionPool {
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }
 
-    /// Learns, from a listed node's report, the addresses of members that have not connected to this node yet.
+    /// Takes from a configured voter's report the addresses of the members that have not connected to this node yet.
     pub(crate) fn record_addresses(&self, info: &NodeInfo) {
-        // An older release reports no status. It dials the addresses in its log, so those addresses are known to belong
-        // to the cluster that it runs in.
+        // A node of an older release reports no `status`, so use the addresses in its metadata log. That node dials
+        // those addresses itself, so they are known to belong to its cluster.
         let stored =
             || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
         let mut advertised = lock(&self.advertised);
@@ -291,7 +292,8 @@ impl ConnectionPool {
 
     /// Decodes what [`ConnectionPool::send`] sent, and records the peer's log position.
     pub(crate) fn decode<T: DeserializeOwned>(&self, peer: &Hello, kind: u8, message: ReceivedFrame) -> io::Result<T> {
-        // Checked for each message, because a connection can outlive the start or end of the secret rollout.
+        // Check the peer's authentication for each message, because a connection can outlive the start or the end of
+        // the rolling restart that adds the cluster secret.
         if peer.has_proven_secret {
             self.me.secret_rollout.mark_proven(peer.node_id);
         } else if !self.me.accepts_without_secret(peer) {
@@ -321,7 +323,7 @@ impl ConnectionPool {
         self.record_handshake(peer);
     }
 
-    /// Classifies a source IP. It belongs to a node if one listens there or has connected from there.
+    /// Classifies a source IP. The IP counts as a node's if a node listens on it or has connected from it.
     pub(crate) fn origin(&self, ip: IpAddr) -> Origin {
         let ip = ip.to_canonical();
         let listens = lock(&self.pools).values().any(|pool| lock(&pool.resolved).contains(&ip));
@@ -371,7 +373,7 @@ impl ConnectionPool {
 
     fn pool(&self, address: &Address) -> Arc<AddressPool> {
         let mut pools = lock(&self.pools);
-        // A peer can announce a new address in every handshake.
+        // Evict unused pools at the limit, because a peer can announce a new address in every handshake.
         if pools.len() >= MEMBERS_MAX && !pools.contains_key(address) {
             pools.retain(|pooled, pool| self.is_listed(pooled) || Arc::strong_count(pool) > 1);
         }
@@ -516,7 +518,7 @@ where
 {
     loop {
         tokio::time::sleep(RESOLVE_INTERVAL).await;
-        // A temporary resolution failure provides no better address.
+        // Treat a failed or empty lookup as no change, because it provides no better address.
         let has_moved = |now: Vec<SocketAddr>| !now.is_empty() && !now.iter().any(|address| resolved.contains(address));
         if resolve().await.is_ok_and(has_moved) {
             return;

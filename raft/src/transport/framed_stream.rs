@@ -23,8 +23,8 @@ pub(crate) const REQUEST: u8 = 35;
 pub(crate) const REPLY: u8 = 36;
 /// A chunk of a file.
 pub(crate) const FILE_CHUNK: u8 = 37;
-/// Sent instead of a handshake: asks whether the receiver began the handshake with this nonce. The reply has the same
-/// kind.
+/// Sent instead of a handshake, to ask whether the receiver has started an outbound handshake with the nonce in the
+/// payload. The reply is also a `CONFIRM` frame.
 pub(super) const CONFIRM: u8 = 38;
 
 const READ_BUFFER_BYTES: usize = 8 * 1024;

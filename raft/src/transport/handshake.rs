@@ -1,8 +1,8 @@
 //! The handshake that starts every connection between nodes.
 //!
-//! The caller sends its `Hello`, and the listener replies with its own. Both then prove knowledge of the secret, in
-//! the same order. A proof is an HMAC-SHA-256 over both `Hello` messages, each of which has a fresh nonce, so it
-//! cannot be replayed on another connection. Without TLS, the traffic that follows is not encrypted.
+//! The caller sends its `Hello`, and the listener replies with its own. Both then prove knowledge of the cluster
+//! secret, in the same order. A proof is an HMAC-SHA-256 over both `Hello` messages. Each `Hello` has a fresh nonce, so
+//! a proof cannot be replayed on another connection. Without TLS, the traffic that follows is not encrypted.
 
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
@@ -56,7 +56,8 @@ pub(crate) struct Hello {
     /// A random ID of the sending process, which distinguishes two processes with the same node ID.
     #[serde(default)]
     instance: Option<String>,
-    /// `None` while the node has no log, and always in protocol 1.
+    /// Identifies the last `ottla cluster recover` that the node has been through. `None` while the node has no log,
+    /// and always in protocol 1.
     #[serde(default)]
     recovery: Option<RecoveryId>,
     /// Whether the node has `ottla.cluster.secret`. `None` from older releases, which do not support [`CONFIRM`]
@@ -68,8 +69,8 @@ pub(crate) struct Hello {
     pub(super) has_proven_secret: bool,
 }
 
-/// Whether to use the cluster secret in a handshake. During a secret rollout, a member of an older release does not
-/// report whether it has the secret.
+/// Whether to use the cluster secret in a handshake. The caller cannot always know in advance: while the secret is
+/// being added by a rolling restart, a member of an older release does not report whether it has the secret.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HandshakeAttempt {
     WithSecret,
@@ -82,7 +83,8 @@ impl Hello {
         self.protocol >= 2
     }
 
-    /// The sender's recovery id. `None` if the sender may join its cluster under any recovery id.
+    /// Identifies the last `ottla cluster recover` that the sender has been through. `None` if the sender may join its
+    /// cluster regardless of recoveries.
     pub(crate) fn recovery(&self) -> Option<RecoveryId> {
         if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
     }
@@ -164,7 +166,8 @@ impl NodeIdentity {
         self.member_identity.send_modify(|member_identity| member_identity.recovery = recovery);
     }
 
-    /// Whether this process has connected to itself through another address.
+    /// Whether the `other` handshake comes from this very process, which has connected to itself through another
+    /// address.
     pub(crate) fn is_own_process(&self, other: &Hello) -> bool {
         other.instance == Some(self.instance.to_string())
     }
@@ -262,8 +265,8 @@ impl NodeIdentity {
             .send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own_hello)))
             .await
             .map_err(CallError::Unreachable)?;
-        // Checked after sending the proof, so that the caller can trust this node's `Hello` and reach the same
-        // conclusion.
+        // Compare the recovery ids only after sending the proof, so that the caller can trust this node's `Hello` and
+        // detect a mismatch too.
         self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
         Ok(Some(hello))
     }
@@ -298,8 +301,8 @@ impl NodeIdentity {
     /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
     pub(crate) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
         let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
-        // The unit thresholds avoid common skews, such as one hour, at which the warning would switch units from one
-        // handshake to the next.
+        // The warning names only the unit of the skew. The thresholds avoid common skews, such as one hour, at which
+        // the unit would change from one handshake to the next.
         let unit = match ahead_ms.unsigned_abs() {
             skew_ms if skew_ms <= CLOCK_SKEW_MAX_MS => return None,
             ..50_000 => "seconds",
@@ -359,20 +362,20 @@ impl NodeIdentity {
     }
 }
 
-/// Asks the node at the other end whether it is the process that sent `caller`.
+/// Asks the node at the other end whether it is the process that sent the handshake `caller`.
 pub(super) async fn request_confirmation(framed: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
     framed.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
     receive_message(framed).await?.json(CONFIRM).map_err(CallError::Unreachable)
 }
 
-/// Returns the bytes that were sent, which the proofs cover.
+/// Sends `hello` and returns its encoded bytes, which the proofs cover.
 async fn send_hello(framed: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
     let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
     framed.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
     Ok(bytes)
 }
 
-/// Computes the proof, which is empty without a key.
+/// Computes the HMAC that proves knowledge of the secret. Without a key, the proof is empty.
 fn proof(key: Option<&Secret>, transcript: &[u8]) -> Vec<u8> {
     key.map_or_else(Vec::new, |key| HmacAlgorithm::Sha256.sign(key, transcript))
 }
@@ -388,8 +391,8 @@ fn proof_transcript(prover: u8, caller_hello: &[u8], listener_hello: &[u8]) -> V
     [&[prover], length.as_slice(), caller_hello, listener_hello].concat()
 }
 
-/// Receives a handshake message without interpreting rejections. The listener uses this, so that an unauthenticated
-/// caller cannot inject text into the log.
+/// Receives a handshake message, and does not convert a rejection to an error. The listener uses this function, so that
+/// an unauthenticated caller cannot inject text into the broker's log through a rejection reason.
 async fn receive_message(framed: &mut FramedStream) -> Result<ReceivedFrame, CallError> {
     let message = framed.receive(HANDSHAKE_BYTES_MAX).await.map_err(CallError::Unreachable)?;
     message.ok_or_else(|| CallError::Unreachable(ErrorKind::UnexpectedEof.into()))

@@ -99,7 +99,7 @@ pub(crate) struct NodeInfo {
     pub(crate) nodes: Vec<Address>,
     pub(crate) members: BTreeMap<RaftId, Member>,
     pub(crate) leader: Option<RaftId>,
-    /// Missing from protocol 1.
+    /// `None` from nodes that speak protocol version 1.
     #[serde(default)]
     pub(crate) status: Option<NodeStatus>,
 }
@@ -128,7 +128,7 @@ pub(crate) struct NodeStatus {
 pub(crate) enum LogHealth {
     #[default]
     Intact,
-    /// The log is a copy, rolled back or damaged.
+    /// The log is a copy, was rolled back, or is damaged.
     Stale,
     /// The log is gone, together with any record of its length.
     Lost,

@@ -24,8 +24,8 @@ pub(crate) type Positions = BTreeMap<String, WalPosition>;
 
 #[derive(Default)]
 pub(crate) struct PeerPositions {
-    /// This node's log, set once the node has been admitted to the quorum. Reporting its position earlier would
-    /// overwrite the peers' evidence of a rollback.
+    /// This node's metadata log, set once the node has been admitted to the quorum. Reporting the log's position before
+    /// that would overwrite the higher position by which peers detect a rollback.
     wal: OnceLock<WalStore>,
     positions: Mutex<Positions>,
     /// The content of the file. Locked while the file is written.
@@ -33,14 +33,15 @@ pub(crate) struct PeerPositions {
 }
 
 impl PeerPositions {
-    /// Blocks on the disk.
+    /// Reads the saved positions. Blocks on disk I/O.
     pub(crate) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Positions, RaftError> {
         let path = dir.join(FILE_NAME);
         let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
         Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)).unwrap_or_default())
     }
 
-    /// Adds the positions that were saved before this node restarted, except for peers that have reported one since.
+    /// Adds the positions that were saved before this node restarted. A position that a peer has reported since the
+    /// restart takes precedence.
     pub(crate) fn load(&self, mut stored: Positions) {
         let mut positions = lock(&self.positions);
         stored.append(&mut positions);
@@ -70,8 +71,8 @@ impl PeerPositions {
         Some(self.wal.get()?.flush_state().durable)
     }
 
-    /// Records the latest position, not the highest: a node that was admitted with a shorter log continues from that
-    /// log's end.
+    /// Records a member's latest position, even if it is lower than before: a node that was admitted with a shorter log
+    /// continues from that log's end.
     pub(crate) fn record(&self, member_id: &str, position: WalPosition) {
         insert_bounded(&mut lock(&self.positions), member_id, position);
     }

@@ -1,8 +1,9 @@
-//! Rate-limited warnings about misconfigured connections between nodes. Each is logged at most once in five minutes.
+//! Rate-limited warnings about misconfigured connections between nodes. Each warning is logged at most once in five
+//! minutes.
 //!
-//! Any host that reaches the port controls part of the text and can vary it to defeat deduplication. Each address
-//! therefore has a line limit, and unknown addresses share a separate limit, so that they cannot suppress warnings
-//! about real nodes.
+//! Any host that reaches the port controls part of a warning's text and can vary that text to defeat deduplication. The
+//! number of warnings per address is therefore limited. Unknown addresses share a separate limit, so that they cannot
+//! suppress warnings about real nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -68,7 +69,7 @@ impl PeerWarnings {
             *logged = LoggedWarnings { reasons: BTreeMap::new(), reset_at: Some(now + RESET_INTERVAL) };
         }
         let by_subject = &mut logged.reasons;
-        // Inbound and outbound connections often produce the same message.
+        // Look for the message under every peer, because inbound and outbound connections often produce the same one.
         if by_subject.values().any(|reasons| reasons.contains(reason)) {
             return false;
         }
