@@ -10,12 +10,13 @@ const MAX_AGE_SECONDS: &str = "1800";
 
 /// Whether the request comes from an allowed origin and uses an allowed method.
 pub(super) fn allows(config: &CorsConfig, head: &RequestHead) -> bool {
-    // A browser sends a POST that is not JSON without a preflight request, and with the user's cached credentials.
+    // Reject a POST that is not JSON: a browser sends it with the user's cached credentials and without a preflight
+    // request.
     let is_unchecked_post = head.method() == "POST" && !head.header("content-type").is_some_and(is_json);
     allowed_origin(config, head).is_some() && contains(&config.methods, head.method()) && !is_unchecked_post
 }
 
-/// Responds to a preflight request from an allowed origin. Browsers send no credentials with it.
+/// Responds to a CORS preflight request from an allowed origin. Browsers send preflight requests without credentials.
 pub(super) fn preflight(config: &CorsConfig, head: &RequestHead) -> Option<HttpResponse> {
     allowed_origin(config, head).filter(|_| head.method() == "OPTIONS")?;
     let method = head.header("access-control-request-method")?;
@@ -26,7 +27,7 @@ pub(super) fn preflight(config: &CorsConfig, head: &RequestHead) -> Option<HttpR
             "the method or a header is not allowed; see ottla.registry.cors.methods and ottla.registry.cors.headers\n";
         return Some(HttpResponse::text(403, reason));
     }
-    // Browsers take `*` literally for requests with credentials.
+    // For requests with credentials, browsers do not treat `*` as a wildcard, so echo the requested values instead.
     let list = |allowed: &[String], requested: &str| {
         if contains(allowed, "*") { requested.to_owned() } else { allowed.join(",") }
     };
@@ -42,7 +43,8 @@ pub(super) fn add_headers(config: &CorsConfig, head: &RequestHead, mut response:
         response = response.with_header("Vary", "Origin");
     }
     let Some(origin) = allowed_origin(config, head) else { return response };
-    // `*` must not let every site act with the credentials that the user's browser has cached.
+    // Allow credentials only if a pattern other than `*` matches. Otherwise every site could act with the credentials
+    // that the user's browser has cached.
     if config.origins.iter().any(|pattern| pattern != "*" && matches_origin(pattern, origin)) {
         response = response.with_header("Access-Control-Allow-Credentials", "true");
     }

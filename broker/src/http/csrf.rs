@@ -19,7 +19,7 @@ const fn forbidden(reason: &'static str) -> HttpRejection {
 /// The inputs to the checks, other than the request head.
 #[derive(Clone, Copy)]
 pub(super) struct GuardContext<'a> {
-    /// Whether a name is configured as one of the broker's.
+    /// Returns whether a host name is configured as one of this broker's names.
     pub(super) is_known_host: &'a dyn Fn(&str) -> bool,
     /// The request comes directly from this machine and needs no credentials: the usual target of DNS rebinding.
     pub(super) is_local_and_open: bool,
@@ -73,13 +73,15 @@ fn is_address(name: &str) -> bool {
     name.parse::<IpAddr>().is_ok()
 }
 
-/// Browsers and resolvers never send `localhost` or `*.localhost` to DNS.
+/// Whether `name` is `localhost` or `*.localhost`. These cannot be rebound, because browsers and resolvers never look
+/// them up in DNS.
 fn is_localhost(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     name == "localhost" || name.ends_with(".localhost")
 }
 
-/// Whether an attacker on the internet cannot own the name: a single label, such as a Compose service, or a private suffix.
+/// Whether `name` cannot be registered in the public DNS: it has no dot, like a Docker Compose service name, or it ends
+/// in one of `PRIVATE_SUFFIXES`.
 fn is_private(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))

@@ -22,8 +22,8 @@ use crate::panics::{self, Panicked};
 
 /// The timeout for reading a whole request body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bodies up to this size are not charged to a memory budget, so that small requests never wait for one. They count as
-/// part of a connection's fixed cost.
+/// Bodies up to this size are not charged to a memory budget, so that small requests never wait for memory. They count
+/// as part of a connection's fixed cost.
 const UNCHARGED_BYTES: usize = 16 << 10;
 
 const BUSY: HttpRejection = HttpRejection { status: 503, reason: "too many requests are in progress; retry later" };
@@ -38,7 +38,7 @@ const TOO_LARGE: HttpRejection = HttpRejection { status: 413, reason: "the reque
 pub(super) struct Exchange {
     pub(super) shared: Arc<ListenerState>,
     pub(super) slot: Arc<Slot>,
-    /// The peer, with the principal of its certificate if it has presented one.
+    /// The peer's address, and the principal of its TLS client certificate if it presented one.
     pub(super) client: HttpClient,
 }
 
@@ -54,7 +54,8 @@ impl Exchange {
             Ok(()) => self.handle(&head, &mut unread).await.unwrap_or_else(|rejection| rejection),
             Err(rejection) => self.reject(rejection).close_connection(),
         };
-        // The rest of an unread body would be taken for the next request.
+        // Close the connection if the body was not fully read, because the remainder would be parsed as the next
+        // request.
         if unread.is_some() || self.shared.slots.should_release_slot() {
             response = response.close_connection();
         }
@@ -144,8 +145,9 @@ impl Exchange {
         permit.and_then(Result::ok).ok_or_else(|| self.reject(BUSY))
     }
 
-    /// The size of a response is known only once it is built. If the budget cannot cover it, a read-only request discards it
-    /// and runs again when the budget has capacity, so that it holds no memory while it waits.
+    /// Calls the route and charges its response to the response memory budget. The size is known only once the response
+    /// is built. If the budget cannot cover the response to a read-only request, the response is dropped and built
+    /// again when the budget has capacity, so that the request holds no memory while it waits.
     async fn call_within_budget(&self, request: Request) -> Result<HttpResponse, HttpResponse> {
         let response = self.call_route(request.clone()).await;
         let bytes = response.buffered_bytes();

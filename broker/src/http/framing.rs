@@ -16,7 +16,7 @@ pub(super) struct HttpRejection {
     pub(super) reason: &'static str,
 }
 
-/// The state of one connection's input.
+/// Scans one connection's input for `Content-Length` headers that make a request's length ambiguous.
 #[derive(Default)]
 pub(super) struct FramingCheck {
     /// The bytes left of a body of known length, which are not scanned. A chunked body is scanned, but ends with an
@@ -31,15 +31,15 @@ pub(super) struct FramingCheck {
 
 #[derive(Default)]
 struct Line {
-    /// Bytes so far, not counting carriage returns.
+    /// The bytes of the current line so far, not counting carriage returns.
     length: usize,
     /// How many of the line's leading bytes match [`CONTENT_LENGTH`].
     matched: usize,
 }
 
 impl FramingCheck {
-    /// Returns how many of `bytes` to pass to hyper now. It stops at the end of a head, so that hyper cannot read ahead of
-    /// the request that [`FramingCheck::accept`] is called for.
+    /// Scans `bytes` and returns how many to pass to hyper now. Stops at the end of a request's headers, so that hyper
+    /// cannot read past that request before [`FramingCheck::accept`] has checked it.
     pub(super) fn scan(&mut self, bytes: &[u8]) -> usize {
         if self.body_left_bytes > 0 {
             let count = bytes.len().min(usize::try_from(self.body_left_bytes).unwrap_or(usize::MAX));

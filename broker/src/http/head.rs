@@ -44,7 +44,8 @@ impl RequestHead {
         self.parts.uri.query().unwrap_or_default()
     }
 
-    /// The host and optional port that the client addressed. An absolute target overrides the `Host` header.
+    /// The host and optional port that the client addressed. An absolute URL in the request line overrides the `Host`
+    /// header.
     pub(super) fn host(&self) -> Option<&str> {
         self.parts.uri.authority().map(|authority| authority.as_str()).or_else(|| self.header("host"))
     }

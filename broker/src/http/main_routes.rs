@@ -22,7 +22,8 @@ const INDEX: &str = "/livez\n/readyz\n/metrics\n/public_metrics\n/version\n";
 /// The routes served on `ottla.http.listener`.
 pub(crate) struct MainRoutes {
     health: Arc<Health>,
-    /// Whether authentication is required for metrics, and for everything other than metrics and health checks.
+    /// Whether metrics require authentication. `pages_require_authn` is the same for the other routes, except health
+    /// checks.
     metrics_require_authn: bool,
     pages_require_authn: bool,
 }
@@ -65,10 +66,12 @@ impl MainRoutes {
         }
     }
 
-    /// Serves the console API. Without authentication, it serves only loopback clients, including tunnels.
+    /// Serves the console API. If authentication is off, only loopback clients are served, including those that connect
+    /// through a tunnel.
     async fn console(&self, request: &Request) -> HttpResponse {
         if request.header("Sec-Fetch-Site").is_some_and(|site| !["same-origin", "none"].contains(&site)) {
-            // Another site could not read the response, but its timing could reveal a topic's contents.
+            // Reject even cross-site reads. The other site cannot read the response, but the response time could reveal
+            // a topic's contents.
             return HttpResponse::text(403, "cross-origin request rejected\n");
         }
         if self.health.broker().is_some_and(|broker| broker.config().roles() == Roles::Controller) {
@@ -130,7 +133,7 @@ impl Routes for MainRoutes {
             _ => self.pages_require_authn,
         };
         if console::is_api_path(path) {
-            // Each underlying Kafka request is authorized separately.
+            // Require only authentication here. Each Kafka request that the console API makes is authorized separately.
             return RoutePolicy {
                 requirement: AuthRequirement::Authenticated,
                 body_max_bytes: console::BODY_MAX_BYTES,

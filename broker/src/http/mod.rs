@@ -49,11 +49,12 @@ pub(crate) use main_routes::MainRoutes;
 pub(crate) use registry_routes::RegistryRoutes;
 pub(crate) use routes::Routes;
 
-/// A listener accepts one connection per this much of the memory limit, within [`CONNECTIONS_RANGE`]. A connection takes
-/// about 20 KB, and up to 100 KB with TLS and full buffers.
+/// A listener's connection limit is the memory limit divided by this, clamped to [`CONNECTIONS_RANGE`]. A connection
+/// takes about 20 KB, and up to 100 KB with TLS and full buffers.
 const MEMORY_PER_CONNECTION_BYTES: u64 = 512 << 10;
 const CONNECTIONS_RANGE: RangeInclusive<usize> = 64..=1024;
-/// A listener's request bodies may take the memory limit divided by this, and so may its buffered responses.
+/// The memory limit divided by this is the size of a listener's budget for request bodies, and of its budget for
+/// buffered responses.
 const BODY_MEMORY_DIVISOR: u64 = 32;
 /// The backoff after an accept error such as "too many open files".
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
@@ -76,7 +77,8 @@ struct ListenerState {
     certificates: Option<Arc<ListenerCertificates>>,
     slots: Slots,
     permits: PoolPermits,
-    /// Separate from the budgets of the Kafka listeners, so that neither protocol's clients can stall the other's.
+    /// The memory budget for request bodies. It is separate from the Kafka listeners' budgets, so that HTTP and Kafka
+    /// clients cannot stall each other.
     request_budget: Arc<ByteBudget>,
     response_budget: Arc<ByteBudget>,
 }
@@ -128,7 +130,7 @@ pub(crate) fn serve(
     }))
 }
 
-/// The URL that a browser on this machine opens. A wildcard address cannot be browsed to.
+/// Returns the URL to open in a browser on this machine. A wildcard address is replaced by `localhost`.
 fn root_url(scheme: &str, address: SocketAddr) -> String {
     let scheme = scheme.to_ascii_lowercase();
     match address.ip().is_unspecified() {
@@ -143,7 +145,7 @@ impl HttpServer {
         &self.url
     }
 
-    /// Returns the bound address, or the first one if there are two.
+    /// Returns the bound address, or the first if the listener has two sockets.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }

@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-/// Equals the limit on concurrent scrapes in `metrics`, so that excess scrapes wait in this pool, where their
-/// connections can be evicted.
+/// The limit on concurrent metrics scrapes. It equals the `metrics` module's own limit, so that excess scrapes wait
+/// here, where the server can still close their connections to admit new ones.
 const MAX_SCRAPES: usize = 2;
 const MAX_AUTHENTICATIONS: usize = 16;
 
-/// Each kind of slow request has its own limit on concurrency. Together the limits leave connections free for probes.
+/// A kind of slow request, with its own concurrency limit. Together the limits leave connections free for health
+/// probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pool {
     /// Password checks, including the delay after a failed one.
     Authentications,
     /// Console requests, which may wait for other brokers.
     Console,
-    /// Streams of new records, which have no end.
+    /// Console streams that follow a topic's new records indefinitely.
     Tails,
     /// Streams of existing records: pages, searches and downloads.
     Searches,

@@ -50,10 +50,11 @@ impl RegistryRoutes {
 
 impl Routes for RegistryRoutes {
     fn policy(&self, method: &str, path: &str, _query: &str) -> RoutePolicy {
-        // The registry authorizes each subject itself. Clients use whatever host names their networks provide.
+        // Accept more host names than the console does, because clients use whatever names their networks provide.
+        // Authorization is left to the registry, which checks each subject.
         let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
-        // A request that waits inside the registry cannot be evicted, so limit writes and large reads, which could
-        // otherwise occupy every connection.
+        // The server cannot close a connection whose request is waiting inside the registry. So limit concurrent writes
+        // and large reads, which could otherwise occupy every connection.
         let is_large =
             || self.health.running_broker().is_some_and(|broker| broker.schema_registry().has_large_response(path));
         let pool = match method {

@@ -137,7 +137,7 @@ impl hyper::body::Body for ResponseBody {
                 if let (None, Some(completion)) = (&chunk, completion)
                     && ready!(Pin::new(completion).poll(context)).is_err()
                 {
-                    // hyper discards its buffer on an error, so let it flush first.
+                    // hyper discards its write buffer on an error, so yield to let it flush, and fail on the next poll.
                     this.is_incomplete = true;
                     context.waker().wake_by_ref();
                     return Poll::Pending;

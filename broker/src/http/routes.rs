@@ -28,7 +28,7 @@ pub(crate) trait Routes: Send + Sync + 'static {
     /// Handles a request that satisfies its policy. The server applies no timeout, so a route that could wait
     /// indefinitely needs its own. Box `async` blocks: `Box::pin(async move { … })`.
     ///
-    /// A panic fails only this request (`panics.rs`). It may be called twice for one GET or HEAD request.
+    /// A panic fails only this request (`panics.rs`). This method may be called twice for one GET or HEAD request.
     fn handle(&self, request: Request) -> ResponseFuture<'_>;
 
     /// Formats the response to a request that the server rejects itself, such as for an invalid body or failed
@@ -81,16 +81,16 @@ pub(crate) struct Guard {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HostCheck {
     Any,
-    /// Addresses, localhost and configured names.
+    /// IP addresses, localhost and the broker's configured host names.
     Configured,
-    /// Like `Configured`, plus private names, and any name from a remote client that is not a browser. For APIs that
-    /// applications reach by whatever name their network provides.
+    /// Like `Configured`, plus names outside the public DNS, and any name from a remote client that is not a browser.
+    /// For APIs that applications reach by whatever name their network provides.
     Api,
 }
 
 impl Guard {
     pub(crate) const NONE: Guard = Guard { hosts: HostCheck::Any, origins: false, json: false };
-    /// For routes that modify or expose data.
+    /// Enables every check. For routes that modify or expose data.
     pub(crate) const ALL: Guard = Guard { hosts: HostCheck::Configured, origins: true, json: true };
 }
 

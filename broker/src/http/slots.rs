@@ -1,7 +1,9 @@
-//! The connections of one listener: their number, their timeouts, and which one is closed when a resource runs out.
+//! Enforces an HTTP listener's connection limit and timeouts, and chooses which connection to evict (close) when a
+//! resource runs out.
 //!
-//! No client can keep a resource by being slow. When the listener is full, a new connection evicts the one that has made no
-//! progress for the longest time, and a request that waits for a [`Resource`] evicts its stalled holders.
+//! No client can keep a resource by being slow. When the listener is full, a new connection evicts the connection that
+//! has made no progress for the longest time. A request that waits for a [`Resource`] evicts stalled connections that
+//! hold it.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -16,8 +18,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::pools::Pool;
 use crate::mutex::lock;
 
-/// The timeout for the TLS handshake and a connection's first byte, and for the request line and headers once their
-/// first byte has arrived.
+/// The timeout for the TLS handshake and a connection's first byte. It applies again to the request line and headers,
+/// from their first byte.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout between requests. It is longer than the interval of most scrapers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
@@ -25,13 +27,13 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the client to close its side after the last response.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout for a request to get its share of a resource.
+/// How long a request may wait for a `Resource` before it is rejected.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection must have stalled this long to be evicted for a new one, so that clients that connect in a burst do not
-/// evict each other.
+/// A connection must have stalled this long before it is closed to admit a new connection, so that clients that connect
+/// in a burst do not displace each other.
 const CONNECTION_GRACE: Duration = Duration::from_millis(20);
 const CONNECTION_RETRY: Duration = Duration::from_millis(5);
-/// A connection must have stalled this long to be evicted by a queued request.
+/// A connection must have stalled this long before it is closed to free a `Resource` that another request waits for.
 const HOLDER_GRACE: Duration = Duration::from_secs(2);
 const HOLDER_RETRY: Duration = Duration::from_millis(250);
 /// A request body counts as making progress only when this many more bytes have arrived.
@@ -48,7 +50,7 @@ pub(super) enum Phase {
     Body,
     /// Waiting for a resource.
     Queued,
-    /// Waiting for the broker. Never interrupted, so that routes need not be cancel-safe.
+    /// Waiting for the broker. A connection is never closed in this phase, so that routes need not be cancel-safe.
     Working,
     Responding,
     /// hyper has taken the whole response, and has not yet written all of it.
@@ -57,7 +59,7 @@ pub(super) enum Phase {
     Closing,
 }
 
-/// Something that a request may have to wait for.
+/// A limited resource of the listener that a request may have to wait for: a memory budget or a concurrency permit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Resource {
     Pool(Pool),
@@ -69,11 +71,12 @@ pub(super) enum Resource {
 pub(super) struct Slots {
     free: Arc<Semaphore>,
     open: Mutex<Vec<Weak<Slot>>>,
-    /// A new connection is waiting, and none can be evicted.
+    /// Whether a new connection is waiting for a slot, and no open connection can be closed to free one.
     is_contended: AtomicBool,
 }
 
-/// One connection. Its transport, its current request and its timeouts share this state.
+/// One connection's entry under the listener's connection limit. The connection's transport, current request and
+/// timeouts share this state.
 pub(super) struct Slot {
     state: Mutex<SlotState>,
     _permit: Option<OwnedSemaphorePermit>,
@@ -102,7 +105,8 @@ impl Slots {
         Slots { free: Arc::new(Semaphore::new(count)), open: Mutex::default(), is_contended: AtomicBool::new(false) }
     }
 
-    /// Returns a slot for a new connection. Waits only while no connection is stalled.
+    /// Returns a slot for a new connection. At the connection limit, closes the connection that has stalled the
+    /// longest, or waits if none is stalled.
     pub(super) async fn admit(&self) -> Arc<Slot> {
         let mut permit = Arc::clone(&self.free).try_acquire_owned().ok();
         while permit.is_none() {
@@ -118,8 +122,8 @@ impl Slots {
         slot
     }
 
-    /// Whether the caller should close its connection after the current response. Without this, clients that are never idle
-    /// would keep new ones out.
+    /// Whether the caller should close its connection after the current response, to admit a waiting connection.
+    /// Otherwise, clients that are never idle would keep new clients out.
     pub(super) fn should_release_slot(&self) -> bool {
         self.is_contended.swap(false, Ordering::Relaxed)
     }
@@ -158,7 +162,8 @@ impl Slots {
         Some(granted)
     }
 
-    /// Evicts the candidate that has stalled the longest, if that is at least `grace`.
+    /// Closes the connection that has stalled the longest among those matching `is_candidate`, if it has stalled for at
+    /// least `grace`.
     fn evict(&self, grace: Duration, is_candidate: impl Fn(&SlotState) -> bool) -> bool {
         let stalled = |slot: Arc<Slot>| {
             let state = lock(&slot.state);
@@ -177,12 +182,13 @@ impl Slots {
 }
 
 impl Slot {
-    /// Runs all work of the connection. Returns `None` if it times out or is evicted.
+    /// Runs `work`, the future that serves this connection. Returns `None` if the connection times out or is evicted.
     pub(super) async fn supervise<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let (mut work, mut timer) = (pin!(work), pin!(sleep(HEAD_TIMEOUT)));
         poll_fn(|context| {
             lock(&self.state).waker = Some(context.waker().clone());
-            // Poll the work first: progress cancels an eviction, and a queued request responds to one with 503.
+            // Poll `work` before checking for eviction: progress cancels an eviction, and an evicted request that was
+            // waiting for a resource must get to respond with 503.
             if let Poll::Ready(done) = work.as_mut().poll(context) {
                 return Poll::Ready(Some(done));
             }
@@ -200,7 +206,7 @@ impl Slot {
         .await
     }
 
-    /// Returns the previous phase.
+    /// Moves the connection to `phase`, and returns the previous phase.
     pub(super) fn enter(&self, phase: Phase) -> Phase {
         lock(&self.state).enter(phase)
     }
@@ -235,8 +241,8 @@ impl Slot {
         };
     }
 
-    /// Records that the client has closed its side, and returns whether hyper may see the end of input yet. hyper would
-    /// drop the current request, although some clients close their side after sending and still wait for the response.
+    /// Records that the client has half-closed the connection, and returns whether hyper may see the EOF yet. On EOF
+    /// hyper drops the current request, but some clients half-close after sending and still wait for the response.
     pub(super) fn on_end_of_input(&self) -> bool {
         let mut state = lock(&self.state);
         state.peer_closed_at.get_or_insert_with(Instant::now);
@@ -289,7 +295,7 @@ impl SlotState {
     fn enter(&mut self, phase: Phase) -> Phase {
         (self.since, self.received_bytes, self.is_evicted) = (Instant::now(), 0, false);
         if self.peer_closed_at.is_some() {
-            // hyper may now see the end of input that was withheld from it.
+            // Wake the task, because in the new phase hyper may see the EOF that `on_end_of_input` withheld.
             self.wake();
         }
         std::mem::replace(&mut self.phase, phase)
@@ -313,7 +319,7 @@ impl SlotState {
             Phase::New | Phase::Head => Some(self.since + HEAD_TIMEOUT),
             Phase::Idle => Some(self.since + IDLE_TIMEOUT),
             Phase::Closing => Some(self.since + CLOSE_TIMEOUT),
-            // The request has its own timeouts, which end with a response.
+            // In these phases the request applies its own timeouts, so that the client still gets a response.
             Phase::Body | Phase::Queued | Phase::Working => None,
             // A stream of new records (`Pool::Tails`) never ends, so treat a half-close as a disconnect.
             Phase::Responding if self.peer_closed_at.is_some() && self.held.contains(&Resource::Pool(Pool::Tails)) => {
@@ -327,8 +333,8 @@ impl SlotState {
     }
 }
 
-/// Polls `future` once. Unlike the function of this name in `server`, it first yields if the task has used up its time
-/// slice, so that `None` always means that the future has to wait.
+/// Polls `future` once. Unlike `now_or_never` in `server`, first yields if the task has used up tokio's cooperative
+/// budget, so that `None` always means that the future has to wait.
 pub(super) async fn now_or_never<F: Future>(future: F) -> Option<F::Output> {
     tokio::select! {
         biased;

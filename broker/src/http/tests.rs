@@ -194,7 +194,7 @@ async fn rejected_request_gets_an_error_status_and_closes_the_connection() {
     }
 }
 
-/// Each of these inputs has been used for request smuggling.
+/// Sends inputs that have been used for request smuggling, and expects each to be rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ambiguous_framing_is_rejected_anywhere_on_a_connection() {
     let fixture = Fixture::start(&[PLAINTEXT]).await;
@@ -339,8 +339,8 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
 /// Twice the connection limit.
 const FLOOD_CONNECTIONS: usize = 2 * *super::CONNECTIONS_RANGE.start();
 
-/// Without eviction, clients could hold their slots indefinitely with a partial head, a partial body, a wrong password
-/// or an endless response.
+/// Floods the listener with connections that stall on a partial head, a partial body, a wrong password or an endless
+/// response. A new client must still be served.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_or_password_guessing_clients_do_not_block_others() {
     let fixture = Fixture::start(&["listeners=SASL_PLAINTEXT://127.0.0.1:0", "ottla.users=alice:a-secret"]).await;

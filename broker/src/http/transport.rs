@@ -1,4 +1,5 @@
-//! Connects hyper to a socket or a TLS stream, and reports the traffic to the connection's slot and framing check.
+//! Connects hyper to a socket or a TLS stream, and reports the traffic to the connection's `Slot` (timeouts) and
+//! `FramingCheck` (request smuggling).
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -24,7 +25,7 @@ pub(super) struct Transport {
     stream: Box<dyn Stream>,
     slot: Arc<Slot>,
     framing: Arc<Mutex<FramingCheck>>,
-    /// Received, and not yet passed to hyper.
+    /// Bytes that were received but not yet passed to hyper.
     unread: Bytes,
     is_at_end: bool,
 }
@@ -59,7 +60,7 @@ impl hyper::rt::Read for Transport {
             }
         }
         if this.is_at_end {
-            // The slot wakes the task when its phase changes.
+            // Returning `Pending` is safe: `slot` wakes this task when the connection's phase changes.
             return if this.slot.on_end_of_input() { Poll::Ready(Ok(())) } else { Poll::Pending };
         }
         let count = lock(&this.framing).scan(&this.unread[..this.unread.len().min(cursor.remaining())]);

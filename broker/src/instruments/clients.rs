@@ -21,7 +21,8 @@ static CLIENTS: LazyLock<DashMap<String, Arc<ClientLatency>>> = LazyLock::new(||
 pub(crate) struct ClientLatency {
     count: AtomicU64,
     sum_us: AtomicU64,
-    /// The count and sum at the last two rotations of the sliding metrics window (`metrics/windows.rs`), oldest first.
+    /// The request count and latency sum at the last two calls of `rotate_client_windows`, oldest first. The recent
+    /// mean is computed from the growth since then.
     count_before: [AtomicU64; 2],
     sum_us_before: [AtomicU64; 2],
 }

@@ -42,7 +42,7 @@ mod tests {
     fn decay_is_independent_of_read_frequency() {
         let (mut seldom, mut often) = (EwmaRate::default(), EwmaRate::default());
         assert_eq!((seldom.update(10_000, 1000), often.update(10_000, 1000)), (100.0, 100.0));
-        // No growth for 15 minutes.
+        // The counter then stays constant for 15 minutes.
         for second in 11..=910 {
             often.update(second * 1000, 1000);
         }

@@ -7,7 +7,7 @@ use super::load;
 /// Two buckets per power of two, up to 2^28 (4.5 minutes in microseconds).
 const BUCKETS: usize = 56;
 
-/// A histogram of integer values, such as microseconds, accurate to within a third.
+/// A histogram of integer values, such as microseconds. A bucket's width is at most a third of its upper bound.
 #[derive(Debug)]
 pub(crate) struct Histogram {
     buckets: [AtomicU64; BUCKETS],

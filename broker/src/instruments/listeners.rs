@@ -7,9 +7,10 @@ use dashmap::DashMap;
 
 use super::{Counter, RateWindow};
 
-/// Maximum number of distinct client software entries per listener, as in Kafka; the rest are counted as [`OTHERS`].
+/// The maximum number of distinct client software name and version pairs per listener, as in Kafka. The rest are
+/// counted as [`OTHERS`].
 const SOFTWARE_MAX: usize = 100;
-/// Longer names and versions are truncated.
+/// Longer client software names and versions are truncated.
 const NAME_MAX_BYTES: usize = 64;
 const OTHERS: &str = "others";
 

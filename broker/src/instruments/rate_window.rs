@@ -66,10 +66,10 @@ mod tests {
         assert_eq!(rate(1_000, 30), 2.0, "the rate does not spike at startup");
         assert_eq!(rate(20_000, 60), 3.0);
         assert_eq!(rate(30_000, 60), 2.0);
-        // Measured from second 20.
+        // The rate is now measured from the snapshot taken at 20 s.
         assert_eq!(rate(40_000, 260), 10.0);
         assert_eq!(rate(44_000, 260), 200.0 / 24.0);
-        // One read per hour.
+        // With one read per hour, the rate covers the whole hour.
         assert_eq!(rate(3_640_000, 3_860), 1.0);
         assert_eq!(rate(7_240_000, 3_860), 0.0);
         assert_eq!(rate(7_300_000, 60), 0.0, "the counter was reset");

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use super::{Counter, RateWindow};
 
-/// Keyed by source broker ID.
+/// Replica fetch counters, keyed by the ID of the broker that is fetched from.
 static FETCHERS: Mutex<BTreeMap<i32, Arc<FetcherTraffic>>> = Mutex::new(BTreeMap::new());
 
 /// Record batch bytes sent to followers.

@@ -14,7 +14,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::rate_limit::RateLimiter;
 
-/// The name of an event whose line breaks are kept. It must contain no text that a client chose.
+/// Log events with this `tracing` name keep their line breaks. Such events must contain no client-supplied text.
 pub(crate) const MULTILINE: &str = "multiline";
 
 /// The maximum length of a text line or a JSON string field, in bytes. Clients control some logged values, and a
@@ -55,7 +55,7 @@ where
 {
     fn format_event(&self, context: &FmtContext<'_, S, N>, mut writer: Writer<'_>, event: &Event<'_>) -> fmt::Result {
         let metadata = event.metadata();
-        // DEBUG and TRACE are enabled on purpose, so they are not rate-limited.
+        // Do not rate-limit DEBUG and TRACE: an operator who enables them wants every line.
         if *metadata.level() <= Level::INFO {
             match self.rate_limiter.admit(metadata.callsite(), Instant::now()) {
                 None => return Ok(()),

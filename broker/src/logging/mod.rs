@@ -122,8 +122,8 @@ pub(crate) fn set_levels(changes: &[(&'static str, Option<String>)]) {
 
 impl Levels {
     fn new(root: LevelFilter) -> Levels {
-        // openraft logs every failed message to a member, ten times a second for as long as the member is down. The
-        // quorum logs the important events itself.
+        // Turn openraft's logging off: it logs every failed message to a quorum member, ten times a second for as long
+        // as the member is down. Ottla's own quorum code logs the important events.
         Levels { root, explicit: BTreeMap::from([(OPENRAFT, LevelFilter::OFF)]) }
     }
 

@@ -89,8 +89,8 @@ impl BytePermit {
         Bytes::from_owner(ChargedBytes { bytes, _permit: self })
     }
 
-    /// Waits until the permit covers `bytes` in total or holds the overdraft. Cancel-safe: the permit keeps what it
-    /// has.
+    /// Waits until the permit covers `bytes` in total, or until it gets the overdraft: the right of one permit at a
+    /// time to exceed the budget. Cancel-safe: the permit keeps what it has.
     pub(crate) async fn grow_to(&mut self, bytes: usize) {
         if self.overdraft.is_some() {
             return;

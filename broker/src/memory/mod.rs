@@ -33,7 +33,7 @@ pub(crate) use state::{StateAccount, StateBudget, StateKind};
 
 /// Only charges up to this size may use the last quarter of a budget, so that large charges cannot starve small ones.
 const SMALL_BYTES: usize = 64 << 10;
-/// How often a request tries to get memory before it is spilled to disk. Under load, other requests release their
+/// How many times a request tries to get memory before it is spilled to disk. Under load, other requests release their
 /// memory within milliseconds.
 const REQUEST_RETRIES: usize = 12;
 const REQUEST_RETRY_BACKOFF: Duration = Duration::from_millis(2);
@@ -44,7 +44,7 @@ const RESPONSE_SPILL_THREADS: usize = 16;
 /// The size of each budget.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BudgetSizes {
-    /// Requests that are arriving or starting.
+    /// Requests that are being received or whose handling is starting.
     pub(crate) request_bytes: usize,
     /// Records in fetch responses that have not been sent.
     pub(crate) fetch_bytes: usize,
@@ -55,9 +55,9 @@ pub(crate) struct BudgetSizes {
     /// Large requests while they are handled.
     pub(crate) work_bytes: usize,
     pub(crate) state_bytes: usize,
-    /// The configured or cgroup limit of the whole process.
+    /// The memory limit of the whole process, from the configuration or the cgroup.
     pub(crate) limit_bytes: Option<usize>,
-    /// A batch that decompresses to more goes to a spill file.
+    /// A batch whose decompressed size exceeds this is decompressed into a temporary file.
     pub(crate) decompress_bytes: usize,
 }
 
@@ -122,14 +122,15 @@ impl Memory {
         permit
     }
 
-    /// Whether `bytes` more would bring the process too near its limit, even if their budget allows it. Budgets add up
-    /// to more than the limit, because they are seldom all in use.
+    /// Whether allocating `bytes` more would bring the process too near its memory limit. This can happen within a
+    /// budget: the budgets add up to more than the limit, because they are seldom all in use.
     pub(crate) fn is_near_limit(&self, bytes: usize) -> bool {
         let Some((limit_bytes, resident)) = self.sizes.limit_bytes.zip(self.resident.as_ref()) else { return false };
         resident.will_allocate(bytes);
         let budgets = [&self.requests, &self.fetches, &self.responses, &self.pending, &self.work];
         let transient_bytes: usize = budgets.iter().map(|budget| budget.used_bytes()).sum();
-        // State that was loaded from disk may exceed its budget. That must not force everything else through spill files.
+        // Cap the long-lived state at its budget. State loaded from disk may exceed the budget, and the excess must not
+        // force all requests and responses to spill to disk.
         let state_bytes = self.state.total_bytes().min(self.sizes.state_bytes);
         transient_bytes + state_bytes + bytes > limit_bytes / 8 * 5 || resident.is_near_limit(bytes)
     }
@@ -152,7 +153,8 @@ impl Memory {
         self.try_grow(&mut permit, bytes).then_some(permit)
     }
 
-    /// Makes a permit cover the first `bytes` of a request of `frame_bytes`. False if the request should be spilled.
+    /// Grows `permit` to cover the first `bytes` of a request whose total size is `frame_bytes`. Returns false if the
+    /// request should be spilled to disk instead.
     pub(crate) async fn grow_request(&self, permit: &mut BytePermit, bytes: usize, frame_bytes: usize) -> bool {
         if frame_bytes > self.requests.capacity_bytes() / 4 {
             return false;
@@ -174,8 +176,8 @@ impl Memory {
         false
     }
 
-    /// Charges `heap_bytes` to the response budget until the last chunk is dropped. If the budget is full, returns the
-    /// same bytes in a spill file, and blocks while it writes them.
+    /// Charges `heap_bytes` to the response budget until the last chunk is dropped. If the budget is full, writes the
+    /// chunks to a temporary file instead, blocking meanwhile, and returns chunks backed by that file.
     ///
     /// # Errors
     /// Fails if the budget is full and the spill file cannot be written.
@@ -216,7 +218,7 @@ impl Memory {
         SpillFile::create(&self.spill_dir)
     }
 
-    /// The most that one decompressed batch, or one record in another form, may take in memory.
+    /// The most memory that one decompressed batch, or one decoded or reformatted record, may take.
     pub(crate) fn decompress_bytes(&self) -> usize {
         self.sizes.decompress_bytes
     }
@@ -233,7 +235,7 @@ impl Memory {
     }
 }
 
-/// Runs `work` on this thread after moving the worker's other tasks to another one.
+/// Runs blocking `work` on this thread, after tokio has moved this worker's other tasks to another thread.
 pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -241,7 +243,8 @@ pub(crate) fn blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-/// Polls a future outside the async workers if it `is_heavy`, that is if one poll may take milliseconds.
+/// Awaits `future`. Set `is_heavy` if one poll may take milliseconds; each poll then runs through `blocking`, so that
+/// it does not delay other tasks.
 pub(crate) async fn run_blocking_if<F: Future>(is_heavy: bool, future: F) -> F::Output {
     let mut future = pin!(future);
     poll_fn(|context| match is_heavy {

@@ -19,7 +19,7 @@ pub(super) struct ResidentMemory {
     /// The bytes allocated since the resident size was last sampled.
     churn_bytes: AtomicUsize,
     sampled_bytes: AtomicUsize,
-    /// A lower bound on the resident size after the last purge.
+    /// A lower bound on the resident size since the allocator last returned its unused pages to the kernel.
     live_bytes: AtomicUsize,
 }
 
@@ -51,7 +51,8 @@ impl ResidentMemory {
         self.sampled_bytes.store(resident_bytes, Ordering::Relaxed);
     }
 
-    /// Whether `bytes` more fit into the limit now, after a purge if necessary.
+    /// Whether `bytes` more fit into the memory limit now. If necessary, first makes the allocator return its unused
+    /// pages to the kernel.
     pub(super) fn has_capacity(&self, bytes: usize) -> bool {
         let Some(purge) = PURGE.get() else { return true };
         let fits = || anonymous_bytes().unwrap_or(0) + bytes <= self.limit_bytes;

@@ -1,7 +1,7 @@
-//! The budget of long-lived state.
+//! The memory budget for long-lived state: metadata, groups, transactions, producers and schemas.
 //!
-//! Each owner reports an estimate of what it holds and checks the headroom before it grows. State on disk is always
-//! loaded, so the total may exceed the budget; then everything that would add to it is rejected.
+//! Each owner of such state reports an estimate of its size, and checks the headroom before adding to it. State on disk
+//! is always loaded, so the total may exceed the budget. Any operation that would add state is then rejected.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -19,7 +19,7 @@ pub(crate) enum StateKind {
     Metadata,
     Groups,
     Transactions,
-    /// The sequence numbers of idempotent producers, which `storage` counts.
+    /// The sequence numbers of idempotent producers. The `storage` crate tracks how many there are.
     Producers,
     Schemas,
 }
@@ -51,7 +51,7 @@ impl StateBudget {
         Arc::new(StateBudget { limit_bytes, used_bytes: Default::default(), largest_bytes: Default::default() })
     }
 
-    /// Creates an empty account for one owner of this kind of state.
+    /// Creates an empty `StateAccount`, through which one component reports its memory use for this kind of state.
     pub(crate) fn account(self: &Arc<Self>, kind: StateKind) -> StateAccount {
         StateAccount { budget: Arc::clone(self), kind, bytes: AtomicUsize::new(0) }
     }
@@ -147,7 +147,7 @@ impl Drop for StateAccount {
 mod tests {
     use super::*;
 
-    /// Large enough that the producers of other tests in this process do not matter.
+    /// The producer count is process-wide, so the limit is large enough that producers from other tests do not matter.
     const LIMIT_BYTES: usize = 1 << 40;
 
     #[test]

@@ -18,12 +18,12 @@ use crate::instruments::{Counter, Histogram};
 /// ISR shrinks and expansions of partitions that this broker leads.
 pub(super) static ISR_SHRINKS: Counter = Counter::new();
 pub(super) static ISR_EXPANDS: Counter = Counter::new();
-/// How long partitions were leaderless before elections held while this node was the active controller.
+/// How long each partition was leaderless before its election. Recorded only while this node is the active controller.
 pub(super) static ELECTIONS: Histogram = Histogram::new();
 /// The elections won by a replica that may lack committed records.
 pub(super) static UNCLEAN_ELECTIONS: Counter = Counter::new();
 
-/// The events between two consecutive images.
+/// The ISR changes and leader elections between two consecutive metadata images.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct ElectionEvents {
     shrinks: u64,
@@ -33,7 +33,7 @@ struct ElectionEvents {
     unclean: u64,
 }
 
-/// Counts events until `stop` changes. Not needed on a single node.
+/// Counts ISR changes and leader elections until `stop` changes. Not needed on a single node.
 pub(crate) async fn count_elections(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.applied_images();
     let mut observer = ElectionObserver::new(cluster.node_id(), Arc::clone(&images.borrow_and_update()));

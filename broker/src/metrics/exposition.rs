@@ -87,8 +87,8 @@ impl<'a> Exposition<'a> {
         self.sample(name, &[], value);
     }
 
-    /// Writes a microsecond histogram as a summary in milliseconds. Quantiles cover the recent window; the sum and
-    /// count are totals since startup.
+    /// Writes a microsecond histogram as a summary in milliseconds. Quantiles cover the last 15 to 30 seconds; the sum
+    /// and count are totals since startup.
     pub(super) fn summary_ms(&mut self, name: &str, labels: Labels<'_>, histogram: &Histogram) {
         let recent = histogram.recent();
         for (text, fraction) in QUANTILES {
@@ -123,7 +123,8 @@ impl<'a> Exposition<'a> {
 
     fn histogram(&mut self, name: &str, labels: Labels<'_>, counts: &HistogramSnapshot, powers: &[usize], unit: f64) {
         for power in powers {
-            // `le` is inclusive but the bucket bound is exclusive. The difference matters only for unitless values.
+            // Prometheus's `le` is inclusive, but a `Histogram` bucket's bound is exclusive. The difference of one is
+            // negligible for microseconds, so subtract it only for unitless values.
             let end = if unit == 1.0 { (1u64 << power) - 1 } else { 1 << power };
             let le = (end as f64 / unit).to_string();
             self.line(name, "_bucket", labels, Some(("le", Label::Text(&le))), counts.below_power(*power));

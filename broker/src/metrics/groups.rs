@@ -141,8 +141,8 @@ async fn describe_into(broker: &Arc<Broker>, ids: GroupListing, views: &mut Grou
     all_responded
 }
 
-/// Builds a group's view. Returns `None` if either response is missing, so that a group whose state is unknown is not
-/// reported as empty.
+/// Builds a `GroupView` from the coordinator's describe and offset fetch responses. Returns `None` if either is
+/// missing, so that a group whose state is unknown is not reported as empty.
 fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Option<GroupView> {
     let members = match described? {
         GroupResponse::Describe(groups) => groups.iter().map(|group| group.members.len()).sum(),

@@ -30,7 +30,7 @@ static RATE_WINDOW: RateWindow<5> = RateWindow::new();
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     write_load_times(PREFIX, &GROUP_LOAD_TIMES, out);
-    // Omit unknown values, so that alerts do not mistake them for a drop.
+    // Omit these metrics if a coordinator did not respond, so that alerts do not see a false drop.
     let Some(counts) = &view.groups.counts else { return };
     write_counts(counts, out);
     let deltas = RATE_WINDOW.sample(view.broker.clock().now().monotonic_ms, counts.totals);

@@ -14,10 +14,10 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.metrics());
     let is_leader = quorum.is_controller();
-    // A partitioned node may still believe that it is the leader.
+    // A node that is partitioned from the quorum may still believe that it leads. Report no leader in that case.
     let leader_id = status.leader_id.filter(|id| is_leader || *id != status.node_id);
     let leader = f64::from(leader_id.unwrap_or(-1));
-    // A Raft index refers to the last entry; Kafka's offsets refer to the next one.
+    // Raft reports the index of the last entry, but Kafka's end offsets name the next entry, so add 1.
     let next = |index: Option<u64>| index.map_or(0, |index| index + 1) as f64;
     let now_ms = view.broker.clock().now().monotonic_ms;
     let deltas = RATE_WINDOW.sample(now_ms, [totals.appended_entries, totals.commits, totals.commit_us]);
@@ -79,7 +79,8 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 fn write_applied(view: &ScrapeView<'_>, is_leader: bool, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.metrics());
-    // Committed entries are applied almost immediately, except on a node partitioned from the controller.
+    // Committed entries are applied almost immediately, so a node lags only when it is partitioned from the controller.
+    // Report the time since its lease from the controller expired.
     let lag_ms = if is_leader { 0 } else { view.broker.partitions().lease_expired_ms() };
     let errors = METADATA_ERRORS.get() + view.broker.telemetry().invalid_subscriptions.get();
     for (suffix, help, value) in [

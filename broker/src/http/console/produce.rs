@@ -18,7 +18,7 @@ use super::ApiError;
 use super::session::{ConsoleSession, unavailable};
 use crate::schema_registry::RawRequest;
 
-/// The timeout for replication with acks=all.
+/// How long the Produce request, which uses acks=all, may wait for replication.
 const TIMEOUT_MS: i32 = 30_000;
 const ACKS_ALL: i16 = -1;
 
@@ -27,7 +27,7 @@ const ACKS_ALL: i16 = -1;
 struct NewRecord {
     partition: Option<i32>,
     key: Option<String>,
-    /// Required, so that a tombstone needs an explicit null.
+    /// The record value. The field is required, so that a tombstone needs an explicit null.
     #[serde(deserialize_with = "Option::deserialize")]
     value: Option<String>,
     #[serde(default)]
@@ -35,7 +35,7 @@ struct NewRecord {
     /// The ids of the schemas with which the given JSON key and value are encoded.
     key_schema: Option<u32>,
     value_schema: Option<u32>,
-    /// Selects the message of a Protobuf schema; the first by default.
+    /// Selects one of the message types that a Protobuf schema defines; the first by default.
     #[serde(default)]
     key_message_indexes: Vec<usize>,
     #[serde(default)]

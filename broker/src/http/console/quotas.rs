@@ -30,7 +30,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
 struct QuotaChange {
     /// Entity names keyed by `user`, `client-id` or `ip`. Null selects the default entity.
     entity: BTreeMap<String, Option<String>>,
-    /// Null removes a limit.
+    /// Quota values by quota name. Null removes that quota.
     limits: BTreeMap<String, Option<f64>>,
 }
 

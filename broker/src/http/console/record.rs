@@ -13,8 +13,8 @@ use super::payload::{JsonText, Payload, PayloadDecoder, PayloadView};
 
 /// The maximum number of headers shown per record on a page. A download includes all of them.
 const PAGE_HEADERS_MAX: usize = 1000;
-/// The estimated memory that a filter needs for each record header, and for each object, array and other value in
-/// parsed JSON.
+/// The estimated memory that a search filter uses per record header, and per object, array or other value of parsed
+/// JSON.
 const HEADER_BYTES: usize = 256;
 const OBJECT_BYTES: usize = 704;
 const ARRAY_BYTES: usize = 160;
@@ -87,7 +87,7 @@ impl<'a> DecodedRecord<'a> {
         headers.map(|header| (String::from_utf8_lossy(header.key), header.value.map(Payload::plain)))
     }
 
-    /// An upper estimate of the memory that a filter needs for this record, which it parses as JSON.
+    /// An upper estimate of the memory that a search filter needs to parse this record as JSON.
     pub(super) fn filter_bytes(&self) -> usize {
         let parsed = |bytes: &[u8]| -> usize {
             let is_json = matches!(bytes.trim_ascii_start().first(), Some(b'{' | b'['));

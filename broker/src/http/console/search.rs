@@ -23,7 +23,7 @@ use crate::memory::{Memory, SpillBuffer};
 /// matches are rare.
 const INITIAL_WINDOW: i64 = 500;
 const MAX_WINDOW: i64 = 100_000;
-/// The bytes of matches buffered before they are sent, if the order allows sending early. One record may exceed it.
+/// The bytes of matches that a forward search buffers before it sends them. One record may exceed this limit.
 const ROUND_MAX_BYTES: usize = 4 << 20;
 /// The maximum total size of the records held for sorting.
 pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
@@ -31,7 +31,7 @@ pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
 const UNCHARGED_MAX_BYTES: usize = 32 << 10;
 /// The interval between progress updates.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// The polling interval when following a topic.
+/// How often to poll for new records when following (tailing) a topic.
 const FOLLOW_POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The maximum time to follow a topic, so that a user whose password was changed or deleted cannot read indefinitely.
 const MAX_FOLLOW_TIME: Duration = Duration::from_secs(3600);
@@ -60,13 +60,14 @@ pub(super) struct Search {
 /// The sort key of a match: timestamp, offset and partition.
 pub(super) type SortKey = (i64, i64, i32);
 
-/// The matches of one round, limited to the number that can still be sent.
+/// The records that matched in one round, which scans a bounded offset range of every partition. Keeps at most `max`
+/// matches: what remains of the search's record limit.
 pub(super) struct Round {
     matches: BTreeMap<SortKey, Bytes>,
     bytes: usize,
     max: usize,
     direction: Direction,
-    /// Whether a match was dropped because of the limit.
+    /// Whether a match was dropped to stay within `max`.
     is_truncated: bool,
     /// The output lines that have not been charged to the memory budget yet.
     uncharged: Vec<SortKey>,
@@ -86,7 +87,8 @@ impl Round {
         }
     }
 
-    /// Returns whether a match with this sort key would be kept. If not, marks the round as truncated.
+    /// Returns whether a match with this sort key would be kept under the search's record limit. If not, sets
+    /// `is_truncated`.
     pub(super) fn would_keep(&mut self, sort_key: SortKey) -> bool {
         let is_better_than_worst = match self.direction {
             Direction::Backward => {
@@ -136,8 +138,8 @@ impl Round {
         }
     }
 
-    /// Whether the round must stop early. A forward search then sends its matches. A backward search cannot send
-    /// before the round is complete, so it reports that the results are too large.
+    /// Whether the buffered matches have reached their size limit. A forward search then sends them early. A backward
+    /// search must sort all matches of the round before it sends any, so it fails with a "too large" error.
     pub(super) fn is_full(&self) -> bool {
         self.bytes > if self.direction == Direction::Backward { SORTED_MAX_BYTES } else { ROUND_MAX_BYTES }
     }
@@ -157,7 +159,7 @@ struct Progress<'a> {
 
 impl Progress<'_> {
     async fn send(&self, line: Bytes) -> Result<(), ApiError> {
-        // The client is gone, so it never sees this error.
+        // Sending fails only if the client has disconnected, so the client never sees this error.
         self.lines
             .send(line)
             .await
@@ -208,7 +210,8 @@ impl Search {
         let is_single_partition = spans.len() == 1;
         let mut width = INITIAL_WINDOW.min(i64::try_from(self.limit).unwrap_or(INITIAL_WINDOW));
         if !is_page && self.direction == Direction::Backward {
-            // Whole records are buffered until the round ends, so divide the offsets to scan among the partitions.
+            // A backward export buffers whole records until every partition is scanned, so divide the offsets to scan
+            // among the partitions to limit memory.
             width = (width / i64::try_from(spans.len()).unwrap_or(width).max(1)).max(1);
         }
         loop {
@@ -229,8 +232,8 @@ impl Search {
                 }
                 let ends =
                     self.session.offsets_with_isolation(&*self.current_topic()?, LATEST, self.isolation_level).await?;
-                // Start following a skipped partition once it is available again. It is still reported as skipped,
-                // because its first new records may be missed.
+                // Start following each partition that was unavailable when the search began, once it is available. The
+                // partition is still reported as unavailable, because its first new records may be missed.
                 for (partition, end) in self.skipped.iter().filter_map(|index| Some((*index, *ends.get(index)?))) {
                     spans.entry(partition).or_insert(end..end);
                 }
@@ -243,7 +246,8 @@ impl Search {
         }
     }
 
-    /// Returns the last line of a page. `is_exhausted` means that every match in the available partitions was sent.
+    /// Returns the summary that ends a search's output. `is_exhausted` means that every match in the available
+    /// partitions was sent.
     fn summary(&self, progress: &Progress<'_>, is_exhausted: bool) -> Result<Value, ApiError> {
         self.check_export(&progress.unavailable)?;
         let is_stale = self.session.is_stale();
@@ -271,7 +275,7 @@ impl Search {
         Ok(())
     }
 
-    /// Scans up to `width` offsets of each partition. Returns whether the limit excluded any matches.
+    /// Scans up to `width` offsets of each partition. Returns whether the search's record limit excluded any matches.
     async fn run_round(
         &self,
         spans: &mut BTreeMap<i32, Range<i64>>,
@@ -331,7 +335,7 @@ fn offsets_left(spans: &BTreeMap<i32, Range<i64>>) -> i64 {
 mod tests {
     use super::*;
 
-    /// Returns the offsets that a round keeps, and whether any were dropped.
+    /// Adds `offsets` to a `Round` that holds two matches. Returns the offsets kept, and whether any were dropped.
     fn kept(direction: Direction, offsets: &[i64]) -> (Vec<i64>, bool) {
         let mut round = Round::new(2, direction);
         for offset in offsets {

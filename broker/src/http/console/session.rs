@@ -123,7 +123,8 @@ impl ConsoleSession {
             return Err(ApiError::from_code(ErrorCode::LEADER_NOT_AVAILABLE, None));
         }
         let encoded = dispatch::encode_internal_request(request);
-        // Boxed, or these futures would be part of every route's future and use up much of each thread's stack.
+        // Box these futures. Otherwise they would be inlined in every route's future and use up much of each thread's
+        // stack.
         let response = if broker_id == self.broker.node_id() {
             Box::pin(dispatch::handle_internal_request(&self.broker, &self.connection, encoded)).await
         } else {
@@ -221,7 +222,8 @@ impl ConsoleSession {
                         ErrorCode::NONE if timestamp >= 0 => {
                             offsets.insert(partition.partition_index, AFTER_END);
                         }
-                        // The partition has moved, gone offline or been deleted since the image was taken.
+                        // The partition has moved, gone offline or been deleted since its metadata was read, so leave
+                        // it out.
                         code if code == ErrorCode::NONE || code.is_retriable() => {}
                         code => return Err(ApiError::from_code(code, None)),
                     }

@@ -18,7 +18,7 @@ const TOPIC: i8 = 2;
 /// The config sources DYNAMIC_TOPIC_CONFIG and DEFAULT_CONFIG.
 const DYNAMIC_TOPIC: i8 = 1;
 const DEFAULT_CONFIG: i8 = 5;
-/// The resource type of a broker, and the sources of its dynamic settings.
+/// The config resource type of a broker, and the config sources of per-broker and cluster-wide dynamic settings.
 const BROKER: i8 = 4;
 const DYNAMIC_BROKER: i8 = 2;
 const DYNAMIC_CLUSTER: i8 = 3;
@@ -32,7 +32,8 @@ pub(super) async fn list(session: &ConsoleSession, name: &str) -> Result<Vec<Val
     let request =
         DescribeConfigsRequest { resources: vec![resource], include_synonyms: false, include_documentation: true };
     let response = session.send(&request).await?;
-    // Kafka's synonyms do not always include the value that would apply without the topic's override.
+    // Compute the defaults here, because the synonyms in a DescribeConfigs response do not always include the value
+    // that would apply without the topic's override.
     let defaults = config::describe_topic(&session.broker().config(), &Default::default());
     let defaults: BTreeMap<String, Option<String>> =
         defaults.into_iter().map(|config| (config.name.to_string(), config.value)).collect();

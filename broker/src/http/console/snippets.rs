@@ -18,7 +18,8 @@ const MAX_BOOTSTRAP_SERVERS: usize = 3;
 pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) -> Result<Value, ApiError> {
     let config = session.broker().config();
     let request_host = without_port(host.unwrap_or("localhost"));
-    // A listener advertised under a different host name may be unreachable for this user.
+    // Prefer a listener advertised under the host name that the browser used. Other names may be unreachable for this
+    // user.
     let distance = |listener: &Listener| match &listener.advertised {
         Some((host, _)) if host.eq_ignore_ascii_case(request_host) => 0,
         None => 1,
@@ -40,7 +41,7 @@ pub(super) fn list(session: &ConsoleSession, host: Option<&str>, query: &Query) 
     let authn = match &listener.security.sasl {
         Some(sasl) => {
             let user = Some(&session.client().principal).filter(|user| !user.is_anonymous()).map(|user| user.name());
-            // Users from a listener's JAAS config can authenticate there only with PLAIN.
+            // A user defined in a listener's JAAS config can authenticate on that listener only with SASL/PLAIN.
             let is_plain_user = user.is_some_and(|user| sasl.plain_users.contains_key(user));
             let names = sasl.mechanisms.iter().map(|mechanism| mechanism.name());
             let mechanism = if is_plain_user { Some("PLAIN") } else { snippets::strongest_mechanism(names) };

@@ -31,7 +31,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
         let offline = topic.partitions.len().saturating_sub(ends.map_or(0, BTreeMap::len));
         let is_under_replicated =
             |state: &&PartitionState| state.leader != NO_LEADER && state.isr.len() < state.replicas.len();
-        // A sum that lacks a partition would look as if the topic had shrunk.
+        // Report no total if a partition is missing, because a partial sum would look as if the topic had shrunk.
         let total = |values: Option<&BTreeMap<i32, i64>>| {
             let values = values.filter(|values| offline == 0 && values.len() >= topic.partitions.len());
             values.map(|values| values.values().sum::<i64>())
