@@ -20,8 +20,8 @@ use crate::replication::FollowerSessions;
 use crate::schema_registry::SchemaRegistry;
 use crate::telemetry::Telemetry;
 
-/// Unauthenticated clients get an additional budget: the request budget divided by this, capped at
-/// `UNAUTHENTICATED_BUDGET_MAX_BYTES`.
+/// Requests of unauthenticated clients have their own memory budget: the budget for other requests divided by this,
+/// capped at `UNAUTHENTICATED_BUDGET_MAX_BYTES`.
 const UNAUTHENTICATED_BUDGET_DIVISOR: usize = 16;
 const UNAUTHENTICATED_BUDGET_MAX_BYTES: usize = 16 << 20;
 
@@ -80,7 +80,8 @@ impl Broker {
         self.cluster.config()
     }
 
-    /// The metadata image (snapshot of the cluster metadata) that requests use. Everything in it is ready to be served.
+    /// The metadata image (snapshot of the cluster metadata) that requests use. This broker has finished applying it,
+    /// so everything in it can be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.cluster.image()
     }

@@ -5,9 +5,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use state::machine::Now;
 use tokio::time::{Duration, Instant, sleep_until};
 
-/// The largest forward jump between two readings that is trusted immediately.
+/// The largest forward jump of the wall clock between two readings that is trusted immediately.
 const TRUSTED_JUMP_MAX_MS: i64 = 10 * 60 * 1000;
-/// How long a larger jump must persist before expiry uses the new time. An operator may still correct the clock.
+/// How long a jump above `TRUSTED_JUMP_MAX_MS` must persist before data expires by the new time. The delay lets an
+/// operator correct the clock.
 const JUMP_CONFIRMATION_MS: u64 = 60 * 60 * 1000;
 
 /// A clock whose monotonic time starts near zero at broker startup. Deadlines use monotonic time; only stored
@@ -49,7 +50,7 @@ pub(crate) struct ExpiryClock {
 }
 
 impl ExpiryClock {
-    /// Assumes that the wall clock was correct at startup.
+    /// Creates the expiry clock, assuming that the wall clock was correct at startup.
     pub(crate) fn new(clock: &Clock) -> ExpiryClock {
         ExpiryClock { wall_offset_ms: clock.origin_wall_ms, untrusted_since_ms: None }
     }

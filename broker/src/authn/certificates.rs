@@ -87,8 +87,8 @@ impl ListenerCertificates {
         }
     }
 
-    /// Checks the files, and reloads them if they have changed and are the same as in the previous check. Blocks on
-    /// disk I/O.
+    /// Checks the certificate files, and reloads them if they differ from the certificates in use but have not changed
+    /// since the previous check. Blocks on disk I/O.
     pub(crate) fn check_files(&self) {
         let mut last_check = lock(&self.last_check);
         let files = match self.settings.load().digest() {

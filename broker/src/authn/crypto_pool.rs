@@ -12,11 +12,12 @@ use cpu_limiter::run_with_permits;
 use tokio::sync::Semaphore;
 use tokio::task::JoinError;
 
-/// One permit for every two CPUs, and at least one.
+/// Limits how many cryptographic tasks run at once: one for every two CPUs, and at least one.
 static PERMITS: LazyLock<Semaphore> =
     LazyLock::new(|| Semaphore::new((available_parallelism().map_or(1, |count| count.get()) / 2).max(1)));
 
-/// Runs `work`, acquiring a permit for each poll.
+/// Runs `work` with limited concurrency. It holds one of the `PERMITS` only while it is being polled, not while it
+/// waits.
 ///
 /// # Errors
 /// If `work` panics or the runtime shuts down.
@@ -50,7 +51,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn concurrency_is_limited_to_half_of_the_cpus() {
-        // Like a handshake waiting for the client's second message, no task continues until all have started.
+        // Each task pauses halfway until all have started, as a TLS handshake waits for the client's second message.
+        // The test would time out if a paused task held its permit.
         let barrier = Arc::new(Barrier::new(TASKS));
         let in_two_steps = |barrier: Arc<Barrier>| async move {
             work();

@@ -1,9 +1,8 @@
-//! Tracks failed authentications by source address, to rate-limit their log lines and to delay responses
-//! progressively.
+//! Tracks failed authentications by source address, to rate-limit their log lines and to delay responses progressively.
 //!
-//! Clients retry immediately, so a misconfigured client uses up its address's log allowance within a second. New
-//! failure reasons get a separate allowance, so that a user who fixes one mistake and makes another still finds it in
-//! the log.
+//! Clients retry immediately, so a misconfigured client reaches its address's log rate limit within a second. Failures
+//! with a new reason have a separate limit, so that a user who fixes one mistake and makes another still finds the
+//! second mistake in the log.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -17,11 +16,12 @@ use crate::mutex::lock;
 const MAX_ADDRESSES: usize = 10_000;
 /// The burst of log lines allowed per address.
 const LOG_BURST: u64 = 5;
-/// The additional burst allowed for lines with a new reason.
+/// The additional burst of log lines allowed per address for failures whose reason has not been logged recently.
 const NEW_REASON_BURST: u64 = 20;
-/// The interval at which each allowance gains one line.
+/// The interval at which each log rate limit (token bucket) allows one more line.
 const REFILL_INTERVAL_MS: u64 = 10_000;
-/// The maximum accumulated delay. It is capped because a user who merely mistyped a password waits too.
+/// The maximum delay that repeated failures from one address can accumulate. The delay is capped because it also
+/// affects a user who merely mistyped a password.
 const MAX_DELAY_MS: u64 = 5_000;
 
 /// Recent authentication failures, by address.
@@ -55,13 +55,13 @@ struct TokenBucket {
 pub(super) struct FailureOutcome {
     /// The delay before responding.
     pub(super) delay: Duration,
-    /// `None` to suppress the log line, or else the number of lines suppressed before it.
+    /// `None` if this failure must not be logged, or else the number of lines suppressed since the last logged one.
     pub(super) suppressed_lines: Option<u64>,
 }
 
 impl FailureTracker {
-    /// Records a failure from `ip`. `reason` is only hashed. Responses to one address are spaced `delay`
-    /// apart, so that guessing on many connections is no faster than on one.
+    /// Records a failure from `ip`. Only a hash of `reason` is kept. Responses to one address are spaced `delay` apart,
+    /// so that guessing passwords on many connections is no faster than on one.
     pub(super) fn record(&self, ip: IpAddr, reason: impl Hash, delay: Duration, now_ms: u64) -> FailureOutcome {
         let delay_ms = u64::try_from(delay.as_millis()).unwrap_or(u64::MAX);
         let max_due_ms = now_ms.saturating_add(MAX_DELAY_MS.max(delay_ms));
@@ -104,7 +104,8 @@ impl FailureTracker {
 }
 
 impl LogLimiter {
-    /// Returns `None` to suppress the line, or else the number of lines suppressed before it.
+    /// Applies the log rate limit. Returns `None` if the line must be suppressed, or else the number of lines
+    /// suppressed since the last logged one.
     fn admit(&mut self, reason: impl Hash, now_ms: u64) -> Option<u64> {
         let mut hasher = DefaultHasher::new();
         reason.hash(&mut hasher);
@@ -183,7 +184,7 @@ mod tests {
             ["mechanism", "password", "mechanism", "certificate"].map(logged_lines),
             [LOG_BURST as usize, 1, 0, 1]
         );
-        // Made-up user names also count as new reasons.
+        // Each made-up user name counts as a new failure reason, so check that those lines are rate-limited too.
         let made_up =
             (0..1_000).filter(|name| tracker.record(ip, name, DELAY, 1_000).suppressed_lines.is_some()).count();
         assert_eq!(made_up as u64, NEW_REASON_BURST - 2);

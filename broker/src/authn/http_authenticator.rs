@@ -44,8 +44,8 @@ pub(crate) enum RequestSource {
 
 struct HttpAccounts {
     passwords: Arc<ListenerAccounts>,
-    /// The accounts of the first Kafka listener that accepts tokens. If there is none, the same as `passwords`, which
-    /// rejects every token.
+    /// The accounts that verify bearer tokens: those of the first Kafka listener with OAUTHBEARER. If there is no such
+    /// listener, this is the same as `passwords`, which rejects every token.
     tokens: Arc<ListenerAccounts>,
 }
 
@@ -134,7 +134,8 @@ impl HttpAuthenticator {
             }
             None => return Err(self.reject(peer, "the client sent neither Basic credentials nor a bearer token")),
         };
-        // The Kafka listeners run the same exchange, so HTTP cannot accept a principal that they reject.
+        // Run the same SASL exchange as the Kafka listeners do, so that HTTP cannot accept a principal that they
+        // reject.
         let checked = run_limited(async move {
             let mut exchange = ServerExchange::new(mechanism);
             let mut step = exchange.next(&message, &*accounts);

@@ -12,7 +12,8 @@ use tracing::warn;
 use super::crypto_pool::run_limited;
 use crate::clock::wall_ms;
 
-/// The minimum interval between on-demand refreshes, which any client can trigger.
+/// The minimum interval between refreshes caused by a token with an unknown key, because any client can send such a
+/// token.
 const ON_DEMAND_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an authentication waits for a refresh. The whole authentication times out after 10 s.
 const MAX_WAIT: Duration = Duration::from_secs(5);

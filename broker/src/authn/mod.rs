@@ -37,7 +37,7 @@ pub(crate) struct Authenticators {
     /// The authenticators of the HTTP listeners that require authentication.
     http: Vec<Arc<HttpAuthenticator>>,
     internal: Arc<Authenticator>,
-    /// Includes the certificates of controller listeners.
+    /// The certificates of all TLS listeners, including controller listeners.
     certificates: Vec<Arc<ListenerCertificates>>,
 }
 
@@ -64,7 +64,8 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
     let Some(membership) = &config.membership else { return Ok(all_tls) };
     for listener in membership.listeners() {
         let Some(settings) = listener.security.tls.clone() else { continue };
-        // Without a secret, nodes authenticate each other only by certificate.
+        // Without a cluster secret, nodes authenticate each other only by certificate, so accept only certificates of
+        // the listed nodes.
         let hosts = || membership.nodes.iter().map(|node| node.host.clone()).collect();
         let by_certificate = membership.secret.is_none() && membership.requires_certificates;
         let settings = if by_certificate { settings.restrict_to_nodes(hosts()) } else { Ok(settings) };
@@ -136,7 +137,7 @@ impl Authenticators {
         self.http.iter().find(|authenticator| authenticator.listener_name() == listener)
     }
 
-    /// Returns the authenticators in the order of `listeners`.
+    /// Returns the authenticators of the Kafka listeners, in the order of the `listeners` setting.
     pub(crate) fn kafka_listeners(&self) -> &[Arc<Authenticator>] {
         &self.kafka_listeners
     }

@@ -16,13 +16,13 @@ use crate::partition::Partitions;
 
 /// The interval between checks of the certificate files.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// The shorter delay before the next check after a SIGHUP or a metadata change.
+/// How soon the certificate files are checked after a SIGHUP or a metadata change.
 const SHORT_CHECK_DELAY: Duration = Duration::from_secs(1);
 /// The interval between checks whether the JWKS is due for a refresh.
 const JWKS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Checks for new certificates periodically, on SIGHUP and when `images` changes, and refreshes the JWKS when it is
-/// due. Runs until `stop` changes.
+/// Checks for new certificates periodically, on SIGHUP and when the cluster metadata (`images`) changes, and refreshes
+/// the JWKS when it is due. Runs until `stop` changes.
 pub(crate) async fn run_refresh(
     authenticators: Arc<Authenticators>,
     partitions: Arc<Partitions>,

@@ -1,8 +1,8 @@
 //! The SASL authentication and session lifetime of one connection (KIP-43, KIP-152, KIP-368).
 //!
-//! The client selects a mechanism with SaslHandshake. The SASL messages are then exchanged in SaslAuthenticate
-//! requests or, as before KIP-152, as raw frames. If the session has a limited lifetime, the client re-authenticates
-//! between its other requests before it expires, and must keep the same principal.
+//! The client selects a mechanism with SaslHandshake. The SASL messages are then exchanged in SaslAuthenticate requests
+//! or, as before KIP-152, as raw frames. If the session has a limited lifetime, the client must re-authenticate on the
+//! same connection, as the same principal, before the session expires.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -36,7 +36,7 @@ pub(crate) struct SaslSession {
     authenticator: Arc<Authenticator>,
     accounts: Arc<ListenerAccounts>,
     peer: SocketAddr,
-    /// The session's expiry on the broker's monotonic clock, or one of the sentinels above.
+    /// The session's expiry on the broker's monotonic clock, or `UNAUTHENTICATED`, `RAW_FRAMES` or `NEVER_EXPIRES`.
     expires_ms: AtomicU64,
     /// The authenticated identity, which never changes once set.
     identity: OnceLock<Identity>,
@@ -157,7 +157,8 @@ impl SaslSession {
         }
     }
 
-    /// Checks that the credential still exists. This is only an index comparison while the metadata is unchanged.
+    /// Checks that the user's credential still exists in the cluster metadata. The lookup is skipped if the metadata
+    /// has not changed since the last successful check.
     fn is_still_stored(&self, identity: &Identity) -> bool {
         let index = self.accounts.common.applied_index();
         if self.last_checked_index.load(Ordering::Relaxed) == index {
@@ -289,7 +290,7 @@ impl SaslSession {
             let _ = self.identity.set(Identity { principal: principal.clone(), mechanism, is_stored });
         }
         let now = self.authenticator.clock.now();
-        // A credential that has just expired, perhaps because of clock skew, still gets a minimal session.
+        // A credential that has just expired, perhaps because of clock skew, still gets a session of 1 ms.
         let credential_ttl_ms = expires_unix_ms.map(|record_session_end| {
             u64::try_from(record_session_end.saturating_sub(now.wall_ms)).unwrap_or(0).max(1)
         });
@@ -324,7 +325,8 @@ impl SaslSession {
 }
 
 impl Drop for SaslSession {
-    /// Logs a token rejection that the client has not acknowledged, because some clients close the connection instead.
+    /// Logs a pending OAUTHBEARER rejection. It is normally logged when the client acknowledges the error, but some
+    /// clients close the connection instead.
     fn drop(&mut self) {
         if let ExchangeState::InProgress(_, exchange) = &*lock(&self.exchange_state)
             && let Some(reason) = exchange.pending_rejection()

@@ -24,7 +24,8 @@ const RATE_LIMIT_WINDOW: Duration = Duration::from_secs(60);
 /// The maximum number of tracked `DenialKey`s. Further keys are not logged at INFO until tracked ones expire.
 const MAX_DENIAL_KEYS: usize = 1_000;
 
-/// The key for rate limiting denials, which is needed because a denied client keeps retrying.
+/// The principal, operation and resource type by which denial log lines are rate-limited. The limit is needed because a
+/// denied client keeps retrying.
 type DenialKey = (String, Operation, ResourceType);
 
 #[derive(Default)]
@@ -176,7 +177,7 @@ impl<'a> Decision<'a> {
             return format!("`kafka-acls --remove {principal_flag} {host} {resource_flags}` would remove the deny ACL");
         }
         let Resource { kind, name } = self.resource;
-        // A wildcard name means that access to any one resource is enough, so suggest an ACL for a single name.
+        // A check for the wildcard name succeeds with access to any one resource, so suggest an ACL for a single name.
         let name = if name == WILDCARD { "NAME" } else { name };
         let resource_flags = AclFlags { operation: self.operation, kind, name, pattern: PatternType::Literal };
         let mut remedy = format!(
@@ -360,7 +361,7 @@ mod tests {
         assert!(remedy.unwrap().starts_with("`kafka-acls --add --allow-principal User:b --operation Read --topic t1`"));
     }
 
-    /// Clients choose the names, so they must be escaped.
+    /// Clients choose user and resource names, so the log line and the suggested shell command must escape them.
     #[test]
     fn names_are_escaped_for_the_log_and_the_shell() {
         let line = denial_line(Vec::new(), "it's $(me)", Resource::group("a\nPrincipal = User:b"));

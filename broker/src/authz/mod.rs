@@ -1,6 +1,6 @@
 //! Authorization. Without an authorizer, every operation is allowed.
 //!
-//! `state::authorizer` evaluates ACLs. This module keeps the current ACLs in sync with the metadata image, and
+//! `state::authorizer` evaluates ACLs. This module keeps the current ACLs in sync with the cluster metadata, and
 //! `decision_log.rs` logs denials.
 
 mod decision_log;
@@ -45,7 +45,7 @@ pub(crate) struct AccessControl {
 
 struct AclSnapshot {
     authorizer: Authorizer,
-    /// The config and image from which `authorizer` was built.
+    /// The configuration and metadata image from which `authorizer` was built.
     config: AuthorizerConfig,
     image: Image,
 }

@@ -54,8 +54,8 @@ impl ControllerSession {
         let session_timeout = Duration::from_millis(cluster.config().session_timeout_ms);
         let shutdown = async {
             loop {
-                // If no heartbeat response arrives for a whole session timeout, no node can take over the partitions:
-                // the entire cluster is stopping.
+                // Give up if no heartbeat response arrives for a whole session timeout. That means the entire cluster
+                // is stopping, so no node can take over the partitions.
                 match timeout(session_timeout, last_response.changed()).await {
                     Ok(Ok(()))
                         if last_response.borrow().is_some_and(|(last_response, _)| last_response.should_shut_down) =>
@@ -115,15 +115,16 @@ async fn run_heartbeats(
     loop {
         let is_stalled = cluster.partitions().disk_stall().is_some();
         if is_stalled {
-            // Revoke the lease before asking to be fenced, so that this broker acknowledges no writes once another
-            // broker leads its partitions.
+            // Give up the lease (the right to act as a partition leader) before asking to be fenced, so that this
+            // broker acknowledges no writes once another broker leads its partitions.
             cluster.partitions().revoke_lease();
         }
         let target_state = match *target_state_rx.borrow_and_update() {
             TargetState::Active if is_stalled => TargetState::Fenced,
             target_state => target_state,
         };
-        // The lease starts at send time. The controller's session timer starts later, on receipt.
+        // Count the leadership lease from the time the heartbeat is sent. The controller starts its session timer
+        // later, on receipt, so the lease never outlasts the session.
         let sent_ms = cluster.partitions().clock().monotonic_ms();
         let applied_index = images.borrow_and_update().applied_index();
         let heartbeat = Heartbeat { incarnation: cluster.incarnation(), applied_index, target_state };
@@ -149,14 +150,15 @@ async fn run_heartbeats(
                     return;
                 }
             }
-            // This node was the active controller. A new controller fences it before its lease expires, so its metadata
-            // image may show leaderships that it has lost.
+            // This node was the active controller. A new controller fences the old one without waiting for the old
+            // one's leadership lease to expire, so this node's metadata may show it leading partitions that it has
+            // lost.
             Err(_) if was_controller => {
                 cluster.partitions().set_image_stale(true);
                 delay = delay.min(interval / 2);
             }
-            // An election is under way or the controller is unreachable. The broker keeps serving until its lease
-            // expires.
+            // An election is under way or the controller is unreachable. The broker keeps serving until its leadership
+            // lease expires.
             Err(_) => delay = delay.min(interval / 2),
         }
         tokio::select! {
@@ -170,8 +172,8 @@ async fn run_heartbeats(
     }
 }
 
-/// Explains why the controller rejects this incarnation. Returns `None` if the controller may just not have seen the
-/// registration yet.
+/// Explains why the controller rejects this broker's heartbeats. Returns `None` if the controller may just not have
+/// seen the broker's registration yet.
 fn replacement_reason(cluster: &Cluster, code: ErrorCode) -> Option<String> {
     let (incarnation, image) = (cluster.incarnation(), cluster.quorum().image());
     let broker = image.broker(incarnation.broker_id);

@@ -14,9 +14,9 @@ use tracing::{error, info};
 use super::Cluster;
 use super::topics::layout;
 
-/// The maximum total size of the files, equal to the size limit of a ConfigMap.
+/// The maximum total size of the topics files, equal to the size limit of a Kubernetes ConfigMap.
 const FILES_MAX_BYTES: u64 = 1 << 20;
-/// Selects the broker's default (KIP-464).
+/// The partition count or replication factor that selects the broker's default (KIP-464).
 const USE_BROKER_DEFAULT: i16 = -1;
 
 impl Cluster {

@@ -1,8 +1,8 @@
 //! Raises internal topics to their configured replication factor and min ISR.
 //!
-//! They are created on first use with at most as many replicas as there are brokers, so a cluster that has grown would
-//! otherwise keep its group offsets, transactions and schemas on one disk. Each step depends only on the current image,
-//! so another broker, or this one after a restart, can resume the work.
+//! Internal topics are created on first use with at most as many replicas as there are brokers, so a cluster that has
+//! grown would otherwise keep its group offsets, transactions and schemas on one disk. Each step depends only on the
+//! current metadata, so another broker, or this one after a restart, can resume the work.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,7 +55,8 @@ impl Cluster {
             (config.offsets_topic_replication_factor, config.transactions_topic)
         };
         let mut proposed = false;
-        // Only the transaction state topic has its own min ISR. The other two follow the cluster's min.insync.replicas.
+        // Only the transaction state topic has its own min ISR. The offsets and schemas topics follow the cluster's
+        // min.insync.replicas.
         for (name, replicas, min_isr) in [
             (OFFSETS_TOPIC, offsets_replicas, None),
             (TRANSACTIONS_TOPIC, transactions.replication_factor, usize::try_from(transactions.min_isr).ok()),
@@ -84,8 +85,8 @@ impl Cluster {
 
     /// Publishes a broker-only node's `min.insync.replicas` as the cluster default.
     ///
-    /// Kafka reads this setting on each broker, so deployments with separate roles set it only there. In Ottla,
-    /// leaders and the controller must agree on the value and read it from the metadata log.
+    /// Kafka reads this setting on each broker, so deployments with separate controllers set it only on the brokers. In
+    /// Ottla, leaders and the controller must agree on the value and read it from the metadata log.
     pub(crate) async fn publish_min_isr(self: &Arc<Self>) {
         let local_min_isr = self.config_source.get(MIN_ISR).and_then(|setting| setting.value.parse::<usize>().ok());
         let Some(local_min_isr) = local_min_isr.filter(|_| self.config().roles() == Roles::Broker) else { return };
@@ -110,7 +111,8 @@ impl Cluster {
     }
 }
 
-/// Plans added replicas for the partitions that have too few. Skips those being reassigned or without an active leader.
+/// Plans additional replicas for partitions that have too few. Skips partitions that are being reassigned or have no
+/// active leader.
 fn replica_additions(image: &Image, topic: &Topic, replication_factor: usize) -> Vec<Reassignment> {
     let rack = |id: i32| image.broker(id).and_then(|broker| broker.rack.as_deref());
     let active: Vec<i32> = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).collect();
@@ -139,8 +141,8 @@ fn replica_additions(image: &Image, topic: &Topic, replication_factor: usize) ->
     replica_additions
 }
 
-/// True only if every partition has all its replicas and a large enough ISR, so that raising the minimum rejects no
-/// writes.
+/// Whether the topic's min ISR is below `min_isr` and can be raised without causing writes to be rejected: every
+/// partition must have all its replicas and a large enough ISR.
 fn can_raise_min_isr(image: &Image, topic: &Topic, replicas: usize, min_isr: usize) -> bool {
     image.min_insync_replicas(&topic.name) < min_isr
         && topic.partitions.iter().all(|partition| {

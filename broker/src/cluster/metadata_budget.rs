@@ -38,14 +38,14 @@ impl MetadataBudget {
         *charged_image = image.clone();
     }
 
-    /// Reserves what a command adds to `image`, until the returned account is dropped.
+    /// Reserves the memory that `command` would add to the metadata image, until the returned account is dropped.
     ///
     /// # Errors
-    /// The command's outcome if it does not fit: every item that was valid gets `POLICY_VIOLATION`.
+    /// If that memory is not available, the command's result with `POLICY_VIOLATION` for every otherwise valid item.
     pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, CommandResult> {
         let reserved = self.budget.account(StateKind::Metadata);
         let available_bytes = match command {
-            // Always allowed: groups, transactions and schemas depend on these topics.
+            // Internal topics are always allowed, because groups, transactions and schemas depend on them.
             Command::CreateTopics(topics)
                 if topics.iter().all(|topic| is_internal(&topic.name) || topic.name == SCHEMAS_TOPIC) =>
             {
@@ -55,7 +55,8 @@ impl MetadataBudget {
                 reserved.headroom().new_bytes
             }
             Command::AlterScramCredentials(_) | Command::CreateDelegationToken(_) => reserved.headroom().new_bytes,
-            // Operators need these commands to recover a broker that is at its memory limit.
+            // These commands may use the memory kept for existing state, because operators need them to recover a
+            // broker that is at its memory limit.
             Command::AlterConfigs(_) | Command::AlterClientQuotas(_) => reserved.headroom().existing_bytes,
             _ => return Ok(reserved),
         };

@@ -52,7 +52,7 @@ pub(crate) use random_id::{new_id, random_uuid};
 pub(crate) use schemas_topic::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
 pub(crate) use token_expiry::remove_expired_tokens;
 
-/// How long a new cluster's first start waits for all brokers to register.
+/// How long a broker waits, on a new cluster's first start, for all brokers to register.
 const BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);
 /// Replaces `BROKER_REGISTRATION_TIMEOUT` when the controller list does not imply the number of brokers. It is shorter
 /// because this broker may be the only one.
@@ -61,7 +61,7 @@ const UNLISTED_BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of failures to apply the dynamic configuration.
 pub(crate) static METADATA_ERRORS: Counter = Counter::new();
 
-/// The metadata quorum and the components that track its image.
+/// This broker's access to the metadata quorum, and the components that must be updated when the metadata changes.
 pub(crate) struct Cluster {
     /// This broker's id and epoch.
     incarnation: BrokerIncarnation,
@@ -130,7 +130,8 @@ impl Cluster {
         self.partitions.config()
     }
 
-    /// The metadata image (snapshot of the cluster metadata) that requests use. Everything in it is ready to be served.
+    /// The metadata image (snapshot of the cluster metadata) that requests use. This broker has finished applying it,
+    /// so everything in it can be served.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.partitions.image()
     }
@@ -177,8 +178,8 @@ impl Cluster {
         self.peers.forward(&self.image(), broker_id, caller, request).await
     }
 
-    /// Proposes a command and applies the resulting image before returning, so the next request sees an acknowledged
-    /// change.
+    /// Proposes a command to the metadata quorum and applies the resulting metadata image before returning, so that the
+    /// next request sees an acknowledged change.
     ///
     /// # Errors
     /// A Kafka error code if the quorum cannot accept the command now.
@@ -200,7 +201,7 @@ impl Cluster {
         self.producer_ids.next(&self.quorum).await
     }
 
-    /// Applies the newest image to all components. Requests see the new state once this returns.
+    /// Applies the newest metadata image to all components. Requests see the new state once this returns.
     pub(crate) async fn apply_latest_image(self: &Arc<Self>) {
         let cluster = Arc::clone(self);
         // The panic hook has already reported any panic.
@@ -213,7 +214,7 @@ impl Cluster {
         }
     }
 
-    /// Subscribes to images after they become visible to requests. A slow receiver skips intermediate images.
+    /// Subscribes to metadata images as they become visible to requests. A slow receiver skips intermediate images.
     pub(crate) fn applied_images(&self) -> watch::Receiver<Arc<Image>> {
         self.applied_images.subscribe()
     }
@@ -279,8 +280,8 @@ fn budget_sizes(limits: &Limits) -> BudgetSizes {
     }
 }
 
-/// Applies metadata changes made by other nodes until `stop` changes. On a single node, `propose` has already applied
-/// them all.
+/// Applies metadata changes made by other nodes until `stop` changes. A single node has no such changes: `propose`
+/// applies its own.
 pub(crate) async fn run_image_applier(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut images = cluster.quorum.watch_image();
     loop {
@@ -315,7 +316,7 @@ mod tests {
         let cluster = running.broker().cluster();
         let invalid_subscriptions = &cluster.telemetry().invalid_subscriptions;
         assert_eq!(invalid_subscriptions.get(), 0);
-        // Handlers reject this value, but another release may have stored it.
+        // Propose an invalid interval directly. Request handlers reject it, but another release may have stored it.
         let configs = BTreeMap::from([("interval.ms".to_owned(), "soon".to_owned())]);
         let resource = ConfigResource::ClientMetrics("broken".to_owned());
         let alteration = ConfigAlteration { resource, change: ConfigChange::Replace(configs) };

@@ -27,7 +27,7 @@ struct AffectedPartitions {
     leader_epoch: i32,
 }
 
-/// Logs what changed between two images. New topics and partitions are not changes of leader or ISR.
+/// Logs the leader and ISR changes between two metadata images. New topics and partitions are not logged.
 pub(super) fn log_changes(before: &Image, after: &Image, node_id: i32) {
     let is_controller = after.controller_id() == Some(node_id);
     let mut events: BTreeMap<PartitionEvent, AffectedPartitions> = BTreeMap::new();
@@ -47,9 +47,9 @@ pub(super) fn log_changes(before: &Image, after: &Image, node_id: i32) {
     events.iter().for_each(|(event, affected)| log_event(event, affected));
 }
 
-/// Returns the changes to a partition that this node logs. The leader logs ISR changes, as in Kafka. The replicas log
-/// leader changes, and so does the controller, because a partition that goes offline may have no replica left to log
-/// that.
+/// Returns the changes to a partition that this node logs. The leader logs ISR changes, as in Kafka. Leader changes are
+/// logged by the replicas and also by the controller, because a partition that goes offline may have no live replica to
+/// log the change.
 fn partition_events(
     old: &PartitionState,
     new: &PartitionState,

@@ -57,7 +57,8 @@ impl PeerCredentials {
                     Ok((new_digest, load_client_security(&self.settings, self.secret.as_deref())?))
                 }) {
                     Ok((digest, security)) => (loaded.digest, loaded.security) = (digest, security),
-                    // A renewal may have replaced only some of the files so far.
+                    // A certificate renewal may have replaced only some of the files so far, so keep the previous
+                    // certificates.
                     Err(problem) => warn!(
                         "failed to reload the inter-broker TLS certificates; keeping the previous ones: {problem}"
                     ),

@@ -88,7 +88,7 @@ impl Peers {
         if let Some(cached) = cached.filter(|cached| cached.is_open() && cached.address() == address) {
             return Ok(cached);
         }
-        // Concurrent callers both connect; the later connection is kept.
+        // If two callers connect concurrently, the connection that is established later replaces the other in the map.
         let connection = Arc::new(self.connect_to(&address).await?);
         lock(&self.shared).insert(key, Arc::clone(&connection));
         Ok(connection)

@@ -138,8 +138,8 @@ impl Cluster {
     fn cap_replication_factor(&self, image: &Image, requested: i16, key: Option<&str>) -> i16 {
         let unfenced = image.brokers().filter(|broker| !broker.fenced).count();
         let brokers = if self.quorum.is_single_node() { unfenced } else { image.brokers().count() };
-        // Do not warn about a default value if the number of brokers is not known in advance: the default is then only
-        // an upper bound.
+        // Do not warn about a setting left at its default if the number of brokers is not known in advance: the default
+        // replication factor is then meant only as an upper bound.
         let key =
             key.filter(|key| self.config_source.expected_brokers().is_some() || self.config_source.get(key).is_some());
         let max_replicas = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);

@@ -86,7 +86,8 @@ impl BrokerConfig {
         }
         errors.extend(self.client_auth_without_https());
         if self.roles() == Roles::Controller {
-            // A controller-only node has no clients to protect, and often shares the brokers' settings.
+            // Report the errors only as warnings: a controller-only node has no clients to protect, and often shares
+            // the brokers' settings.
             warnings.append(&mut errors);
         }
         errors.extend(self.node_tls_conflicts());
@@ -136,7 +137,8 @@ impl BrokerConfig {
         orphaned.map(warning).collect()
     }
 
-    /// Settings that require client certificates on an HTTP listener without TLS, which would stay open to every client.
+    /// Returns an error for each setting that requires client certificates on an HTTP listener without TLS, because
+    /// that listener would stay open to every client.
     fn client_auth_without_https(&self) -> Vec<String> {
         let requires = |(name, setting): &(&String, &Setting)| {
             name.ends_with(CLIENT_AUTH_KEY) && setting.value.trim().eq_ignore_ascii_case("required")
@@ -150,7 +152,7 @@ impl BrokerConfig {
 
     /// The HTTP listener without TLS that the setting `listener.name.<listener>.<key>` is meant for, if any.
     fn cleartext_http_listener_for(&self, setting: &str) -> Option<&HttpListener> {
-        // A Kafka listener may have the same name.
+        // If a Kafka listener has the same name, the setting is meant for that listener.
         let is_kafka = |name: &&str| self.listeners.iter().any(|kafka| kafka.name.eq_ignore_ascii_case(name));
         let name = listener_name(setting).filter(|name| !is_kafka(name))?;
         let mut cleartext = self.http_listeners().filter(|http| http.listener.security.tls.is_none());

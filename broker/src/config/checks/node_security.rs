@@ -18,7 +18,8 @@ impl BrokerConfig {
     /// Whether clients are subject to ACLs, SASL or TLS, which an unauthenticated node would bypass.
     fn restricts_clients(&self) -> bool {
         if self.roles() == Roles::Controller {
-            // A controller-only node has no client listeners, but often shares the brokers' settings.
+            // A controller-only node has no client listeners, but often shares the brokers' settings, so judge by the
+            // broker-wide settings.
             let has_mechanisms = ListenerSettings::new(&self.layers, DEFAULT_CONTROLLER_LISTENER)
                 .broker_wide("sasl.enabled.mechanisms")
                 .is_some();
@@ -29,7 +30,7 @@ impl BrokerConfig {
             || self.listeners.iter().all(|listener| listener.security.protocol != Plaintext)
     }
 
-    /// How peers are authenticated apart from `ottla.cluster.secret`.
+    /// Returns how other nodes are authenticated, not counting `ottla.cluster.secret`.
     pub(crate) fn peer_check(&self) -> PeerAuthn {
         let Some(membership) = &self.membership else { return PeerAuthn::None };
         let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());

@@ -7,7 +7,7 @@ use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::sources::layers::Layers;
 
 const NETWORK_THREADS: &str = "num.network.threads";
-/// Keys that one change may at most halve or double.
+/// The thread count keys. One dynamic change may at most halve or double their values.
 const THREAD_COUNT_KEYS: &[&str] = &[
     "background.threads",
     "num.io.threads",
@@ -91,8 +91,8 @@ fn check_cleaner_threads(before: i64, after: i64) -> Option<String> {
     check_step_size(before, after, [below_one_message, below_half_message, above_double_message])
 }
 
-/// Returns the matching message if the new count is below 1, less than half the old count, or more
-/// than double.
+/// Checks a change of a thread count. Returns the corresponding one of the three messages if the new count is below 1,
+/// less than half the old count, or more than double the old count.
 fn check_step_size(
     before: i64,
     after: i64,
@@ -178,7 +178,8 @@ mod tests {
         assert!(set(&resource, ("num.io.threads", "32"), NO_OVERRIDE).is_err());
     }
 
-    /// Earlier releases accepted `max.connections=0`, which then could not be reverted.
+    /// Earlier releases accepted `max.connections=0`, after which no client could connect to revert it. The broker must
+    /// ignore such a stored value.
     #[test]
     fn stored_max_connections_of_zero_is_ignored() {
         let zero_connections = overrides("max.connections", "0");

@@ -48,7 +48,7 @@ pub(crate) fn describe_topic(broker: &BrokerConfig, overrides: &BTreeMap<String,
 }
 
 /// Describes a topic's configs for a CreateTopics response, which lists no synonyms. A key without an override reports
-/// the source of the broker setting that it inherits, under whichever name that was set.
+/// the source of the broker setting that it inherits, whichever of that setting's synonyms was set.
 pub(crate) fn describe_new_topic(broker: &BrokerConfig, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let names = key.synonyms.iter().filter_map(|synonym| key_table::broker_key(synonym.broker_key));
@@ -77,8 +77,9 @@ fn topic_row(
     row(key, override_value.or_else(|| broker.topic_values.get(key.name).cloned()), synonyms, false)
 }
 
-/// Returns a key's synonyms in Kafka's order: by source, then by the precedence of their names. Entries before the
-/// key's own name are dropped, so `log.retention.hours` is not listed for `log.retention.ms` although it takes effect.
+/// Returns a key's synonyms in Kafka's order: by source, then by the precedence of their names. Entries that sort
+/// before the first one with the key's own name are dropped. For example, `log.retention.hours` is not listed for
+/// `log.retention.ms` although it takes effect.
 fn synonyms_of(key: &'static ConfigKey, layers: &Layers) -> Vec<ConfigSynonym> {
     let entries = key_table::synonyms(key.name).flat_map(|synonym_key| {
         layers.values(synonym_key).into_iter().map(|(value, source)| synonym(synonym_key.name, &value, source))
@@ -175,7 +176,7 @@ pub(crate) fn describe_default_broker(image: &Image) -> Vec<DescribedConfig> {
 }
 
 /// Describes a key that can only be set dynamically, on the resource itself. Its value is `override_value`, or else the
-/// default, which is not listed as a synonym.
+/// key's default. The default is not listed as a synonym.
 pub(super) fn dynamic_only_row(
     key: &'static ConfigKey,
     override_value: Option<Value>,

@@ -1,6 +1,7 @@
 //! The config keys of a group (resource type GROUP), which override the broker's defaults for that group.
 //!
-//! Unlike in Kafka, the intervals are not bounded by broker settings: any positive value is accepted.
+//! Unlike in Kafka, a group's session timeout and heartbeat interval are not bounded by broker settings: any positive
+//! value is accepted.
 
 use std::collections::BTreeMap;
 

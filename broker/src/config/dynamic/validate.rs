@@ -151,8 +151,8 @@ fn is_secret(name: &str) -> bool {
 }
 
 impl BrokerConfig {
-    /// Removes passwords that match the current configuration from a change. Kafka's examples set a renewed store
-    /// together with its passwords, which must not be written to the metadata.
+    /// Removes from `alteration` the passwords that equal the currently configured ones. Kafka's examples set a renewed
+    /// key store together with its passwords, but passwords must not be written to the metadata log.
     pub(crate) fn remove_unchanged_passwords(&self, alteration: &mut ConfigAlteration) {
         if !matches!(alteration.resource, ConfigResource::Broker(_)) {
             return;
@@ -177,7 +177,7 @@ impl BrokerConfig {
     }
 }
 
-/// Checks that a running listener could switch to the new stores.
+/// Checks that a running listener could switch to the new key store and trust store.
 fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(), String> {
     let new = ServerTls::load(after)?;
     // If the old store can no longer be loaded, there is nothing to compare with.
@@ -187,7 +187,8 @@ fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(),
     }
 }
 
-/// Validates a name that is not in the key table. Only names that are stored as unknown keys are accepted.
+/// Validates a name that is not in the table of config keys. The name is accepted only if `unknown::is_unknown_key`
+/// allows storing it.
 fn check_unknown_key(name: &str, text: &str) -> Result<(), ApiError> {
     if unknown::is_unknown_key(name) {
         return Ok(());

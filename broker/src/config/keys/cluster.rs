@@ -5,11 +5,11 @@ use super::key::{Check, ConfigKey as Key};
 
 /// Keys for cluster membership and replication.
 ///
-/// The timeouts determine how long a dead broker affects clients. A broker whose process has exited is detected
-/// immediately, because its host refuses connections, so they matter only for an unresponsive broker, as after a power
-/// failure. Fencing a broker by mistake costs only a leader change of a few milliseconds, so the session timeout is
-/// much shorter than Kafka's 9 s. It still covers ten heartbeats, so a pause of a few hundred milliseconds on a busy
-/// machine does not cause fencing.
+/// The timeouts determine how long a dead broker affects clients. They matter only for an unresponsive broker, as after
+/// a power failure: a broker whose process has exited is detected immediately, because its host refuses connections.
+/// Fencing a broker by mistake costs only a leader change of a few milliseconds, so the session timeout is much shorter
+/// than Kafka's 9 s. It still covers ten heartbeats, so a pause of a few hundred milliseconds on a busy machine does
+/// not cause fencing.
 pub(crate) static CLUSTER_KEYS: &[Key] = &[
     Key::broker(
         "auto.leader.rebalance.enable",
@@ -187,7 +187,7 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
 ];
 
 fn check_role(role: &str) -> Result<(), std::string::String> {
-    // The empty string allows a trailing comma.
+    // Accept an empty item, so that the list may have a trailing comma.
     if ["", "broker", "controller"].contains(&role) {
         Ok(())
     } else {

@@ -72,7 +72,8 @@ fn spec_of(key: &ConfigKey) -> (String, &'static str, String) {
     (key.kind.name().to_lowercase(), update_mode, key.check.to_string())
 }
 
-/// Reports a key that differs from Kafka without being in `INTENDED_DIFFERENCES`, or the reverse.
+/// Reports a key that differs from Kafka's but is not in `INTENDED_DIFFERENCES`, or that is listed there but does not
+/// differ.
 fn compare(key: &ConfigKey, kafka: Spec<'_>) -> Option<String> {
     let ottla_spec = spec_of(key);
     let is_same = (&*ottla_spec.0, ottla_spec.1, &*ottla_spec.2) == kafka;
@@ -122,7 +123,8 @@ fn every_kafka_topic_key_is_accepted_or_rejected_with_a_remedy() {
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
 
-/// The broker returns values in normalized form, which must compare equal to the declared value.
+/// The broker returns topic config values in normalized form, such as `true` for `True`. Each must still compare equal
+/// to the value as written in a topics file.
 #[test]
 fn declared_topic_values_match_normalized_broker_values() {
     for key in key_table::topic_keys() {

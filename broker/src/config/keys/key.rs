@@ -23,11 +23,11 @@ pub(crate) struct ConfigKey {
     pub(crate) update: UpdateMode,
     /// For a topic key, the broker keys that provide its default, in order of precedence.
     pub(crate) synonyms: &'static [Synonym],
-    /// If set, the reason that only the default value is accepted. Used for unimplemented keys that Kafka's tools
-    /// expect to see.
+    /// If set, only the default value is accepted, and this text explains why. Used for unimplemented keys that Kafka's
+    /// tools expect to see.
     pub(crate) default_only: Option<&'static str>,
-    /// If set, the reason that the key has no effect. Used for Kafka's dynamic keys, which are still accepted, stored
-    /// and described.
+    /// If set, the key has no effect, and this text explains why. Used for Kafka's dynamic keys, which are still
+    /// accepted, stored and described.
     pub(crate) no_effect: Option<&'static str>,
     /// User documentation, also returned by DescribeConfigs (KIP-569).
     pub(crate) doc: &'static str,

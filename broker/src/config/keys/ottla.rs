@@ -247,8 +247,8 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
 /// The values of `ottla.durability`, which determines what acks=all waits for.
 pub(super) const DURABILITIES: &[&str] = &["fsync", "kafka"];
 
-/// Accepts the characters of Kafka's ids and of standard base64, which some tools use to generate them. The length
-/// limit keeps an id short enough for tabular output.
+/// Validates a cluster id. Accepts the characters of Kafka's ids and of standard base64, which some tools use to
+/// generate ids. The length limit keeps an id short enough for tabular output.
 fn check_cluster_id(text: &str) -> Result<(), std::string::String> {
     let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"-_+/=".contains(&byte);
     if (1..=64).contains(&text.len()) && text.bytes().all(legal) {

@@ -41,8 +41,9 @@ fn mechanisms() -> impl Iterator<Item = &'static str> {
     Mechanism::ALL.into_iter().map(Mechanism::name).chain([KERBEROS])
 }
 
-/// Normalizes a per-listener name. In environment variables, users often write one underscore where a dash or
-/// underscore needs more, as in `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
+/// Normalizes the separators in a per-listener setting's name. In environment variables, a dash must be written as
+/// `___` and an underscore as `__`, but users often write a single `_`, as in
+/// `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
 pub(in crate::config) fn canonical_name(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
     let rest =
         name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX)).map(|_| &name[PREFIX.len()..])?;

@@ -326,7 +326,7 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
 fn check_throttled_replica(text: &str) -> Result<(), std::string::String> {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let is_replica = text.split_once(':').is_some_and(|(partition, broker)| is_number(partition) && is_number(broker));
-    // The empty string allows an extra comma.
+    // Accept an empty item, so that the list may have an extra comma.
     if text.is_empty() || text == "*" || is_replica {
         Ok(())
     } else {

@@ -9,7 +9,7 @@ use super::unsupported::{self, Handling};
 /// read.
 pub(in crate::config) fn is_unknown_key(name: &str) -> bool {
     let key = listener_key(name).unwrap_or(name);
-    // The handling depends on whether the value is empty, so pass any non-empty value.
+    // `unsupported::handling` treats an empty value as unset, so pass an arbitrary non-empty value.
     let is_unknown = unsupported::handling(name, "x").is_none() || unsupported::is_removed_from_kafka(name);
     key_table::broker_key(key).is_none() && is_unknown && !name.starts_with("ottla.")
 }
