@@ -42,7 +42,8 @@ pub(super) fn consumer_heartbeat(
         return Err(not_found(group_id));
     }
     let (mut group, records) = new_group(groups, request, ctx)?;
-    // The conversion records must precede the heartbeat's records in the log, or Kafka could not load the group.
+    // The records that convert the classic group must precede the heartbeat's records in the log. Otherwise Apache
+    // Kafka could not load the group from this log.
     let start = ctx.out.records.len();
     records.into_iter().for_each(|record| ctx.log(record));
     let response = group.heartbeat(request, compile, ctx).inspect_err(|_| ctx.out.records.truncate(start))?;

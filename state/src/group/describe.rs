@@ -29,7 +29,7 @@ pub(super) fn describe(groups: &GroupRegistry, group_id: &str) -> DescribedGroup
             members: Vec::new(),
         };
     };
-    // Member metadata is reported only once the protocol is final.
+    // Report member metadata only for a stable group, because the selected protocol can change during a rebalance.
     let protocol = classic.protocol().filter(|_| classic.state() == ClassicGroupState::Stable);
     DescribedGroup {
         group_id: group_id.to_owned(),

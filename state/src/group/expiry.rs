@@ -23,12 +23,13 @@ impl Sweep {
         self.next_ms
     }
 
-    /// Schedules the first scan unless one is already scheduled.
+    /// Schedules the first scan for expired offsets, unless a scan is already scheduled.
     pub(crate) fn start(&mut self, monotonic_ms: u64, interval_ms: u64) {
         self.next_ms.get_or_insert(monotonic_ms.saturating_add(interval_ms));
     }
 
-    /// Runs one step if it is due. If the scan is incomplete, the next step is due immediately.
+    /// Scans the next few groups for expired offsets, if a step is due. If groups remain, the next step is due
+    /// immediately.
     pub(crate) fn step(&mut self, groups: &GroupRegistry, ctx: &mut CallContext<'_>) {
         if self.next_ms.is_none_or(|next_ms| next_ms > ctx.now.monotonic_ms) {
             return;
@@ -97,7 +98,8 @@ enum RetentionBase {
 }
 
 impl RetentionBase {
-    /// Returns `None` if no offset may expire: during a rebalance, or if the members' subscriptions are unknown.
+    /// Returns the point from which the group's offset retention is measured, or `None` if no offset may expire: during
+    /// a rebalance, or if the members' subscriptions are unknown.
     fn of(entry: &GroupEntry) -> Option<RetentionBase> {
         if entry.consumer.is_some() {
             return Some(RetentionBase::CommitTime);
@@ -105,11 +107,11 @@ impl RetentionBase {
         let classic = &entry.classic;
         let is_empty = classic.state() == ClassicGroupState::Empty;
         match (classic.protocol_type(), classic.state_timestamp_ms()) {
-            // A simple group, whose consumers never join.
+            // This is a "simple" group: its consumers store offsets here but never join.
             (None, _) => Some(RetentionBase::CommitTime),
             (Some(_), Some(empty_since_ms)) if is_empty => Some(RetentionBase::EmptySince(empty_since_ms)),
             (Some(_), None) if is_empty => Some(RetentionBase::CommitTime),
-            // An active group: only offsets of unsubscribed topics can expire.
+            // The group has members, so only offsets of topics that they do not subscribe to can expire.
             (Some(_), _) => (classic.state() == ClassicGroupState::Stable && classic.has_consumer_protocol_type())
                 .then_some(RetentionBase::CommitTime),
         }
@@ -122,7 +124,8 @@ impl RetentionBase {
             return now_ms >= expire_timestamp_ms;
         }
         let since_ms = match self {
-            // Offsets that an administrator committed after the group became empty expire with the rest.
+            // Ignore the commit time: even offsets that an administrator committed after the group became empty expire
+            // together with the group's other offsets.
             RetentionBase::EmptySince(empty_since_ms) => *empty_since_ms,
             RetentionBase::CommitTime => value.commit_timestamp_ms,
         };

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use super::record::ConsumerMemberMetadata;
 use super::{ConsumerHeartbeatRequest, JoinRequest};
 
-/// The memory used by the maps that a group allocates for its first member.
+/// The memory used by the maps that a group allocates when its first member joins.
 pub(super) const MEMBERSHIP_BYTES: usize = 6 * 1024;
 const MEMBER_BYTES: usize = 1024;
-/// The memory per partition in a consumer group: its owner, and its entries in the target and current assignments.
+/// The memory per partition in a consumer group: the partition's entries in the owner map and in the target and current
+/// assignments.
 pub(super) const ASSIGNED_PARTITION_BYTES: usize = 128;
 /// The memory per topic in a member's target or current assignment.
 pub(super) const ASSIGNED_TOPIC_BYTES: usize = 320;

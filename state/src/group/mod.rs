@@ -5,17 +5,17 @@
 //! to keep the offsets of subscribed topics from expiring.
 //!
 //! The log is the source of truth: it holds the committed offsets and each group's latest assigned generation.
-//! Everything else, such as parked JoinGroup requests and session deadlines, is in memory only. Losing it is safe,
-//! because clients rejoin.
+//! Everything else, such as session deadlines and parked JoinGroup requests (those whose response is delayed), is in
+//! memory only. Losing that state is safe, because clients rejoin.
 //!
 //! # Contract with the caller
-//! - The records of a call are applied in order immediately after it, before any other call, so every decision sees
-//!   the effects of all earlier ones.
-//! - If an append fails, the machine is dropped and reloaded from the log. This discards state that was applied but
-//!   not committed; no response that depends on it has been sent.
-//! - The records of a call are appended atomically in one batch. A list too large for any batch is split, which most
-//!   lists tolerate. A protocol migration does not, and its records always fit in one batch.
-//! - When the machine is dropped, the caller must respond to the requests still parked in it.
+//! - The records that a call returns are applied in order before any other call, so every decision sees the effects
+//!   of all earlier decisions.
+//! - If an append fails, the state machine is dropped and reloaded from the log. This discards state that was applied
+//!   but not committed; no response that depends on that state has been sent.
+//! - The records of a call are appended atomically in one batch. Records that do not fit in any batch are split over
+//!   several. Splitting is safe except for a protocol migration, whose records always fit in one batch.
+//! - When the state machine is dropped, the caller must respond to the requests that are still parked.
 //!
 //! `Machine::handle` dispatches each request to `classic/` or `consumer_heartbeat` (membership), `commit`, `fetch` or
 //! `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
@@ -61,21 +61,21 @@ use call_context::CallContext;
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
 
-/// Once one `expire` call has produced this many bytes of records, the remaining due groups are left to the next call.
-/// Together with one more group's records (about `max_record_bytes`), this fits in one batch even at the log's smallest
-/// batch size limit.
+/// Once one `expire` call has produced this many bytes of records, it leaves the remaining groups with expired timers
+/// to the next call. The last group can exceed this limit by about `max_record_bytes`, and the total still fits in one
+/// batch at the log's smallest batch size limit.
 const EXPIRY_BYTES_MAX: usize = 32 * 1024;
 
 /// All groups of one partition of `__consumer_offsets`.
 #[derive(Default)]
 pub struct GroupCoordinator {
     config: GroupConfig,
-    /// `None` rejects regular expression subscriptions.
+    /// Compiles the regular expressions in subscriptions. If `None`, such subscriptions are rejected.
     compile_pattern: Option<PatternCompiler>,
     groups: GroupRegistry,
-    /// Groups with pending offsets, by the producer of the transaction.
+    /// The IDs of the groups that have pending transactional offsets, keyed by the transaction's producer ID.
     open_transactions: BTreeMap<i64, BTreeSet<Arc<str>>>,
-    /// The number of records applied so far. Orders the commits of a partition by log position.
+    /// The number of records applied so far. Used to order a partition's offset commits by log position.
     sequence: u64,
     skipped_records: u64,
     sweep: Sweep,
@@ -165,7 +165,7 @@ impl GroupCoordinator {
         Some(out)
     }
 
-    /// Runs `decide` on the whole registry, for requests that do not change membership.
+    /// Runs `decide` with access to all groups, for requests that do not change membership.
     fn with_registry<F>(&mut self, now: Now, reply_to: ReplyTo, decide: F) -> Output<Self>
     where
         F: FnOnce(&mut GroupRegistry, &mut CallContext<'_>) -> GroupResponse,
@@ -190,7 +190,8 @@ impl GroupCoordinator {
         }
         self.with_group(now, &request.group_id, |entry, ctx| {
             if let Some(group) = &entry.consumer {
-                // An empty consumer protocol group is converted to the protocol of the first member that joins.
+                // A classic member is joining an empty consumer protocol group, so delete that group and continue as a
+                // classic group.
                 group.log_tombstones(ctx);
             }
             entry.classic.join(reply_to, request, ctx);
@@ -280,7 +281,8 @@ impl GroupCoordinator {
         })
     }
 
-    /// Responds without waiting for the log: a heartbeat writes nothing, and slow replication must not expire members.
+    /// Handles Heartbeat, and responds without waiting for the log to commit: a heartbeat writes nothing, and slow
+    /// replication must not expire members.
     fn heartbeat(&mut self, now: Now, reply_to: ReplyTo, request: &HeartbeatRequest) -> Output<Self> {
         let has_empty_group_id = request.group_id.is_empty();
         let mut error = if has_empty_group_id { ErrorCode::INVALID_GROUP_ID } else { ErrorCode::UNKNOWN_MEMBER_ID };
@@ -340,8 +342,8 @@ impl GroupCoordinator {
         let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
         let response = consumer_heartbeat::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
             .unwrap_or_else(heartbeat_error_response);
-        // A response that repeats the member's epoch and has no assignment need not wait for a commit: that state was
-        // committed before the member first received it.
+        // A response that repeats the member's epoch and has no assignment need not wait for the log to commit, because
+        // it reports only state that was committed before the member first received it.
         let is_unchanged = ctx.out.records.is_empty()
             && !response.error.is_error()
             && response.assignment.is_none()
@@ -478,7 +480,8 @@ impl Machine for GroupCoordinator {
                 output.replies.extend(out.replies);
                 output.effects.extend(out.effects);
             }
-            // The remaining groups stay due. One group's records must not be split; see the module's contract.
+            // Stop between groups, because one group's records must not be split across batches. The remaining groups
+            // stay due for the next call.
             if output.records.iter().map(GroupRecord::size_bytes).sum::<usize>() > EXPIRY_BYTES_MAX {
                 break;
             }

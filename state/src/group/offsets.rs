@@ -21,7 +21,8 @@ type Offsets = BTreeMap<String, BTreeMap<i32, SequencedOffset>>;
 #[derive(Default)]
 pub(crate) struct GroupOffsets {
     committed: Offsets,
-    /// Keyed by producer ID. An entry is empty only if tombstones emptied it while the transaction is open.
+    /// The offsets of open transactions, keyed by producer ID. An entry is empty only if tombstones emptied it while
+    /// the transaction is open.
     pending: BTreeMap<i64, Offsets>,
     committed_count: usize,
     pending_count: usize,
@@ -78,8 +79,8 @@ impl GroupOffsets {
             .flat_map(|(topic, partitions)| partitions.keys().map(|partition| (topic.as_str(), *partition)))
     }
 
-    /// Returns the partitions of a topic that have a committed or pending offset, except those with an offset for a
-    /// recreated topic of the same name.
+    /// Returns the partitions of a topic that have a committed or pending offset. Omits partitions that have an offset
+    /// for a topic ID other than `topic_id`, that is, for a recreated topic of the same name.
     pub(crate) fn topic_partitions(&self, topic: &str, topic_id: Uuid) -> BTreeSet<i32> {
         let offsets = || {
             let all = std::iter::once(&self.committed).chain(self.pending.values());
@@ -129,8 +130,8 @@ impl GroupOffsets {
         }
     }
 
-    /// Applies a transaction marker. An offset committed later in the log is kept: the order of the commit records
-    /// decides, not the order of the markers.
+    /// Applies a transaction marker. On commit, a pending offset does not replace an offset whose commit record is
+    /// later in the log: the order of the commit records decides, not the order of the markers.
     pub(crate) fn end_transaction(&mut self, producer_id: i64, committed: bool) {
         for (topic, partitions) in self.pending.remove(&producer_id).unwrap_or_default() {
             self.bytes -= topic_bytes(&topic);
@@ -176,7 +177,7 @@ fn remove(offsets: &mut Offsets, topic: &str, partition: i32, bytes: &mut usize)
     removed.is_some()
 }
 
-/// The memory that committing one offset adds to `offsets`, excluding its topic entry.
+/// The bytes that committing one offset adds to `offsets`, excluding the map entry for its topic.
 pub(super) fn offset_growth(offsets: Option<&GroupOffsets>, topic: &str, partition: &CommitPartition) -> usize {
     let old = offsets.and_then(|offsets| offsets.get(topic, partition.partition_index));
     let new_bytes = offset_bytes(partition.committed_metadata.as_deref().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Rebalance events, which the coordinator reports as effects so that the broker can log them.
+//! Rebalance events, which the coordinator returns to the broker for its application log.
 
 use std::fmt;
 
@@ -18,7 +18,7 @@ pub struct RebalanceEvent {
 /// What a [`RebalanceEvent`] reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RebalanceStage {
-    /// A classic group asked its members to rejoin. The generation is the one that ends.
+    /// A classic group asked its members to rejoin. The event's `epoch` is the generation that is ending.
     Started(RebalanceReason),
     /// A classic group has a new generation: its leader sent the assignment, or no members remain.
     Completed,

@@ -1,4 +1,4 @@
-//! All groups of one coordinator, with their wake-up index and memory accounting.
+//! All groups of one coordinator, with an index of their deadlines and an estimate of their memory.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -12,13 +12,13 @@ use super::group_state::ClassicGroupState;
 use super::offsets::GroupOffsets;
 use crate::machine::{Footprint, Headroom};
 
-/// Measuring a group's size visits every member, so large groups are measured less often: on average, this
-/// many members are visited per change.
+/// Estimating a group's memory visits every member, so large groups are measured less often: on average, this many
+/// members are visited per change to the group.
 const MEMBERS_MEASURED_PER_CHANGE: usize = 8;
-/// A request that adds at least this many bytes forces the group's size to be measured again immediately.
+/// After a request that adds at least this many bytes, the group's memory is measured again immediately.
 const MEASURED_GROWTH_BYTES: usize = 16 * 1024;
 
-/// The bytes that a request adds, and which memory allowance of the [`Headroom`] they count against.
+/// The bytes of memory that a request adds to a group. The variant selects which limit of the [`Headroom`] applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Growth {
     /// The request adds a group or a member, or comes from a non-member.
@@ -34,16 +34,16 @@ pub(crate) struct GroupEntry {
     pub(crate) classic: ClassicGroup,
     pub(crate) consumer: Option<Box<ConsumerGroup>>,
     pub(crate) offsets: GroupOffsets,
-    /// Whether the group has had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
+    /// Whether the group has ever had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
     /// deleted or the next expiration scan removes it.
     had_offsets: bool,
     /// The group's key in `GroupRegistry::wake_index`.
     indexed_wake_ms: Option<u64>,
     /// The group's contribution to `GroupRegistry::member_count`.
     counted_members: usize,
-    /// The size of the group apart from its offsets, when it was last measured.
+    /// The group's memory in bytes, excluding its offsets, when it was last measured.
     measured_bytes: usize,
-    /// The number of changes until the next measurement.
+    /// The number of changes to the group until `measured_bytes` is recomputed.
     changes_until_measurement: usize,
 }
 
@@ -70,7 +70,8 @@ impl GroupEntry {
         self.consumer.as_ref().map_or(self.classic.is_vacant(), |group| group.is_empty())
     }
 
-    /// Whether deleting the group needs tombstones besides those of its offsets.
+    /// Whether the log has records of the group other than its offsets, so that deleting the group needs tombstones for
+    /// them.
     pub(crate) fn is_logged(&self) -> bool {
         self.consumer.is_some() || self.classic.is_logged() || self.had_offsets
     }
@@ -200,7 +201,8 @@ impl GroupRegistry {
         fits
     }
 
-    /// Updates the index and the counts after a change, and removes the group if it has no state left.
+    /// Updates the deadline index, the member count and the memory estimate after a change to a group. Removes the
+    /// group if it has no state left.
     pub(crate) fn refresh(&mut self, group_id: &str) {
         let Some((id, entry)) = self.groups.get_key_value(group_id) else { return };
         let (id, has_no_state) = (Arc::clone(id), entry.has_no_state());
@@ -267,8 +269,8 @@ impl GroupRegistry {
         self.groups.get(group_id)?.consumer.as_deref()
     }
 
-    /// Returns the group as a consumer protocol group, creating or converting it if needed. Used when applying such a
-    /// group's record.
+    /// Returns the group as a consumer protocol group, creating or converting it if needed. Used when applying a
+    /// consumer protocol record.
     pub(crate) fn get_or_create_consumer_group(&mut self, group_id: &str) -> &mut ConsumerGroup {
         let id: Arc<str> = Arc::from(group_id);
         let entry = self.get_or_create(group_id);
@@ -278,12 +280,12 @@ impl GroupRegistry {
         entry.consumer.get_or_insert_with(|| Box::new(ConsumerGroup::new(id)))
     }
 
-    /// The earliest wake-up time of any group.
+    /// The earliest time at which any group's `expire` must run.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
         self.wake_index.first().map(|(wake_ms, _)| *wake_ms)
     }
 
-    /// The groups whose wake-up time has passed.
+    /// The groups whose `expire` must run by `monotonic_ms`.
     pub(crate) fn due(&self, monotonic_ms: u64) -> Vec<Arc<str>> {
         let due = self.wake_index.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms);
         due.map(|(_, id)| Arc::clone(id)).collect()

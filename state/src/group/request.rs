@@ -13,9 +13,9 @@ use super::topics::Topics;
 pub enum GroupRequest {
     /// JoinGroup. The request is parked (its response is delayed) until the rebalance completes.
     Join(JoinRequest),
-    /// SyncGroup. Followers are parked until the leader's request arrives.
+    /// SyncGroup. The responses to followers are delayed until the leader's request arrives.
     Sync(SyncRequest),
-    /// Heartbeat. Never parked.
+    /// Heartbeat. The response never waits for other members.
     Heartbeat(HeartbeatRequest),
     /// LeaveGroup.
     Leave(LeaveRequest),
@@ -27,7 +27,7 @@ pub enum GroupRequest {
     OffsetFetch(OffsetFetchRequest),
     /// OffsetDelete.
     OffsetDelete(OffsetDeleteRequest),
-    /// ConsumerGroupHeartbeat. Never parked.
+    /// ConsumerGroupHeartbeat. The response never waits for other members.
     ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
     /// ConsumerGroupDescribe: the group ids.
     ConsumerDescribe(Vec<String>),
@@ -37,7 +37,7 @@ pub enum GroupRequest {
     List(ListRequest),
     /// DeleteGroups: the group ids.
     DeleteGroups(Vec<String>),
-    /// The current counts and the cumulative counters since loading.
+    /// Requests metrics: the current numbers of groups, members and offsets, and the cumulative counters since loading.
     Totals,
     /// Deleted topics by name and ID. All offsets committed for them are removed.
     TopicsDeleted(Vec<(String, Uuid)>),
@@ -61,7 +61,8 @@ pub struct JoinRequest {
     pub client_host: String,
     /// The member's session timeout.
     pub session_timeout_ms: i32,
-    /// How long a rebalance waits for this member. Version 0 has none: pass the session timeout.
+    /// How long a rebalance waits for this member. JoinGroup v0 has no such field, so the caller passes the session
+    /// timeout.
     pub rebalance_timeout_ms: i32,
     /// `consumer`, `connect`, `sr` and so on.
     pub protocol_type: String,
@@ -191,10 +192,10 @@ pub(crate) enum CommitKind {
     Transactional,
 }
 
-/// OffsetCommit. The handler has checked topics, partitions and authorization before.
+/// OffsetCommit. The request handler has already checked topics, partitions and authorization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetCommitRequest {
-    /// The group ID. May be empty, as very old clients send it.
+    /// The group ID. May be empty, because very old clients commit with an empty group ID.
     pub group_id: String,
     /// The sender of the commit.
     pub committer: Committer,

@@ -38,7 +38,7 @@ pub enum GroupResponse {
     List(Vec<ListedGroup>),
     /// DeleteGroups: one entry per requested group, in request order.
     DeleteGroups(Vec<(String, ErrorCode)>),
-    /// The current counts and the cumulative counters since loading.
+    /// Metrics: the current numbers of groups, members and offsets, and the cumulative counters since loading.
     Totals(GroupCounts, GroupTotals),
     /// The offsets of the deleted topics were removed.
     TopicsDeleted,
@@ -53,7 +53,8 @@ pub struct JoinResponse {
     pub generation_id: i32,
     /// On success, the group's protocol type.
     pub protocol_type: Option<String>,
-    /// On success, the selected protocol. Versions below 7 have no null, so the handler sends an empty string.
+    /// On success, the selected protocol. The field is not nullable below version 7, where the handler sends an empty
+    /// string instead.
     pub protocol_name: Option<String>,
     /// The leader's member id, empty on errors.
     pub leader: String,
@@ -61,7 +62,7 @@ pub struct JoinResponse {
     pub skip_assignment: bool,
     /// The member's ID. With `MEMBER_ID_REQUIRED`, the ID to rejoin with.
     pub member_id: String,
-    /// All members for the leader; empty for followers.
+    /// All members of the group if the recipient is the leader; otherwise empty.
     pub members: Vec<JoinedMember>,
 }
 
@@ -136,7 +137,7 @@ pub struct FetchedGroup {
 pub struct FetchedTopic {
     /// The topic's name.
     pub name: String,
-    /// As in the request. Zero if all topics were requested; the handler then fills it in.
+    /// The topic ID from the request. Zero if all topics were requested; the request handler then fills in the ID.
     pub topic_id: Uuid,
     /// The partitions.
     pub partitions: Vec<FetchedPartition>,

@@ -1,9 +1,9 @@
 //! Classic protocol members of a consumer protocol group: JoinGroup, SyncGroup, Heartbeat and LeaveGroup during an
 //! online migration (KIP-848).
 //!
-//! The member epoch serves as the generation ID. A member gets `REBALANCE_IN_PROGRESS` when it has to take a
-//! reconciliation step toward its target assignment. JoinGroup takes the step and SyncGroup returns the resulting
-//! assignment. There is no group leader.
+//! The member epoch serves as the generation ID. A member gets `REBALANCE_IN_PROGRESS` when its assignment has to move
+//! toward its target assignment. The member's next JoinGroup changes the assignment, and its SyncGroup returns the
+//! result. There is no group leader.
 
 use std::sync::Arc;
 
@@ -111,8 +111,8 @@ impl ConsumerGroup {
         if let Some(predecessor) = &existing.replaces
             && self.is_last_non_classic_member(predecessor)
         {
-            // Apply the records now, because the downgrade needs the resulting state. They are applied again when they
-            // are appended to the log.
+            // Apply the records early, because the downgrade to a classic group needs the resulting state. They are
+            // applied a second time when they are appended to the log.
             step.records.iter().for_each(|record| self.apply(record));
             self.log_step(step.records, &request.topics, ctx);
             if let Some(classic) = self.downgrade(&[], true, ctx) {
@@ -148,8 +148,8 @@ impl ConsumerGroup {
         if differs(&request.protocol_type, CONSUMER_PROTOCOL_TYPE) || differs(&request.protocol_name, protocol) {
             return Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL);
         }
-        // A member with partitions to revoke first receives the partitions that it keeps, and rejoins after revoking
-        // the rest.
+        // A member behind the group epoch must rejoin, unless it has partitions to revoke. In that case this response
+        // gives it the partitions that it keeps, and it rejoins after revoking the rest.
         let is_behind = self.epoch > member.current.member_epoch;
         if is_behind && member.current.state != MemberState::UnrevokedPartitions {
             let timeout_ms = member.metadata.rebalance_timeout_ms;
@@ -233,7 +233,7 @@ impl ConsumerGroup {
         (results, downgraded)
     }
 
-    /// Looks up the member named in a classic request. Fails unless it uses the classic protocol.
+    /// Looks up the member named in a classic request. Fails unless that member uses the classic protocol.
     fn classic_member(
         &self,
         member_id: &str,
@@ -266,7 +266,7 @@ impl ConsumerGroup {
         })
     }
 
-    /// Starts the member's rejoin deadline, unless it is already running.
+    /// Starts the timeout within which the member must send JoinGroup, unless that timeout is already running.
     fn start_join_deadline(&mut self, member_id: &Arc<str>, rebalance_timeout_ms: i32, ctx: &CallContext<'_>) {
         let deadline_ms = ctx.after_ms(rebalance_timeout_ms);
         self.timers.entry(Arc::clone(member_id)).or_default().join_deadline_ms.get_or_insert(deadline_ms);

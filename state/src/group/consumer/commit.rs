@@ -12,8 +12,8 @@ use crate::group::{CommitKind, Committer};
 pub(crate) enum CommitScope<'a> {
     /// Any partition.
     All,
-    /// Only partitions that the member has owned since this epoch or earlier. The member may not have received its
-    /// newer epoch yet.
+    /// Only partitions that the member has owned since the given epoch or earlier. Used when a commit carries an old
+    /// member epoch, because the member may not have received its new epoch yet.
     AssignedAtOrBefore(i32, &'a Member),
 }
 

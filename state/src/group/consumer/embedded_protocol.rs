@@ -71,7 +71,8 @@ pub(super) fn read_assignment(
     Ok(owned)
 }
 
-/// Encodes an assignment in the member's protocol version, dropping topics that no longer exist.
+/// Encodes an assignment for a classic member's SyncGroup response, in the embedded protocol version that the member
+/// uses. Topics that no longer exist are dropped.
 pub(super) fn write_assignment(assigned: &Assignment, topics: &Topics, member: &ClassicMember) -> Bytes {
     let named = assigned.iter().filter_map(|(topic, partitions)| {
         let topic = topics.topic_name(*topic)?.to_owned();
@@ -81,7 +82,7 @@ pub(super) fn write_assignment(assigned: &Assignment, topics: &Topics, member: &
     internal::encode(&value, protocol_version(member))
 }
 
-/// The member's embedded protocol version, capped at the newest supported version.
+/// The version of the member's embedded consumer protocol, capped at the newest version that this coordinator supports.
 fn protocol_version(member: &ClassicMember) -> i16 {
     let metadata = member.protocols.first().map(|(_, metadata)| metadata.as_ref()).unwrap_or_default();
     let version = internal::version_of(metadata).unwrap_or(0);

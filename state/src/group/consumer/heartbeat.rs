@@ -18,8 +18,9 @@ use crate::group::record::{
 use crate::group::topics::{PatternCompiler, Topics};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
-/// While a member waits for other members to release partitions, its heartbeat interval is its waiting time divided by
-/// this constant. The member thus polls quickly at first and backs off if a revocation takes minutes.
+/// While a member waits for other members to release partitions, its heartbeat interval is the time that it has waited
+/// so far, divided by this constant. The member thus polls quickly at first and backs off if a revocation takes
+/// minutes.
 const WAITING_INTERVAL_DIVISOR: u64 = 32;
 /// The minimum heartbeat interval of a member that waits for partitions.
 const WAITING_INTERVAL_MIN_MS: u64 = 50;
@@ -38,7 +39,7 @@ pub(super) struct MemberSnapshot {
     pub(super) is_new: bool,
 }
 
-/// The inputs that a request provides.
+/// The inputs that a request provides for one step of reconciling a member toward its target assignment.
 pub(super) struct StepInput<'a> {
     /// The member's metadata, updated from the request.
     pub(super) metadata: &'a ConsumerMemberMetadata,
@@ -49,14 +50,14 @@ pub(super) struct StepInput<'a> {
     pub(super) compile: PatternCompiler,
 }
 
-/// The outcome of one reconciliation step.
+/// The outcome of moving a member one step toward its target assignment.
 pub(super) struct Step {
     pub(super) records: Vec<ConsumerRecord>,
     /// The member's new current assignment; `None` if unchanged.
     pub(super) next: Option<CurrentAssignment>,
 }
 
-/// The records and state accumulated while computing a step.
+/// The records and state accumulated while computing a member's reconciliation step.
 struct PendingStep {
     records: Vec<ConsumerRecord>,
     /// The resolved regular expressions, if they had to be re-evaluated.
@@ -65,7 +66,8 @@ struct PendingStep {
 }
 
 impl ConsumerGroup {
-    /// Admits the member, recomputes the target assignment if it is stale, and reconciles the member by one step.
+    /// Admits the member, recomputes the target assignment if it is stale, and moves the member one step toward that
+    /// target.
     ///
     /// # Errors
     /// `UNKNOWN_MEMBER_ID`, `FENCED_MEMBER_EPOCH`, `UNRELEASED_INSTANCE_ID`, `FENCED_INSTANCE_ID`,
@@ -226,7 +228,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// Returns the state of a static member that rejoins and inherits its predecessor's assignment.
+    /// Returns the state of a static member that rejoins and inherits the assignment of the previous member with its
+    /// instance ID.
     pub(super) fn snapshot_for_replacement(&self, predecessor_id: &Arc<str>, member_id: &str) -> MemberSnapshot {
         let predecessor = self.snapshot_or_new(predecessor_id);
         let mut current = predecessor.current;
@@ -279,7 +282,8 @@ impl ConsumerGroup {
         Ok(step)
     }
 
-    /// Transfers the predecessor's assignments to a static member that rejoined with a new member ID.
+    /// If a static member rejoined with a new member ID, adds the records that move its assignments to the new ID and
+    /// delete the old ID.
     fn plan_replacement(&self, existing: &MemberSnapshot, step: &mut PendingStep) {
         let Some(predecessor) = &existing.replaces else { return };
         let member_id = existing.member_id.to_string();
@@ -318,8 +322,8 @@ impl ConsumerGroup {
         (own_target, records)
     }
 
-    /// Rejects records that are too large for the log. A failed append unloads the coordinator, and every client retry
-    /// would unload it again.
+    /// Rejects records that are too large for the log. Without this check the append would fail, which unloads the
+    /// coordinator, and every client retry would unload it again.
     pub(super) fn check_record_sizes(&self, records: &[ConsumerRecord], ctx: &CallContext<'_>) -> Result<(), ApiError> {
         let limit = ctx.config.max_record_bytes.saturating_sub(self.id.len());
         match records.iter().map(ConsumerRecord::size_bytes).max() {
@@ -416,7 +420,8 @@ fn check_epoch(current: &CurrentAssignment, request: &ConsumerHeartbeatRequest) 
             })
         })
     };
-    // A rejoining member owns nothing, and a member with the previous epoch may have missed the last response.
+    // Accept an older epoch if the member is rejoining or may have missed the response with its new epoch, provided
+    // that it claims only partitions that are still assigned to it.
     let may_have_missed = received == JOIN_EPOCH || received == current.previous_member_epoch;
     if received == current_epoch || (received < current_epoch && may_have_missed && is_subset()) {
         return Ok(());

@@ -117,7 +117,7 @@ fn upgrade_records(
         return Ok(Vec::new());
     }
     let mut records = members;
-    // The metadata hash can stay 0, because the joining member bumps the epoch anyway.
+    // The metadata hash can stay 0, because the member whose join triggered this upgrade bumps the group epoch anyway.
     records.push(ConsumerRecord::Epoch(Some(ConsumerGroupEpoch { epoch, metadata_hash: 0 })));
     records.extend(targets);
     records.push(ConsumerRecord::TargetEpoch(Some((epoch, ctx.now.wall_ms))));
@@ -143,8 +143,9 @@ impl ConsumerGroup {
             && self.members.iter().all(|(id, member)| **id == *member_id || uses_classic(member))
     }
 
-    /// If `removed` includes the last consumer protocol member, logs a downgrade and returns the new classic group.
-    /// `was_replaced` means that a classic member has already replaced that member.
+    /// If `removed` includes the last consumer protocol member, appends the records that downgrade the group and
+    /// returns the new classic group. `was_replaced` means that a classic member has already replaced the last consumer
+    /// protocol member.
     pub(super) fn downgrade(
         &mut self,
         removed: &[Arc<str>],

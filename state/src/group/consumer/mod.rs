@@ -2,17 +2,18 @@
 //! assignment.
 //!
 //! There are three epochs. The group epoch is bumped when the membership or a subscription changes. The assignment
-//! epoch is the group epoch for which the target assignment was computed. A member's epoch is the assignment epoch
-//! that it has reached. It advances only after the member has revoked the partitions it must give up, so two members
-//! never own the same partition.
+//! epoch is the group epoch for which the target assignment was computed. The member epoch is the assignment epoch that
+//! a member has reached. A member's epoch advances only after the member has revoked the partitions it must give up, so
+//! two members never own the same partition.
 //!
-//! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`leave`] produce the records,
-//! using [`subscription`] to resolve subscriptions, `group::assignor` to compute targets and [`reconcile`] to advance one
-//! member. The group epoch is always bumped first, so after any prefix of the records the next heartbeat restores a
-//! consistent group.
+//! [`state`] holds the logged group state and applies records. [`heartbeat`] and [`leave`] produce the records, using
+//! [`subscription`] to resolve subscriptions, `group::assignor` to compute targets and [`reconcile`] to advance one
+//! member. The record that bumps the group epoch always comes first, so if a crash loses later records, the next
+//! heartbeat restores a consistent group.
 //!
 //! A group may also contain classic members. [`migration`] converts groups between the protocols, [`classic_member`]
-//! handles classic requests, and [`embedded_protocol`] decodes subscriptions and encodes assignments for them.
+//! handles classic requests, and [`embedded_protocol`] decodes subscriptions and encodes assignments for classic
+//! members.
 
 mod classic_member;
 mod commit;

@@ -48,7 +48,8 @@ impl Reconciliation<'_> {
             }
             MemberState::UnrevokedPartitions => Some(self.compute_next(current)),
             MemberState::UnreleasedPartitions => Some(self.compute_next(current)).filter(|next| {
-                // Overwrite the previous epoch only if the member makes progress.
+                // Return a new assignment only if something changed, because a new assignment overwrites the member's
+                // previous epoch.
                 next.state != current.state
                     || next.member_epoch != current.member_epoch
                     || next.assigned != current.assigned

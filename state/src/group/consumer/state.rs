@@ -18,7 +18,7 @@ use crate::group::record::{
 use crate::group::topics::Topics;
 use crate::group::{GroupConfig, GroupRecord};
 
-/// The logged state of a member.
+/// The state of a member that is stored in `__consumer_offsets`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Member {
     pub(crate) metadata: ConsumerMemberMetadata,
@@ -26,14 +26,15 @@ pub(crate) struct Member {
     pub(crate) current: CurrentAssignment,
 }
 
-/// A member's deadlines. Separate from [`Member`], which exists only once its record is applied.
+/// A member's deadlines. They are kept apart from [`Member`], because a `Member` exists only once its log record is
+/// applied.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Timers {
     /// When the session expires.
     pub(super) session_deadline_ms: Option<u64>,
     /// The deadline for revoking partitions.
     pub(super) revocation_deadline_ms: Option<u64>,
-    /// When the member started waiting for unreleased partitions.
+    /// When the member started waiting for other members to release partitions in its target assignment.
     pub(super) waiting_since_ms: Option<u64>,
     /// The deadline for a classic member to rejoin.
     pub(super) join_deadline_ms: Option<u64>,
@@ -65,12 +66,14 @@ pub(crate) struct ConsumerGroup {
     /// The topic metadata that the metadata hash and the regular expressions were last checked against. Not stored in
     /// the log.
     pub(super) checked_topics: Option<Topics>,
-    /// The topic metadata of the latest request, used to name topics in classic members' assignments. Not logged.
+    /// The topic metadata of the latest request, used to look up topic names for classic members' assignments. Not
+    /// stored in the log.
     pub(super) latest_topics: Topics,
     /// Each member's deadlines, which are not stored in the log. A member has an entry once it has sent a request or
     /// has been loaded.
     pub(super) timers: BTreeMap<Arc<str>, Timers>,
-    /// A lower bound on the group's deadlines. It may be early, because heartbeats do not update it.
+    /// When `expire` must next run. This may be earlier than the group's earliest deadline, because heartbeats extend
+    /// sessions without updating this field.
     wake_ms: Option<u64>,
 }
 
@@ -92,7 +95,8 @@ impl ConsumerGroup {
         }
     }
 
-    /// The estimated heap size. Takes time in proportion to the members and their topics.
+    /// The group's estimated heap size in bytes. The running time is proportional to the number of members and their
+    /// topics.
     pub(crate) fn retained_bytes(&self) -> usize {
         let members = self.members.iter().map(|(member_id, Member { metadata, target, current })| {
             let topics = target.len() + current.assigned.len() + current.pending_revocation.len();
@@ -146,7 +150,7 @@ impl ConsumerGroup {
         self.members.is_empty()
     }
 
-    /// Whether the group has no logged state and none is about to be logged.
+    /// Whether the group has no state in the log and no member whose first record is about to be appended.
     pub(crate) fn has_no_state(&self) -> bool {
         self.epoch == 0 && self.members.is_empty() && self.timers.is_empty()
     }
@@ -169,7 +173,7 @@ impl ConsumerGroup {
                 self.epoch = *epoch;
                 self.metadata_hash = *metadata_hash;
             }
-            // The registry deletes the group.
+            // This tombstone deletes the whole group, which `GroupRegistry` does.
             ConsumerRecord::Epoch(None) => {}
             ConsumerRecord::Member { member_id, value: Some(value) } => self.apply_member(member_id, value),
             ConsumerRecord::Member { member_id, value: None } => self.apply_member_tombstone(member_id),
@@ -260,14 +264,14 @@ impl ConsumerGroup {
         self.wake_ms
     }
 
-    /// Recomputes the earliest deadline by scanning all of them. Runs only after the previous wake-up time, so about
-    /// once per session timeout.
+    /// Recomputes `wake_ms` by scanning all deadlines. The scan runs only once the previous `wake_ms` has passed, so
+    /// about once per session timeout.
     pub(super) fn recompute_next_wake(&mut self) {
         self.wake_ms = self.timers.values().flat_map(Timers::deadlines).min();
     }
 }
 
-/// The session timeout: a classic member's own, else the coordinator's setting.
+/// Returns the session timeout that a classic member requested, or the coordinator's setting for any other member.
 fn session_timeout_ms(member: &Member, config: &GroupConfig) -> i32 {
     member.metadata.classic.as_ref().map_or(config.consumer_session_timeout_ms, |classic| classic.session_timeout_ms)
 }

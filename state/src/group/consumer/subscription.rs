@@ -40,8 +40,8 @@ impl<'a> MembershipView<'a> {
     /// Resolves every subscribed regular expression to the topics that it matches.
     ///
     /// # Errors
-    /// `INVALID_REGULAR_EXPRESSION` if the requesting member's expression is invalid. Another member's invalid
-    /// expression, which a different release may have accepted, matches nothing.
+    /// `INVALID_REGULAR_EXPRESSION` if the requesting member's expression is invalid. An invalid expression of another
+    /// member, which a different release may have accepted, is not an error and matches nothing.
     pub(super) fn resolve_patterns(
         &self,
         topics: &Topics,
@@ -146,7 +146,7 @@ impl ConsumerGroup {
     }
 }
 
-/// The assignor with the most votes.
+/// The assignor that the largest number of `members` request.
 fn most_preferred_assignor<'a>(members: impl Iterator<Item = &'a ConsumerMemberMetadata>) -> Option<Assignor> {
     let mut votes = BTreeMap::<Assignor, usize>::new();
     for assignor in members.filter_map(|metadata| Assignor::from_name(metadata.server_assignor.as_deref()?)) {

@@ -106,7 +106,7 @@ pub enum MemberState {
 pub struct CurrentAssignment {
     /// 0 before the first assignment; -2 for a static member that has left temporarily.
     pub member_epoch: i32,
-    /// The previous epoch, kept because the response with the new epoch may have been lost.
+    /// The previous member epoch, kept because the response with the new epoch may have been lost.
     pub previous_member_epoch: i32,
     /// The reconciliation state.
     pub state: MemberState,

@@ -60,8 +60,8 @@ impl ConsumerRecord {
     /// Decodes a record and returns it with its group ID.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for other record types, including Kafka 4.0's per-group topic metadata. Since 4.1 the epoch
-    /// record carries a hash instead; a group without the hash is reassigned once.
+    /// [`UnknownRecord`] for other record types, including Kafka 4.0's per-group topic metadata. Since Kafka 4.1 the
+    /// group epoch record carries a hash of that metadata instead; a group without the hash is reassigned once.
     pub(crate) fn decode(key: &[u8], value: Option<&[u8]>) -> Result<(String, ConsumerRecord), UnknownRecord> {
         Ok(match internal::version_of(key) {
             Some(EPOCH_KEY) => {
@@ -210,8 +210,8 @@ fn read_current(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssi
         state: match value.state {
             0 => MemberState::Stable,
             1 => MemberState::UnrevokedPartitions,
-            // The record has an unknown state, from a newer release. This fallback reconciles from the current
-            // assignment, which is correct in any state.
+            // The record has an unknown state, from a newer release. Fall back to `UnreleasedPartitions`, which
+            // recomputes the member's next assignment from its current one and is therefore correct in any state.
             _ => MemberState::UnreleasedPartitions,
         },
         assigned: read_owned(value.assigned_partitions, epoch),
@@ -219,7 +219,8 @@ fn read_current(value: ConsumerGroupCurrentMemberAssignmentValue) -> CurrentAssi
     }
 }
 
-/// Kafka before 4.3 did not record assignment epochs. They default to the member epoch, which is an upper bound.
+/// Converts stored partitions to `OwnedPartitions`. Kafka before 4.3 did not record the epoch at which a partition was
+/// assigned, so that epoch defaults to the member epoch, which is an upper bound.
 fn read_owned(topics: Vec<CurrentTopicPartitions>, member_epoch: i32) -> OwnedPartitions {
     let mut owned = OwnedPartitions::new();
     for topic in topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {

@@ -8,8 +8,8 @@ use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
 const OFFSET_VALUE_VERSION: i16 = 4;
-/// The last version of the offset record that has an expiry timestamp. It is written only if the client requested its
-/// own retention (OffsetCommit v2-4), and has no topic ID field.
+/// The last version of the offset record that has an expiry timestamp. This version has no topic ID field, and is
+/// written only if the client requested its own retention (OffsetCommit v2-4).
 const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;
@@ -19,8 +19,8 @@ const GROUP_VALUE_VERSION: i16 = 3;
 pub struct UnknownRecord;
 
 impl GroupRecord {
-    /// Returns the key and the value, which is `None` for a tombstone. Returns `None` for a transaction marker, which
-    /// is a control batch.
+    /// Returns the encoded key and value; the value is `None` for a tombstone. Returns `None` for a transaction marker,
+    /// which is a control batch and not an ordinary record.
     pub fn encode(&self) -> Option<(Bytes, Option<Bytes>)> {
         match self {
             GroupRecord::OffsetCommit { key, value } | GroupRecord::TxnOffsetCommit { key, value, .. } => {
@@ -133,7 +133,7 @@ fn read_group(value: GroupMetadataValue) -> GroupMetadata {
         group_instance_id: member.group_instance_id,
         client_id: member.client_id,
         client_host: member.client_host,
-        // Version 0 has only the session timeout.
+        // Version 0 of the record has no rebalance timeout, so use the session timeout.
         rebalance_timeout_ms: match member.rebalance_timeout {
             -1 => member.session_timeout,
             rebalance_timeout => rebalance_timeout,

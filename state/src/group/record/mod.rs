@@ -37,7 +37,8 @@ pub enum GroupRecord {
         /// The offset, or `None` for a tombstone.
         value: Option<OffsetValue>,
     },
-    /// A transaction marker: a control batch, written on WriteTxnMarkers and not by this machine.
+    /// A transaction marker. The broker writes it as a control batch on WriteTxnMarkers; the group coordinator only
+    /// applies it.
     TxnEnd {
         /// The transaction's producer.
         producer_id: i64,
@@ -148,7 +149,8 @@ impl GroupRecord {
         variable_bytes + FIXED_BYTES
     }
 
-    /// The producer in whose transactional batch the record belongs.
+    /// The ID and epoch of the producer in whose transactional batch the record belongs; `None` if it is not
+    /// transactional.
     pub fn producer(&self) -> Option<(i64, i16)> {
         match self {
             GroupRecord::TxnOffsetCommit { producer_id, producer_epoch, .. } => Some((*producer_id, *producer_epoch)),

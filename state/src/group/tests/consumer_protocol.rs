@@ -329,7 +329,7 @@ fn regex_subscription_matches_only_authorized_topics() {
     let request =
         ConsumerHeartbeatRequest { subscribed_topic_regex: Some("b".into()), ..join_request("m1", &["a"], &without_b) };
     assert_eq!(assigned(&fixture.consumer_heartbeat(request)), [(1, vec![0])]);
-    // Use a new metadata image, as any change of ACLs would produce.
+    // Send the next heartbeat with a new metadata image in which `b` is visible, as after an ACL change.
     let allowed = fixture.consumer_heartbeat(heartbeat_request("m1", 2, &topics(&[1, 1])));
     assert_eq!(assigned(&allowed), [(1, vec![0]), (2, vec![0])]);
 }
@@ -386,7 +386,7 @@ fn commit_epoch_must_not_precede_the_partition_assignment_epoch() {
         }
     };
     assert_eq!(in_transaction(&mut fixture, 2, 0), ErrorCode::NONE);
-    // Producers would treat `STALE_MEMBER_EPOCH` as fatal.
+    // Expect `ILLEGAL_GENERATION`, because producers would treat `STALE_MEMBER_EPOCH` as fatal.
     assert_eq!(in_transaction(&mut fixture, 2, 1), ErrorCode::ILLEGAL_GENERATION, "the partition was revoked");
     assert_eq!(in_transaction(&mut fixture, 4, 0), ErrorCode::ILLEGAL_GENERATION);
 
@@ -406,7 +406,6 @@ fn commit_epoch_must_not_precede_the_partition_assignment_epoch() {
     assert_eq!(fetch_at(&mut fixture, None, -1), ErrorCode::NONE, "an admin client");
 }
 
-/// A stale epoch error for one partition applies to the whole commit.
 #[test]
 fn stale_epoch_on_one_partition_fails_the_whole_commit() {
     let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[2]));

@@ -197,7 +197,7 @@ fn member_that_misses_the_rebalance_timeout_is_removed() {
     let mut fixture = Fixture::new();
     let ids = fixture.form_stable_group(3);
     let request_id = fixture.join(rejoin(&ids[0]));
-    // Both other members keep heartbeating, but one never rejoins.
+    // Members 1 and 2 keep heartbeating. Member 1 rejoins late and member 2 never does.
     for _ in 0..5 {
         fixture.advance_ms(9_000);
         assert_eq!(fixture.heartbeat(&ids[1], 1), ErrorCode::REBALANCE_IN_PROGRESS);

@@ -118,7 +118,8 @@ fn colliding_generated_member_id_is_rejected() {
     assert_eq!(fixture.state(), ClassicGroupState::Stable);
 }
 
-/// One group's records must not be split, so no call may log more than fits in a batch.
+/// Expires four large groups at once and checks that each `expire` call handles only one. A group's records must not be
+/// split across batches, so no call may produce more records than fit in a batch.
 #[test]
 fn large_groups_due_together_expire_in_separate_calls() {
     let topics = consumer_protocol::topics(&[2]);

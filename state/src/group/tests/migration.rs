@@ -198,8 +198,8 @@ fn upgrade_does_not_reassign_partitions_a_cooperative_member_may_own() {
     let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[3]));
     fixture.form_classic_group(&[&[0, 1, 2], &[]], &topics);
     fixture.rejoin_all(&topics);
-    // The leader revokes two partitions from the member. At the upgrade it is unknown whether the member has received
-    // that assignment.
+    // The leader's assignment revokes partitions 1 and 2 from the first member. During the upgrade, the coordinator
+    // cannot know whether the member has received that assignment.
     let assignments = vec![
         (FIRST_CLASSIC.to_owned(), encoded_assignment(&[0])),
         (SECOND_CLASSIC.to_owned(), encoded_assignment(&[])),
@@ -356,7 +356,8 @@ fn invalid_classic_requests_to_a_consumer_group_return_errors() {
     for request in [other_type, other_strategy, garbage] {
         assert_eq!(fixture.rejoin_generation(request), Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL));
     }
-    // A consumer protocol member joins, so a member that syncs afterwards must rejoin.
+    // A consumer protocol member joins between the classic member's JoinGroup and SyncGroup, so the classic member must
+    // rejoin.
     assert_eq!(fixture.rejoin_generation(classic_join(FIRST_CLASSIC, &[], &topics)), Ok(2));
     fixture.consumer_heartbeat(join_request("newer", &["a"], &topics));
     assert_eq!(fixture.sync_assignment(FIRST_CLASSIC, 2, &topics), Err(ErrorCode::REBALANCE_IN_PROGRESS));
@@ -548,7 +549,7 @@ fn a_static_classic_member_that_replaces_the_last_consumer_downgrades_the_group(
     assert_eq!(fixture.sync_assignment("fresh", 2, &topics), Ok(vec![0, 1]));
     fixture.assert_reload_preserves_state();
 
-    // The reverse: a consumer protocol member replaces the only classic member.
+    // Now test the reverse: a consumer protocol member replaces the only classic member.
     let back = ConsumerHeartbeatRequest { instance_id: Some("I".into()), ..join_request("newer", &["a"], &topics) };
     assert_eq!(assigned(&fixture.consumer_heartbeat(back)), [(1, vec![0, 1])]);
     fixture.assert_group_type("consumer");
