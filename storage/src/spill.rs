@@ -15,11 +15,12 @@ use crate::disk::mmap::map_range;
 
 /// The limit on the total size of all spill files.
 pub const SPILL_MAX_BYTES: u64 = 2 << 30;
-/// Space is reserved in steps of this size, which also keeps the number of mappings below the kernel's limit.
+/// Disk space is reserved in multiples of this size. That also limits the number of spill files, and so keeps the
+/// number of memory mappings below the kernel's limit.
 const STEP_BYTES: u64 = 128 << 10;
 const BUFFER_BYTES: usize = 32 << 10;
-/// The maximum uncompressed size of a batch. Decompression streams, so this bounds the CPU time that a small batch can
-/// cost, not memory.
+/// The maximum uncompressed size of a batch. Decompression is streamed, so this limit is not about memory: it bounds
+/// the CPU time that a small, highly compressed batch can cost.
 pub(crate) const UNCOMPRESSED_MAX_BYTES: usize = 128 << 20;
 
 static RESERVED_BYTES: AtomicU64 = AtomicU64::new(0);

@@ -32,8 +32,8 @@ impl AppendOrigin {
     }
 }
 
-/// The maximum uncompressed size that is validated on a non-blocking thread, about a millisecond of work. This is
-/// below the size at which decoders wait for each other, so validation never blocks.
+/// The maximum uncompressed batch size that is validated on a non-blocking thread, about a millisecond of work. It is
+/// below the size at which a decompressor must wait for other decompressors, so this validation never blocks.
 const NON_BLOCKING_MAX_BYTES: usize = 1 << 20;
 
 /// The timestamp of a record without a timestamp.
@@ -90,9 +90,11 @@ pub(crate) fn prepare(
     Ok(owned)
 }
 
-/// Returns a mutable buffer: the original if it is uniquely owned, otherwise a copy. The tail cache retains the result
-/// and its whole allocation, so a buffer with much unused capacity after the data is copied too. The caller must limit
-/// how much of the allocation lies before the data.
+/// Returns a mutable buffer: the original if it is uniquely owned, otherwise a copy.
+///
+/// The in-memory cache of recent batches retains the result, and with it the whole allocation. A buffer with much
+/// unused capacity after the data is therefore copied too. Unused space before the data is not checked here, so the
+/// caller must limit it.
 fn into_mutable(bytes: Bytes) -> BytesMut {
     match bytes.try_into_mut() {
         Ok(owned) if owned.capacity() <= 2 * owned.len() => owned,

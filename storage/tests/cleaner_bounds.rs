@@ -14,7 +14,7 @@ use test_support::log_fixture::{FaultyDisk, append, open_first_partition, tempdi
 
 const KEYS: usize = 12_000;
 const RECORDS_PER_BATCH: usize = 100;
-/// The memory that a pass needs besides the map: a read block and a write buffer.
+/// The memory that a compaction pass needs besides its key-to-offset map: a read block and a write buffer.
 const BUFFERS_BYTES: usize = 3 << 20;
 
 #[global_allocator]
@@ -103,7 +103,7 @@ fn all_compaction_io_is_reported_to_the_throttle_in_small_steps() {
     let (before, counter) = (disk.io_bytes(), ByteCounter::default());
     let stats = log.compact(1_000, 1 << 20, &counter).unwrap().unwrap();
     let (io_bytes, reported) = (disk.io_bytes() - before, counter.total.get());
-    // Read once for the map and once to rewrite.
+    // Compaction reads the log twice, to build the key-to-offset map and to rewrite it, and writes the result once.
     assert!(reported >= 2 * stats.before_bytes + stats.after_bytes, "{reported} for {stats:?}");
     // The tolerance covers indexes, checkpoints and block ends that are read twice.
     assert!(io_bytes.abs_diff(reported) <= reported / 20, "{io_bytes} bytes of I/O, {reported} reported");

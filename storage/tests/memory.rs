@@ -11,9 +11,9 @@ use test_support::allocator::{CountingAllocator, Scope};
 use test_support::log_fixture::{FaultyDisk, append, config, partition, plain_batch, tempdir, topic_id};
 
 const LOGS: i32 = 1_000;
-/// The limit for one log that is empty or idle.
+/// The memory limit for one log that is empty or idle.
 const LOG_MAX_BYTES: isize = 4 << 10;
-/// The limit during recovery, regardless of the log's size.
+/// The memory limit during recovery, regardless of the log's size.
 const RECOVERY_MAX_BYTES: usize = 2 << 20;
 
 #[global_allocator]
@@ -78,7 +78,8 @@ fn check_recovery_memory() {
     assert!(peak < RECOVERY_MAX_BYTES, "recovery takes {peak} bytes");
 }
 
-/// Batches arrive as slices of large frames, and the cache must not retain the frames.
+/// Checks that the cache of recent batches stays within `limit`. The batches are slices of large request frames, which
+/// the cache must not retain.
 fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
     const FRAME_BYTES: usize = 1 << 20;
     for batch_bytes in [100, 70_000] {

@@ -75,8 +75,8 @@ async fn paused_leader_is_replaced_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// A new controller has not yet heard from the broker and may find it slow. That alone must not move the broker's
-/// leaderships.
+/// Pauses a broker while the controller fails over, so the new controller has never heard from that broker. That alone
+/// must not move the broker's partition leaderships.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slow_broker_keeps_leadership_during_controller_failover() {
     let mut nodes = TestCluster::start(5, &["broker.session.timeout.ms=60000"]);

@@ -28,12 +28,13 @@ const NUMBERS_TOPIC: &str = "numbers";
 const FIRST_SEED: u64 = 1;
 const FAULTS: u64 = 12;
 const FAULTS_PER_CLUSTER: u64 = 6;
-/// The default run starts no new cluster after this time.
+/// A run with default options starts no new cluster after this time.
 const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(35);
-/// Every broker is a coordinator, and leadership returns to preferred leaders quickly.
+/// Broker settings under which every broker is a transaction coordinator, and leadership returns to preferred leaders
+/// quickly.
 const SETTINGS: &[&str] =
     &["min.insync.replicas=2", "transaction.state.log.num.partitions=3", "leader.imbalance.check.interval.seconds=1"];
-/// Placeholder until the last number has been written.
+/// Stands in for the number of the final transaction until that transaction has been written.
 const UNKNOWN: u64 = u64::MAX;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -176,7 +177,7 @@ async fn write_transactions_until_stopped(
         let has_ended = is_fully_written && writer.end(commits).await.is_ok();
         match (is_fully_written && commits, has_ended) {
             (true, true) => txn_outcomes.committed.push(number),
-            // The outcome is unknown.
+            // The commit was requested but not acknowledged, so its outcome is unknown.
             (true, false) => {}
             (false, _) => drop(txn_outcomes.aborted.insert(number)),
         }

@@ -56,7 +56,8 @@ async fn kill_and_settle(nodes: &mut TestCluster, id: i32) {
     }
 }
 
-/// Topic `single` has one partition with two records on each broker; `replicated` is on all brokers.
+/// Starts a cluster with two topics. `single` has one unreplicated partition with two records on each broker;
+/// `replicated` is on all brokers.
 async fn start(settings: &[&str]) -> TestCluster {
     let nodes = TestCluster::start(3, settings);
     let cluster = nodes.client().await;

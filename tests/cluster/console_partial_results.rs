@@ -16,7 +16,8 @@ fn api(nodes: &TestCluster, method: &str, path: &str, body: &str) -> HttpRespons
     send(&nodes.up[&1].http_address(), method, &format!("/api/{path}"), body)
 }
 
-/// The last line of the response, which is the summary of a search and all of any other response.
+/// Sends a GET request and parses the last line of the response. For a search, that line is the summary; any other
+/// response has only one line.
 fn get(nodes: &TestCluster, path: &str) -> Value {
     serde_json::from_str(api(nodes, "GET", path, "").body.lines().last().unwrap()).unwrap()
 }
@@ -122,7 +123,7 @@ async fn searches_exports_and_totals_report_an_offline_partition() {
 async fn an_export_is_aborted_when_a_partition_is_lost_midway() {
     let mut nodes = TestCluster::start(3, &[]);
     create_orders(&nodes).await;
-    // An export of the next record is still running when the broker dies.
+    // Start an export that waits for the next record, so that it is still running when the broker dies.
     let mut export = TcpStream::connect(nodes.up[&1].http_address()).unwrap();
     export.set_read_timeout(Some(DEADLINE)).unwrap();
     let target = "/api/topics/orders/messages?from=now&limit=1&format=csv";
@@ -146,7 +147,7 @@ async fn the_group_list_reports_a_missing_coordinator() {
     let mut nodes = TestCluster::start(3, &["offsets.topic.replication.factor=1", "offsets.topic.num.partitions=3"]);
     create_topic(&nodes.client().await, "events", 1, 3).await;
     post(&nodes, "topics/events/messages", json!({ "value": "v" })).await;
-    // Consecutive hash codes put one group on each coordinator.
+    // These group names have consecutive hash codes, so each broker coordinates one of the groups.
     for group in ["a", "b", "c"] {
         post(&nodes, &format!("groups/{group}/offsets"), json!({ "to": "earliest", "topic": "events" })).await;
     }

@@ -63,8 +63,8 @@ impl GroupProgress {
             }
             // A failed commit may or may not have been applied.
             if uncommitted >= 10 && consumer.commit().await.is_ok() {
-                // A newly assigned partition is at the group's committed offset, not at this consumer's earlier
-                // position.
+                // Skip newly assigned partitions: the consumer is at the group's committed offset there, not at the
+                // position in `next_offsets`.
                 let read = self.next_offsets.iter().filter(|(partition, _)| !self.newly_assigned.contains(*partition));
                 self.committed.extend(read.map(|(partition, next)| (*partition, *next)));
                 uncommitted = 0;
@@ -75,8 +75,8 @@ impl GroupProgress {
     fn record_offset(&mut self, partition: i32, offset: i64) {
         let offset_in = |offsets: &BTreeMap<i32, i64>| offsets.get(&partition).copied().unwrap_or(0);
         let next = offset_in(&self.next_offsets);
-        // After reassignment, the consumer resumes from the committed offset, whose acknowledgement may have been
-        // lost.
+        // A newly assigned partition resumes from the committed offset. That offset may be above the last acknowledged
+        // commit, because an acknowledgement can be lost.
         let first = if self.newly_assigned.remove(&partition) { offset_in(&self.committed) } else { next };
         assert!((first..=next).contains(&offset), "unexpected offset {offset} of partition {partition}: {self:?}");
         self.next_offsets.insert(partition, offset + 1);

@@ -32,7 +32,8 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
         let hung = if is_controller { controller } else { controller % 3 + 1 };
         let Some(fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
         until_out_of_isr(&nodes, hung).await;
-        // The hung broker cannot write its metadata log either, so its own metadata image still names it as a leader.
+        // The hung broker must reject writes, although its own metadata still names it as leader because it cannot
+        // write its metadata log either.
         for index in 0..PARTITIONS {
             let rejected =
                 ReplicaClient::connect(&nodes.up[&hung], TOPIC, index).await.produce(ACKS_LEADER, b"lost").await;
@@ -51,8 +52,8 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The new controller fences the old controller's broker before that broker's lease expires and before the disk stall
-/// is detected.
+/// The active controller's disk hangs. The new controller fences that node's broker before the broker's lease expires
+/// and before it detects the disk stall. The broker must still reject writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
     let nodes = TestCluster::start(3, &SETTINGS);
@@ -140,7 +141,7 @@ async fn a_single_node_with_a_hung_disk_is_not_ready_and_serves_reads() {
         let cause = format!("{action} {}", segment.display());
         let Some(fault) = InjectedFault::inject(&broker, injection, Some(&segment)) else { return };
         let (response, ()) = tokio::join!(writer.produce(ACKS_ALL, b"delayed"), async {
-            // No request arrives before this line, so the broker has to notice by itself.
+            // Send no further request until the stall is logged, so that the broker has to detect the stall by itself.
             eventually("the stall is logged", async || broker.log().contains(&cause)).await;
             until_readyz(&broker, &format!("disk stalled: {cause}")).await;
             assert_eq!(reader.offsets_from(0).await.unwrap().first(), Some(&0));

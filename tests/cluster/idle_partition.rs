@@ -24,7 +24,7 @@ async fn a_write_after_an_idle_period_keeps_the_isr() {
     create_topic(&cluster, TOPIC, PARTITIONS, 3).await;
     cluster.coordinator(GROUP).await.unwrap();
     nodes.until_in_sync(1, TOPIC).await;
-    // With one node down, losing another follower means NOT_ENOUGH_REPLICAS.
+    // Kill one node, so that wrongly removing another follower from the ISR would fail writes with NOT_ENOUGH_REPLICAS.
     nodes.kill(3);
     for topic in [TOPIC, "__consumer_offsets"] {
         nodes

@@ -8,7 +8,7 @@ use crate::StorageError;
 use crate::disk::DiskFile;
 use crate::files::read_exact;
 
-/// The read size.
+/// The number of bytes that a scan reads at a time.
 const BLOCK_BYTES: usize = 256 << 10;
 
 /// Where and why a scan ended.
@@ -39,7 +39,8 @@ pub(crate) fn scan(
         let (consumed, mut reason) = visit_block(&block, position, check_crc, &mut visit);
         position += consumed as u64;
         if consumed == 0 && reason.is_none() {
-            // Map a batch that is larger than a block: its length may be corrupt, so it must not drive an allocation.
+            // The next batch does not fit in a block. Memory-map it instead of allocating a buffer, because its
+            // declared length may be corrupt.
             let needed = declared_size(&block);
             if needed as u64 > left {
                 let invalid = Some(format!("the batch header declares {needed} bytes, but only {left} remain"));

@@ -118,8 +118,8 @@ impl Segment {
             Ok(())
         })?;
         plan.position = scan_end.position;
-        // A retained index entry points to a batch that must be retained, so the entry is wrong if the scan accepted no
-        // batch.
+        // The scan started at a retained index entry, which must point to a retained batch. If the scan accepted no
+        // batch, that entry is wrong.
         let is_index_wrong = from > 0 && scan_end.position == from;
         match scan_end.invalid {
             // Damage after the retained batches is not an error, because it is truncated too.
@@ -164,7 +164,7 @@ impl Segment {
         indexes.aborted.truncate_file(disk)
     }
 
-    /// Replaces the data file with a copy of its published part. Current readers keep the original.
+    /// Replaces the data file with a copy of its retained batches. Current readers keep the original file.
     fn replace_with_copy(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let temp_path = with_suffix(&self.path, TEMP_SUFFIX);
         let copy = disk.open(&temp_path, true).map_err(StorageError::io("create", &temp_path))?;

@@ -23,8 +23,8 @@ pub(crate) struct AbortedTxn {
     pub(crate) first_offset: i64,
     /// The offset of the marker.
     pub(crate) last_offset: i64,
-    /// The last stable offset after the marker. Every aborted transaction that starts below it is already in the
-    /// index.
+    /// The last stable offset after the marker. Every aborted transaction that starts below this offset is already in
+    /// the index.
     pub(crate) last_stable_offset: i64,
 }
 
@@ -106,7 +106,8 @@ impl TxnIndex {
         Ok(found.is_continue().then_some(TxnIndex { file, is_name_durable: true }))
     }
 
-    /// Opens the index up to `mark`, if the file has those entries.
+    /// Opens the index as it was at `mark` (an earlier entry count and last entry), if the file still has those
+    /// entries.
     pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
@@ -120,7 +121,7 @@ impl TxnIndex {
         Ok(file.map(|file| TxnIndex { file, is_name_durable: false }))
     }
 
-    /// Returns the index's current end as a mark.
+    /// Returns the current entry count and last entry.
     pub(crate) fn mark(&self) -> IndexMark<TXN_ENTRY_BYTES> {
         self.file.mark()
     }
@@ -159,7 +160,7 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// Starts an in-place rebuild, which compares existing entries with the new entries.
+    /// Starts an in-place rebuild. Existing entries are kept only as long as they match the rebuilt entries.
     pub(crate) fn start_rebuild_in_place(&mut self) {
         self.file.start_rebuild_in_place();
     }

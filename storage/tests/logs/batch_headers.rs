@@ -147,7 +147,7 @@ fn wrong_record_count_or_malformed_records_are_rejected() {
             invalid(compressed(codec, 1, &[]));
             invalid(compressed(codec, 3, &[all.clone(), vec![0]]));
             invalid(compressed(codec, 3, &[all[..all.len() - 1].to_vec()]));
-            // The record's length field is wrong.
+            // Give the second record a wrong length field.
             for length in [0, 1, 10, 14, 16, 0x7e] {
                 let mut corrupted = all.clone();
                 corrupted[8] = length;
@@ -251,15 +251,15 @@ fn uncommon_compression_framings_are_rewritten() {
             forms.push((codec, [compress_with(b""), compress_with(&all)].concat()));
         }
     }
-    // The Java client treats trailing bytes as the end of the stream.
+    // Add trailing bytes after the compressed stream. The Java client treats them as the end of the stream.
     forms.push((Codec::Gzip, [&compress(Codec::Gzip, None, &all)[..], b"left over"].concat()));
     forms.push((Codec::Lz4, [&compress(Codec::Lz4, None, &all)[..], b"left over"].concat()));
-    // Linked blocks, which the Java client cannot read.
+    // Declare linked LZ4 blocks, which the Java client cannot read.
     let mut linked = compress(Codec::Lz4, None, &all);
     assert_eq!(linked[4..7], [0x60, 0x40, 0x82]);
     linked[4..7].copy_from_slice(&[0x40, 0x40, 0xc0]);
     forms.push((Codec::Lz4, linked));
-    // A header whose checksum covers the magic number, as in messages of magic 0.
+    // Use an LZ4 header checksum that also covers the frame's magic number, as Kafka's message format v0 did.
     let mut old = compress(Codec::Lz4, None, &all);
     old[6] = 0x1a;
     forms.push((Codec::Lz4, old));

@@ -74,7 +74,8 @@ impl Scenario {
         let mut rng = Rng::with_seed(seed);
         let keys = [3, 40, 3_000][rng.usize(..3)];
         let config = LogConfig {
-            // Large batches of many keys fill the smallest map.
+            // With many keys, leave room for large batches, which fill the smallest key-to-offset map that the cleaner
+            // can have.
             segment_bytes: if keys > 1_000 { 20_000 } else { [1_500, 4_000][rng.usize(..2)] },
             index_interval_bytes: [0, 300, 4096][rng.usize(..3)],
             segment_index_bytes: [64, 10 << 20][rng.usize(..2)],
@@ -309,7 +310,7 @@ fn cleaner_offset_is_checkpointed_and_removed_with_the_topic() {
     put(&log, "a", Some("1"), 0);
     assert_eq!(fs::read_to_string(&file).unwrap(), "0\n0\n");
 
-    // A cleaner offset beyond the log end belongs to a different log.
+    // A checkpointed cleaner offset beyond the log end cannot belong to this log, so opening the log must reset it.
     log.close().unwrap();
     drop((dir, log));
     fs::write(&file, "0\n1\norders 0 700\n").unwrap();
@@ -394,7 +395,7 @@ fn open_on_sim_disk(disk: &SimDisk) -> Result<(LogDir, PartitionLog), StorageErr
     Ok((dir, log))
 }
 
-/// Runs two compaction passes once for each of their disk operations. The power fails before that operation, and again
+/// Repeats two compaction passes, each time failing the power before a different disk operation. The power fails again
 /// while the log recovers.
 #[test]
 fn compaction_survives_power_loss_at_every_operation() {

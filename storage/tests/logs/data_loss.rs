@@ -73,7 +73,7 @@ fn any_removed_or_truncated_segment_is_detected_without_checkpoints() {
             let opened = open(&open_dir(&disk, path.path()));
             assert!(matches!(&opened, Err(StorageError::Corrupt { path, .. }) if path == segment), "{opened:?}");
         }
-        // Only a log that has lost its end can continue with what is left.
+        // After `trim_to_intact`, the log opens only if the damage was in its last segment.
         let dir = open_dir(&disk, path.path());
         dir.trim_to_intact(&partition(0)).unwrap();
         let end = open(&dir).ok().map(|log| log.log_end_offset());
@@ -163,7 +163,8 @@ fn damage_to_any_auxiliary_file_loses_no_record() {
 
 #[test]
 fn a_flipped_offset_or_epoch_makes_the_end_of_a_recovered_log_implausible() {
-    // The positions of the base offset's and the leader epoch's lowest bytes in a batch.
+    // `field` is a byte position in the batch: 7 is the lowest byte of the base offset, and 15 that of the leader
+    // epoch.
     for (batch, field) in [(0, 7), (3, 7), (7, 7), (0, 15), (3, 15), (7, 15)] {
         let (disk, path) = (FaultyDisk::default(), tempdir());
         let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { index_interval_bytes: 0, ..config() });
@@ -187,7 +188,7 @@ fn intact_batches_are_salvaged_from_a_damaged_copy() {
     let first = files(path.path(), ".log").remove(0);
     let intact = fs::read(&first).unwrap();
     let batch_bytes = first_batch_bytes(&first) as usize;
-    // The length of the second batch.
+    // Corrupt the length field of the second batch.
     flip_bit(&first, batch_bytes + 10, 3);
     let dir = open_dir(&disk, path.path());
     dir.set_aside_damaged(&partition(0)).unwrap().unwrap();

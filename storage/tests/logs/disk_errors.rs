@@ -41,7 +41,7 @@ fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
     values
 }
 
-/// Appends through the fault and a little beyond, deletes a few records, flushes and reopens. The log must contain
+/// Appends until shortly after `fault` has occurred, deletes a few records, flushes and reopens. The log must contain
 /// each acknowledged record exactly once, in order.
 fn run_with_fault(fault: Fault) -> u64 {
     let (disk, path) = (FaultyDisk::default(), tempdir());
@@ -64,7 +64,8 @@ fn run_with_fault(fault: Fault) -> u64 {
     assert!(flushed.is_err() || flushed.unwrap() == log.log_end_offset());
     let failures = disk.failures();
     disk.clear_faults();
-    // Every rejected append must have a cause, and unreported failures must be harmless.
+    // An append may be rejected only if a disk operation failed. In any case, the log must hold exactly the
+    // acknowledged records.
     assert!(rejected == 0 || failures > 0, "{fault:?}");
     assert!(values(&log) == acknowledged, "{fault:?}");
     drop((dir, log));
@@ -101,7 +102,7 @@ fn failed_fsync_takes_the_log_offline() {
     assert!(matches!(log.flush(), Err(StorageError::Io { operation: "flush", .. })));
     disk.clear_faults();
 
-    // The kernel would report success now, although it has dropped the bytes.
+    // A second fsync would succeed although the kernel has dropped the bytes, so the log must stay offline.
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
     assert!(matches!(append(&log, plain_batch(1, 0, b"x")), Err(AppendError::Storage(StorageError::Offline { .. }))));
     assert!(matches!(log.apply_retention(0), Err(StorageError::Offline { .. })));
@@ -126,8 +127,8 @@ fn failed_fsync_during_a_roll_takes_the_log_offline() {
     assert_eq!((log.log_end_offset(), log.flushed_offset()), (1, 0));
 }
 
-/// The failed fsync may be of a file or a directory, during a flush, a roll, a checkpoint or a log's first append,
-/// because all of them use the same disk.
+/// Fails one fsync of a file or a directory, during a flush, a roll, a checkpoint or a log's first append. Each case
+/// must take the whole log directory offline, because all of these files are on the same disk.
 #[test]
 fn first_failed_fsync_takes_the_log_directory_offline() {
     for (operation, suffix) in [
@@ -174,7 +175,7 @@ fn first_failed_fsync_takes_the_log_directory_offline() {
     }
 }
 
-/// No fsync was attempted, so no data was lost.
+/// If the directory cannot be opened, no fsync is attempted and no data is lost, so the log must stay online.
 #[test]
 fn failure_to_open_a_directory_for_fsync_keeps_the_log_online() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
@@ -208,7 +209,8 @@ fn failed_roll_leaves_no_segment_that_overlaps_later_appends() {
     assert_eq!(open_first_partition(&disk, path.path(), small_segments()).1.log_end_offset(), 2);
 }
 
-/// The process that created the parent directories may have been killed before it fsynced them.
+/// `create_dir` fsyncs parent directories even if they exist, because the process that created them may have been
+/// killed before its fsync. This test injects errors into that fsync.
 #[test]
 fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
@@ -283,7 +285,7 @@ fn index_write_failure_does_not_fail_appends_or_lookups() {
     }
     assert!(disk.failures() > 0);
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
-    // Only a clean shutdown, which relies on the index, reports the failure.
+    // The index write failure is reported only by `close`, because a start after a clean shutdown trusts the index.
     log.close().unwrap_err();
     disk.clear_faults();
     drop((dir, log));

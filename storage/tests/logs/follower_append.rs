@@ -144,7 +144,8 @@ fn follower_has_the_same_bytes_and_derived_state_as_the_leader() {
         if is_uncompacted {
             assert_same_state(&follower, &leader, epoch);
         } else {
-            // Only the leader has state for producers whose records were compacted away.
+            // Compare only the batches, because the follower has no state for producers whose records were compacted
+            // away.
             assert!(read_all(&follower, 0) == read_all(&leader, 0));
         }
         follower.flush().unwrap();
@@ -222,7 +223,7 @@ fn writer_role_fences_leader_and_follower_operations() {
     let append_in_epoch =
         |epoch| log.append_as_leader(plain_batch(1, NOW_MS, b"v"), epoch, AppendOrigin::Client, NOW_MS);
     let request = VerificationRequest { producer_id: 7, epoch: 0, sequence: 0, supports_epoch_bump: false };
-    // Without a role, the log accepts any epoch.
+    // Before the log becomes leader or follower, it accepts appends in any epoch.
     append_in_epoch(0).unwrap();
     append_in_epoch(3).unwrap();
     assert_eq!(log.become_leader(5).unwrap(), 2);
@@ -242,8 +243,8 @@ fn writer_role_fences_leader_and_follower_operations() {
     assert_eq!(log.log_end_offset(), 3);
 }
 
-/// Leader and follower are in epoch 5, and the follower led in epoch 7 without writing. If it leads again, it must
-/// report the records that it has fetched since then as part of epoch 5.
+/// A follower in epoch 5 becomes leader in epoch 7, writes nothing, and then fetches more batches of epoch 5. It must
+/// report those batches as part of epoch 5, also after a restart.
 #[test]
 fn empty_epoch_does_not_end_an_earlier_epoch() {
     for is_restarted in [false, true] {
@@ -324,7 +325,8 @@ fn checkpointed_high_watermark_is_capped_at_the_log_end() {
     }
 }
 
-/// The leader's log start offset is 7, in the middle of a batch that is sent whole.
+/// The leader's log start offset is 7, in the middle of a batch. The leader sends the whole batch, and the follower
+/// must accept it.
 #[test]
 fn log_start_offset_may_be_inside_a_batch() {
     let (disk, mut rng) = (SimDisk::default(), Rng::with_seed(0));

@@ -77,7 +77,7 @@ impl Scenario {
             let _ = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
-                // Fail again during recovery.
+                // Fail the power again during recovery.
                 self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
@@ -119,13 +119,13 @@ impl Scenario {
                     log.advance_log_start_offset(offset, self.now_ms)?;
                 }
                 20 => {
-                    // Become leader without writing anything.
+                    // Become leader without writing anything, which leaves a leader epoch without records.
                     log.become_leader(self.epoch + self.rng.i32(1..4))?;
                     log.become_follower();
                 }
                 21 => self.epoch += 1,
                 22 => {
-                    // A large read maps parts of the files.
+                    // Make a large read, so that parts of the segment files are memory-mapped.
                     let offset = self.rng.i64(log.log_start_offset()..=log.log_end_offset());
                     log.read(offset, 1 << 20, i64::MAX, true)?;
                 }
@@ -287,7 +287,8 @@ impl Scenario {
     }
 }
 
-/// Returns the producer state that is identical whether loaded from batches or from a snapshot.
+/// Returns each producer's state, reduced to the fields that are the same whether loaded from batches or from a
+/// snapshot.
 fn producer_states(log: &PartitionLog) -> Vec<(i64, ExpectedProducer)> {
     log.producers().iter().map(|state| (state.producer_id, ExpectedProducer::from_state(state))).collect()
 }

@@ -1,4 +1,5 @@
-//! The journal: what a commit costs, when a log bypasses it, and how replay treats damaged or mismatched files.
+//! Tests of the journal, the write-ahead log that all partitions share: what a commit costs, when a log bypasses the
+//! journal, and how replay treats damaged or mismatched files.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,7 +18,8 @@ const JOURNAL: &str = "/data/ottla-journal";
 const SEGMENT: &str = "/data/orders-0/00000000000000000000.log";
 const JOURNAL_BYTES: u64 = 256 << 10;
 const BLOCK_BYTES: u64 = 4096;
-/// The number of records that [`crashed_disk`] commits, one per frame, after the flushed record at offset 0.
+/// The number of records that [`crashed_disk`] commits to the journal, one per journal frame, after the flushed record
+/// at offset 0.
 const COMMITS: i64 = 5;
 
 fn open_sim(disk: &SimDisk) -> LogDir {

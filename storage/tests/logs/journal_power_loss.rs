@@ -21,8 +21,8 @@ const STEPS: usize = 60;
 #[test]
 fn durable_records_survive_a_failure_at_every_step() {
     run_seeds("journal, every step", 6, 900, |seed| {
-        // The same seed repeats the same steps. Each run fails one disk change later than the last, until a run
-        // completes.
+        // The same seed repeats the same steps. Each run fails the power one disk modification later than the previous
+        // run, until a run completes.
         let is_interrupted = |changes: &u64| {
             let mut scenario = Scenario::new(seed);
             scenario.disk.fail_power_after(*changes);
@@ -150,7 +150,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Makes all logs durable, as a flush round does.
+    /// Makes all logs durable as the broker does: commits them to the journal together, and flushes each log that the
+    /// journal did not take.
     fn commit(&mut self, logs: &[PartitionLog]) -> Result<(), StorageError> {
         let committed = PartitionLog::commit_to_journal(&logs.iter().collect::<Vec<_>>());
         for (model, offset) in self.models.iter_mut().zip(&committed) {
@@ -186,7 +187,7 @@ impl Scenario {
             if rng.u32(..3) > 0 {
                 break;
             }
-            // Fail again during replay or recovery.
+            // Fail the power again during journal replay or recovery.
             self.disk.fail_power_after(rng.u64(..25));
             let _ = self.open();
         }

@@ -220,7 +220,7 @@ fn kafka_reads_what_we_compacted() {
         assert_eq!(dumped_batches(&text), expected_batches(&expected));
         assert!(!text.contains("isvalid: false") && !text.contains("invalid bytes"), "{text}");
         let mut indexes = [files(path.path(), ".index"), files(path.path(), ".timeindex")].concat();
-        // An almost empty segment has an empty index.
+        // Skip empty index files, which belong to almost empty segments.
         indexes.retain(|index| fs::metadata(index).unwrap().len() > 0);
         assert!(indexes.len() > 3);
         let text = dump(&jars, &indexes, &["--index-sanity-check"]);
@@ -329,7 +329,8 @@ fn kafka_reads_what_power_failures_left() {
         let found = found.remove(&*state.path).unwrap_or_default();
         let first = found.len().saturating_sub(batches(&state.content).count());
         assert_eq!(found[first..], expected_batches(&state.content), "{}", state.path.display());
-        // Records below the log start offset are still in the segment's file.
+        // The dump may begin with extra batches, because records below the log start offset are still in the segment's
+        // file.
         assert!(found[..first].iter().all(|batch| batch["lastOffset"].parse::<i64>().unwrap() < state.start));
     }
     let text = dump(&jars, &indexes, &["--verify-index-only"]);

@@ -183,7 +183,8 @@ fn producers_expire_and_are_evicted_over_the_limit() {
     assert_eq!([retry(4).unwrap(), retry(3).unwrap(), retry(2).unwrap()], [true; 3]);
     assert!(!retry(0).unwrap(), "the producer was evicted");
 
-    // The retries of producers 4, 3 and 2 were duplicates. Producer 0 evicted producer 2 at time 1100.
+    // Duplicates do not count as activity, so producer 0 evicted producer 2 at time 1100. Of the remaining producers 3,
+    // 4 and 0, only producer 3 has expired by now.
     log.apply_retention(6_003).unwrap();
     assert_eq!(log.producer_count(), 2);
     log.set_config(LogConfig { producer_id_expiration_ms: 4_000, ..config });

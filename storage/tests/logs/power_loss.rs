@@ -332,7 +332,7 @@ impl Scenario {
             let _ = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
-                // Fail again during recovery.
+                // Fail the power again during recovery.
                 self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
@@ -374,8 +374,8 @@ impl Scenario {
                 16 => {
                     dir.checkpoint(std::iter::once(&log))?;
                     if self.rng.bool() {
-                        // The second checkpoint writes a restart point (where recovery resumes) that was waiting for
-                        // this flush.
+                        // Flush and checkpoint again. A restart point (where recovery resumes) is written only once the
+                        // data before it is flushed.
                         self.flushed = self.flushed.max(log.flush()?);
                         dir.checkpoint(std::iter::once(&log))?;
                     }

@@ -133,7 +133,7 @@ fn impossible_base_offset_is_truncated_without_a_panic() {
     let size = log.size_bytes();
     append(&log, plain_batch(1, 0, b"second")).unwrap();
     drop((dir, log));
-    // The checksum does not cover the offset.
+    // Corrupt the second batch's base offset, which the checksum does not cover.
     flip_bit(&files(path.path(), ".log")[0], size);
     let (_dir, log) = open_first_partition(&disk, path.path(), config());
     assert_eq!(log.log_end_offset(), 1);
@@ -313,7 +313,8 @@ fn records_with_an_unknown_topic_id_are_kept_as_a_stray() {
     assert!(fs::read_dir(path.path().join(stray)).unwrap().count() > 1, "startup removed records");
 }
 
-/// A power failure before a log's first flush can leave a directory with empty files.
+/// A power failure before a log's first flush can leave a directory with empty files. Such a directory must be deleted
+/// rather than kept as a stray directory.
 #[test]
 fn a_directory_without_records_is_not_kept() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
@@ -328,7 +329,8 @@ fn a_directory_without_records_is_not_kept() {
         let dirs = entries.filter(|entry| entry.file_type().unwrap().is_dir());
         dirs.map(|dir| dir.file_name().into_string().unwrap()).collect()
     };
-    // A live directory, a stray directory from an earlier release, and a directory that does not belong to the broker.
+    // Create a partition directory, a stray directory from an earlier release, and a directory that does not belong to
+    // the broker.
     create_empty_dir("orders-0");
     create_empty_dir("orders-1.0123456789abcdef0123456789abcdef-stray");
     create_empty_dir("holiday.photos-stray");
@@ -337,7 +339,8 @@ fn a_directory_without_records_is_not_kept() {
     dir.remove_deleted().unwrap();
     assert_eq!(names(), ["holiday.photos-stray"]);
 
-    // A `.swap` file holds the records of the segments that it was about to replace.
+    // This directory must be kept, because a `.swap` file holds the records of the segments that it was about to
+    // replace.
     create_empty_dir("orders-0");
     fs::write(path.path().join("orders-0/00000000000000000000.log.swap"), b"records").unwrap();
     assert!(dir.set_aside(&partition(0)).unwrap().is_some());
@@ -394,7 +397,8 @@ fn log_directory_is_locked_by_one_process() {
     let path = tempdir();
     let open = || LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default());
     let first = open().unwrap();
-    // Java uses POSIX locks, which conflict only across processes, so check `/proc/locks` instead.
+    // The lock must also exclude Kafka, whose Java code uses POSIX locks. These conflict only across processes, so look
+    // for the lock in `/proc/locks` instead of trying to take it.
     let inode = format!(":{} ", fs::metadata(path.path().join(".lock")).unwrap().ino());
     // Retry, because reading the list can skip a line while other processes take locks.
     let is_listed = |kind: &str| {

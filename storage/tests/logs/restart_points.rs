@@ -117,10 +117,10 @@ fn indexes_damaged_by_a_crash_are_rebuilt() {
     let damages: [Damage; 5] = [
         |path, _| fs::remove_file(path).unwrap(),
         |path, length| OpenOptions::new().write(true).open(path).unwrap().set_len(length / 2).unwrap(),
-        // A lost page in the middle, and at the end.
+        // Simulate a lost page, first in the middle of the index and then at its end.
         |path, length| overwrite_with_zeros(path, length / 3),
         |path, length| overwrite_with_zeros(path, length - 40),
-        // Trailing entries for batches that no longer exist.
+        // Append entries for batches that no longer exist.
         |path, _| {
             let mut content = fs::read(path).unwrap();
             content.extend([0x7f; 96]);
@@ -187,7 +187,7 @@ fn torn_tail_after_a_restart_point_is_truncated() {
     assert_same_as_full_scan(&disk, path.path());
 }
 
-/// Repeated crashes, as for a broker that is killed right after each start.
+/// Simulates a broker that is killed right after each start. The amount that recovery reads must not grow.
 #[test]
 fn repeated_crashes_do_not_increase_recovery_reads() {
     let (disk, path) = crashed_log_dir();
@@ -222,7 +222,8 @@ fn a_clean_start_reads_no_data() {
     }
 }
 
-/// A batch larger than the read block is mapped, because its length may be corrupt and must not drive an allocation.
+/// Recovers a batch that is larger than the scan's read buffer. Recovery memory-maps such a batch instead of allocating
+/// a buffer, because its declared length may be corrupt.
 #[test]
 fn large_batches_are_not_held_in_memory() {
     let (disk, path) = (FaultyDisk::default(), tempdir());

@@ -47,7 +47,8 @@ struct Scenario {
     last_value: u64,
 }
 
-/// Returns the expected rejection. A storage error instead ends the run until the next restart.
+/// Returns the error of an append that must be rejected. A storage error is propagated instead, which ends the
+/// simulated process.
 fn expect_rejection(result: Result<LogAppendInfo, AppendError>) -> Outcome<AppendError> {
     match result {
         Err(AppendError::Storage(error)) => Err(error.into()),
@@ -96,13 +97,13 @@ impl Scenario {
             let ended = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
-                // Fail again during recovery.
+                // Fail the power again during recovery.
                 self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
             }
-            // After a clean shutdown, a missing snapshot can mean that there were no producers, so damage nothing
-            // then.
+            // Damage files only after a crash. After a clean shutdown, recovery may take a missing snapshot to mean
+            // that there were no producers.
             if !self.deletes_records && ended.is_err() {
                 self.damage();
             }
@@ -287,7 +288,8 @@ impl Scenario {
             let stale_error = expect_rejection(log.append_marker(same_epoch, 0, self.now_ms))?;
             assert!(matches!(stale_error, AppendError::InvalidProducerEpoch { .. }), "{stale_error}");
         }
-        // Compaction removes markers, and with them the coordinator epoch.
+        // Test coordinator fencing only if the log still knows the coordinator epoch, which is lost when compaction
+        // removes the markers.
         let knows_coordinator =
             log.producers().iter().any(|state| state.producer_id == id && state.coordinator_epoch > 0);
         if knows_coordinator {
@@ -298,7 +300,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// A marker ends the transaction between the verification and the append.
+    /// Ends the transaction with a marker between the verification and the append. The append must be rejected.
     fn use_stale_guard(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
         let verification_result =
@@ -368,7 +370,8 @@ impl Scenario {
             assert!(seen.iter().all(|(offset, pair)| committed.get(offset) == Some(pair)), "{seen:?} of {committed:?}");
             let last: BTreeMap<&str, i64> =
                 committed.iter().map(|(offset, (key, _))| (key.as_str(), *offset)).collect();
-            // Records beyond the last stable offset do not supersede earlier records yet.
+            // Each key's last committed record below the last stable offset must survive, because later records do not
+            // supersede it yet.
             assert!(last.values().all(|offset| seen.contains_key(offset)), "{seen:?} of {committed:?}");
             return;
         }
@@ -381,7 +384,8 @@ impl Scenario {
         }
     }
 
-    /// `is_rebuilt` is set after auxiliary files were lost; compaction may then have removed the coordinator epoch.
+    /// Compares the producer states of the log with the model. A compacted log may have lost a coordinator epoch.
+    /// `is_rebuilt` only labels the failure message.
     fn check_producers(&self, log: &PartitionLog, replayed: &ReplayedState, is_rebuilt: bool) {
         let found: BTreeMap<i64, ExpectedProducer> =
             log.producers().iter().map(|state| (state.producer_id, ExpectedProducer::from_state(state))).collect();
@@ -400,7 +404,7 @@ impl Scenario {
         assert_eq!(found.len(), replayed.producers.len());
     }
 
-    /// Removes or corrupts auxiliary files. The markers in the segments remain intact.
+    /// Removes or corrupts producer snapshots and indexes. The markers in the segments remain intact.
     fn damage(&mut self) {
         let dir = Path::new("/data/orders-0");
         let names = self.disk.list(dir).unwrap_or_default();

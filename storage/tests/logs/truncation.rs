@@ -26,7 +26,8 @@ fn open(path: &Path, tail_cache_bytes: usize, config: LogConfig) -> (LogDir, Par
     (dir, log)
 }
 
-/// Builds a single-record batch whose key has its predecessor's ID and its own, to detect reads that mix histories.
+/// Builds a single-record batch whose key holds the preceding batch's ID and its own ID. This reveals a read that mixes
+/// batches from before and after a truncation.
 fn linked_batch(offset: i64, previous_id: u64, id: u64, bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(offset);
     builder.append(

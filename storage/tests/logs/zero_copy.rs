@@ -114,8 +114,8 @@ fn sequential_non_blocking_reads_match_zero_copy_reads() {
     assert!(non_blocking_reads > 0 || !supports_nowait);
 }
 
-/// The last partition of a full fetch response gets only the remaining space. If that small read had to block, all
-/// partitions would be read again.
+/// Small reads must succeed without blocking. They occur for the last partition of a full fetch response, which gets
+/// only the remaining space. If such a read had to block, the fetch would read all its partitions again.
 #[test]
 fn small_and_empty_reads_do_not_block() {
     let (mut rng, path) = (fastrand::Rng::with_seed(7), tempfile::tempdir().unwrap());
@@ -221,8 +221,8 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
     }
 }
 
-/// The code that sends a fetch response must account for the memory that a read holds. Otherwise stalled consumers
-/// could exhaust the broker's memory.
+/// A read must report how much memory it holds, so that the code that sends a fetch response can account for it.
+/// Otherwise stalled consumers could exhaust the broker's memory.
 #[test]
 fn read_reports_the_memory_that_it_holds() {
     for (tail_cache_bytes, max_bytes, is_held) in [(16 << 20, 400_000, true), (0, 100_000, true), (0, 400_000, false)] {

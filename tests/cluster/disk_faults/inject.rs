@@ -128,8 +128,8 @@ impl FaultInjector<'_> {
         }
     }
 
-    /// Waits a random time in half of the calls, because some races need events in quick succession and others far
-    /// apart.
+    /// Waits a random time in half of the calls, because some races need events in quick succession and other races
+    /// need them far apart.
     async fn maybe_run_for_random_time(&mut self, max_ms: u64) {
         if self.rng.bool() {
             self.run_for_random_time(max_ms).await;
@@ -143,8 +143,8 @@ impl FaultInjector<'_> {
         node.annotate_log(&description);
     }
 
-    /// Restores the format version if the damage raised it beyond the newest known one. The node takes that for a
-    /// downgrade and refuses to start, which is the only startup failure that needs an operator.
+    /// Restores the directory's format version if the damage raised it beyond the newest known version. The node would
+    /// assume that it was downgraded and refuse to start, which is the only startup failure that needs an operator.
     async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;

@@ -1,11 +1,13 @@
 //! Disk and operator faults on three real nodes, under acks=all load and metadata changes.
 //!
-//! One node is damaged at a time, and the cluster must heal without an operator before the next fault, so an intact replica
-//! always exists. After every fault, `Workload::verify` checks that no acknowledged record or metadata change is lost, that
-//! all images agree, and that all replicas are identical and pass their CRCs. No broker may panic.
+//! One node is damaged at a time, and the cluster must heal without an operator before the next fault, so an intact
+//! replica always exists. After every fault, `Workload::verify` checks that no acknowledged record or metadata change
+//! is lost, that all nodes report the same metadata, and that all replicas are identical and pass their CRCs. No broker
+//! may panic.
 //!
-//! Each seed is one cluster and a few faults (`plan.rs`). The test prints the command that replays a seed: the same faults,
-//! though not the same timing. `OTTLA_STEP=n` runs only that fault of the seed, and `OTTLA_CYCLES=n` runs n faults.
+//! Each seed is one cluster and a few faults (`plan.rs`). The test prints the command that replays a seed: the same
+//! faults, though not the same timing. `OTTLA_STEP=n` runs only that fault of the seed, and `OTTLA_CYCLES=n` runs n
+//! faults.
 
 mod files;
 mod inject;
@@ -28,15 +30,15 @@ use crate::workload::{self, IDLE_TOPIC, Workload, metadata_changes};
 
 const FIRST_SEED: u64 = 1;
 const STEPS_PER_SEED: u64 = 6;
-/// The default run starts no further fault after this time.
+/// A run with default options starts no further fault after this time.
 const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(60);
 /// Seeds that are a multiple of this begin with a metadata snapshot. Forcing one for every seed would take too long.
 const SNAPSHOT_SEED_INTERVAL: u64 = 8;
-/// A node takes a snapshot after 10,000 entries.
+/// The number of metadata changes that forces a snapshot. A node takes one after 10,000 metadata log entries.
 const SNAPSHOT_CHANGES: u64 = 10_240;
 const SNAPSHOT_CLIENTS: u64 = 32;
-/// A short scrub interval, because the scrubber must find damage that no client reads and by default takes at least 10
-/// s to do so. A small journal, so that it is created soon after each restart.
+/// Broker settings for these tests. The scrub interval is short, because the scrubber must find damage that no client
+/// reads, which takes at least 10 s by default. The journal is small, so that it is created soon after each restart.
 const DISK_SETTINGS: &[&str] = &["ottla.log.scrub.interval.ms=2000", "ottla.log.journal.bytes=2097152"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

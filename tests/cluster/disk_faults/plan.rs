@@ -67,9 +67,9 @@ pub(super) enum BackupState {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RestoreMode {
-    /// As from a backup: every file is new.
+    /// Restores as from a backup: every file is newly created.
     NewFiles,
-    /// As from a volume snapshot: files keep their inodes and birth times.
+    /// Restores as from a volume snapshot: files keep their inodes and birth times.
     InPlace,
 }
 
@@ -105,7 +105,7 @@ pub(super) enum Damage {
     FlipBit,
 }
 
-/// What a clone gets as `controller.quorum.voters`.
+/// The `controller.quorum.voters` of a node that is started from a copy of another node's directory.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum VoterList {
     OnlyItself,

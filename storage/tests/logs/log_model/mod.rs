@@ -178,12 +178,12 @@ impl Model {
         Some((floor, after.map_or(self.end(), |batch| batch.base)))
     }
 
-    /// After a restart, append times come from file modification times, which are far ahead of the test's clock.
+    /// Models a restart. Append times then come from file modification times, which are far ahead of the test's clock.
     pub(crate) fn on_restart(&mut self) {
         self.batches.iter_mut().for_each(|batch| batch.appended_ms = i64::MAX);
     }
 
-    /// After a crash, the log start offset comes from the checkpoint or the first segment.
+    /// Models a crash. The log start offset then comes from the checkpoint or the first segment.
     pub(crate) fn on_crash(&mut self, first_segment: Option<i64>) {
         self.on_restart();
         self.start = self.checkpointed_start.max(first_segment.unwrap_or(0));
