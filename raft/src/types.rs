@@ -38,7 +38,8 @@ pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) 
     !configs.is_empty() && configs.iter().all(has_majority)
 }
 
-/// Whether two entries cannot be in the same log, given that terms never decrease along a log.
+/// Whether two entries cannot be in the same log, because the term would have to decrease between them or differ at one
+/// index.
 pub(crate) fn log_ids_conflict(first: LogId, other: LogId) -> bool {
     (first.index <= other.index && first.leader_id > other.leader_id)
         || (other.index <= first.index && other.leader_id > first.leader_id)
@@ -70,7 +71,8 @@ pub(crate) type Raft = openraft::Raft<TypeConfig>;
 pub(crate) struct Member {
     /// The member's node.id.
     pub(crate) node_id: i32,
-    /// The member id: the directory.id from meta.properties, until the node rejoins with a new metadata log.
+    /// The UUID that identifies the member. It equals the directory.id in meta.properties until the node rejoins with a
+    /// new metadata log.
     pub(crate) directory_id: String,
     /// The advertised controller address; `None` on a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]

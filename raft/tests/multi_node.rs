@@ -317,7 +317,7 @@ async fn node_that_lost_its_disk_replaces_its_old_voter() {
     propose(&cluster.nodes[&lost], "by-two").await;
     cluster.start([2]).await;
 
-    // The old disk reappears, but its identity has been replaced and is rejected.
+    // Put the lost disk back. The node has since joined under a new identity, so the cluster rejects the old one.
     cluster.stop(lost).await;
     std::fs::rename(cluster.path(lost), cluster.dir.path().join("new")).unwrap();
     std::fs::rename(&old, cluster.path(lost)).unwrap();
@@ -410,7 +410,7 @@ async fn garbage_on_the_controller_port_does_not_disturb_the_quorum() {
             let mut bytes: Vec<u8> = (0..rng.usize(0..3_000)).map(|_| rng.u8(..)).collect();
             match i % 4 {
                 0 => bytes = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
-                // A plausible frame length.
+                // Prefix the garbage with a plausible frame length.
                 1 => bytes.splice(0..0, 4_000_u32.to_le_bytes()).for_each(drop),
                 2 => bytes = vec![0; 100],
                 _ => {}
@@ -422,7 +422,8 @@ async fn garbage_on_the_controller_port_does_not_disturb_the_quorum() {
             let _ = stream.read_to_end(&mut response);
             assert_eq!(response, b"", "a peer without a handshake got a response");
         }
-        // Five seconds is the handshake timeout of the idle connections.
+        // The idle connections time out after five seconds, so finishing sooner shows that no new connection waited for
+        // them.
         assert!(started.elapsed() < Duration::from_secs(5), "idle connections delayed a new connection");
         drop(idle);
     };
@@ -447,7 +448,7 @@ async fn controller_fences_brokers_without_heartbeats_and_unfences_them_on_retur
     let watcher = &cluster.nodes[&leader];
     eventually(watcher, |image| (1..=3).all(|id| image.is_alive(id))).await;
 
-    // The node stays up, but its broker stops sending heartbeats.
+    // Stop one broker's heartbeats while its quorum node stays up.
     let idle = if leader == 1 { 2 } else { 1 };
     heartbeat_tasks[&idle].abort();
     eventually(watcher, |image| !image.is_alive(idle)).await;
@@ -500,7 +501,7 @@ fn directory_is_not_created_before_the_cluster_id_is_known() {
     let mut cluster = Cluster::new(1..=2);
     cluster.dir = dir;
     runtime.block_on(async {
-        // The other node never starts.
+        // Start only this node: the other configured voter never starts.
         let waited = tokio::time::timeout(Duration::from_millis(200), Quorum::start(cluster.config(1))).await;
         assert!(waited.is_err(), "the node bootstrapped a cluster alone");
     });

@@ -61,7 +61,7 @@ fn set_default_retention(value: impl ToString) -> Command {
     }])
 }
 
-/// The image's records, except the one that an election changes.
+/// The image's records, except the first, which every election changes.
 fn contents(image: &Image) -> Vec<state::cluster::Record> {
     image.records().skip(1).collect()
 }
@@ -183,7 +183,7 @@ async fn concurrent_proposals_are_batched_and_applied_serially() {
     for i in 0..200u32 {
         let quorum = quorum.clone();
         running.spawn(async move {
-            // The same topic name with two hundred different ids: only one creation may succeed.
+            // All 200 tasks create the same topic name with different topic ids. Only one creation may succeed.
             let Command::CreateTopics(mut topics) = create_topic_command(i) else { unreachable!() };
             topics[0].name = "wanted".to_owned();
             let created = quorum.propose(Command::CreateTopics(topics)).await.unwrap().into_items().remove(0);
@@ -235,7 +235,8 @@ async fn start_fails_on_a_locked_directory_or_mismatched_ids() {
     start(dir.path()).await.shutdown().await;
 }
 
-/// Without the lock, two concurrent writers could each use their own ids while only one set stays on disk.
+/// `meta.properties` must not be written while another process holds the directory lock. Two concurrent writers could
+/// otherwise each use their own cluster and directory ids while only one set stays on disk.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ids_are_written_only_under_the_directory_lock() {
     let dir = tempfile::tempdir().unwrap();

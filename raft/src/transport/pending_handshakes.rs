@@ -50,7 +50,7 @@ pub(crate) struct PendingHandshakes(Mutex<Slots>);
 
 #[derive(Default)]
 struct Slots {
-    /// In arrival order. Dropping a sender signals eviction to its connection.
+    /// The pending handshakes in arrival order. Dropping a sender tells its connection that it was evicted.
     by_arrival: BTreeMap<u64, (Origin, oneshot::Sender<()>)>,
     next_id: u64,
 }
@@ -64,7 +64,8 @@ pub(crate) struct HandshakeSlot {
 }
 
 impl PendingHandshakes {
-    /// Takes a slot, evicting the oldest competing connection if a limit is reached.
+    /// Takes a slot for a new connection. If a limit is reached, evicts the oldest connection that counts against that
+    /// limit.
     pub(crate) fn acquire(self: &Arc<Self>, origin: Origin) -> HandshakeSlot {
         let (evict, evicted) = oneshot::channel();
         let mut slots = lock(&self.0);

@@ -19,16 +19,18 @@ use crate::{frame, runtime};
 
 const FILE_NAME: &str = "secret-rollout";
 const KIND: u8 = 27;
-/// The rollout deadline, measured from process start. It closes the rollout for members that never return.
+/// How long after process start a member may still connect without the secret. The deadline ends the rollout even if a
+/// member never returns.
 const ROLLOUT_WINDOW: Duration = Duration::from_secs(24 * 60 * 60);
 
 pub(crate) type NodeIds = BTreeSet<i32>;
 
 /// The members that may still connect without the secret.
 pub(crate) struct SecretRollout {
-    /// `None` until the data directory has been read.
+    /// The node ids of the members that may still connect without the secret. `None` until the data directory has been
+    /// read.
     pending: watch::Sender<Option<NodeIds>>,
-    /// The content of the file. Locked while the file is written.
+    /// The content of the `secret-rollout` file. Locked while the file is written.
     saved: tokio::sync::Mutex<Option<NodeIds>>,
     deadline: Instant,
 }
@@ -42,15 +44,16 @@ impl SecretRollout {
         }
     }
 
-    /// Returns `None` if there is no file. A damaged file has no pending members. Blocks on the disk.
+    /// Reads the members that may still lack the secret. Returns `None` if there is no file, and an empty set if the
+    /// file is damaged. Blocks on disk I/O.
     pub(crate) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Option<NodeIds>, RaftError> {
         let path = dir.join(FILE_NAME);
         let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
         Ok(bytes.map(|bytes| frame::decode_json(&bytes, KIND).unwrap_or_default()))
     }
 
-    /// Removes the file on a node that runs without a secret, so that a later rollout can start afresh. Blocks on the
-    /// disk.
+    /// Removes the `secret-rollout` file on a node that runs without a secret, so that a later rollout can start
+    /// afresh. Blocks on disk I/O.
     pub(crate) fn remove_file(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
         disk.remove_file(&path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
@@ -60,7 +63,7 @@ impl SecretRollout {
         self.pending.send_replace(Some(pending));
     }
 
-    /// Waits until the data directory has been read, which includes the membership.
+    /// Waits until the data directory, including the quorum membership, has been read.
     pub(crate) async fn wait_until_loaded(&self) {
         // The sender is a field of `self`, so the channel cannot close.
         let _ = self.pending.subscribe().wait_for(Option::is_some).await;
@@ -74,12 +77,12 @@ impl SecretRollout {
         self.pending().contains(&node_id)
     }
 
-    /// Records that a member has proven the secret, which is required of it from then on.
+    /// Records that a member has proven knowledge of the secret. From then on, that member must always prove it.
     pub(super) fn mark_proven(&self, node_id: i32) {
         self.pending.send_if_modified(|pending| pending.as_mut().is_some_and(|pending| pending.remove(&node_id)));
     }
 
-    /// Writes the pending set, if it changed.
+    /// Saves the set of members that may still lack the secret, if the set has changed.
     pub(crate) async fn save(&self, disk: &Arc<dyn Disk>, dir: &Path) {
         let mut saved = self.saved.lock().await;
         let pending = self.pending();

@@ -17,8 +17,8 @@ use crate::config::MemberTls;
 use crate::runtime::{TcpStream, blocking};
 use crate::types::Address;
 
-/// Limit inbound TLS handshakes to one step at a time. Any host can start a handshake, so known nodes have a separate
-/// permit and never queue behind unknown hosts.
+/// Each of these two semaphores lets one step of an inbound TLS handshake run at a time. Any host can start a
+/// handshake, so known nodes have their own semaphore and never queue behind unknown hosts.
 static NODE_PERMITS: Semaphore = Semaphore::const_new(1);
 static UNKNOWN_PEER_PERMITS: Semaphore = Semaphore::const_new(1);
 
@@ -43,7 +43,8 @@ impl Stream {
     pub(crate) async fn accept(tcp: TcpStream, tls: Option<&Arc<MemberTls>>, origin: Origin) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
-        // Limit every step, because a client can defer the expensive signature until its second message.
+        // Take a permit for every step of the TLS handshake, because a client can defer the server's expensive
+        // signature until its second message.
         let permits = if origin.is_unknown() { &UNKNOWN_PEER_PERMITS } else { &NODE_PERMITS };
         let handshake = run_with_permits(permits, async move { hello.into_stream((tls.server)()).await });
         let stream = handshake.await.map_err(io::Error::other)??;

@@ -1,8 +1,8 @@
 //! `wal.checkpoint`: how much of the log is known to be durable, and which entry is known to be committed.
 //!
-//! The log alone cannot tell a torn write from damage to flushed records, and it cannot show that its own end is missing. The
-//! writer therefore overwrites this file after every flush of the log. It does not flush the file itself: an older checkpoint
-//! is still a correct lower bound, and an unreadable one proves nothing.
+//! The log alone cannot tell a torn write from damage to flushed records, and it cannot show that its own end is
+//! missing. The writer therefore overwrites this file after every flush of the log. The checkpoint file itself is not
+//! flushed: an older checkpoint is still a correct lower bound, and an unreadable one is ignored.
 
 use std::io;
 use std::path::Path;
@@ -16,12 +16,13 @@ use crate::frame;
 use crate::types::LogId;
 
 pub(super) const FILE_NAME: &str = "wal.checkpoint";
-/// Less than a sector, so that an overwrite is atomic and never changes the file's length.
+/// The size of the checkpoint file. It is less than a sector, so that an overwrite is atomic, and fixed, so that an
+/// overwrite never changes the file's length.
 const FILE_BYTES: usize = 256;
 const KIND: u8 = 24;
 
-/// A byte position in the log's files. Every write increases it, so a data directory that was rolled back has a lower
-/// one.
+/// A byte position in the log's files. Every write increases the position, so a data directory that was rolled back has
+/// a lower position than before.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct WalPosition {
     pub(crate) file: u64,
@@ -44,8 +45,8 @@ impl Checkpoint {
         Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)))
     }
 
-    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that a power loss cannot fill it with the
-    /// blocks of a deleted file.
+    /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that after a power loss it cannot
+    /// contain the old blocks of a deleted file.
     pub(super) fn open(&self, disk: &dyn Disk, dir: &Path, is_new: bool) -> Result<Arc<dyn DiskFile>, RaftError> {
         let path = dir.join(FILE_NAME);
         let file = disk.open(&path, true).map_err(RaftError::io("open", &path))?;

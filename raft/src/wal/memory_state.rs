@@ -27,7 +27,7 @@ pub(super) struct EntryPosition {
     pub(super) offset: u32,
     /// The size of the record.
     pub(super) size: u32,
-    /// The checksum of the previous record.
+    /// The checksum of the previous record, which seeds this record's checksum.
     pub(super) seed: u32,
 }
 
@@ -56,7 +56,7 @@ pub(super) struct WalState {
     cache: VecDeque<(Arc<Entry>, usize)>,
     cached_bytes: usize,
     files: VecDeque<WalFile>,
-    /// Bytes planned for the active file, the last of `files`.
+    /// The size that the active file (the last of `files`) will have once all planned writes are done.
     active_bytes: u64,
     /// The checksum of the last record.
     checksum: u32,
@@ -67,7 +67,7 @@ pub(super) struct WalState {
 /// A write for the writer thread to perform.
 #[derive(Default, Debug)]
 pub(super) struct WritePlan {
-    /// The number and prologue of a new file to roll to before writing.
+    /// The sequence number and the first records (the prologue) of a new file to roll to before writing.
     pub(super) roll: Option<(u64, Vec<u8>)>,
     /// The records to append.
     pub(super) bytes: Vec<u8>,
@@ -123,13 +123,14 @@ impl WalState {
         self.plan(bytes).0
     }
 
-    /// Records the committed id. It is persisted with the next write, because losing it is harmless.
+    /// Records the id of the last committed entry. The id is persisted only with the next write, because losing it is
+    /// harmless.
     pub(super) fn save_committed(&mut self, committed: Option<LogId>) {
         self.committed_is_dirty |= committed != self.committed;
         self.committed = committed;
     }
 
-    /// Plans a write of the committed id, if it has changed since the last write.
+    /// Plans a write of the last committed entry's id, if that id has changed since the last write.
     pub(super) fn flush_committed(&mut self) -> WritePlan {
         self.plan(Vec::new()).0
     }
@@ -191,8 +192,8 @@ impl WalState {
         self.positions.get(to_usize(index.checked_sub(self.first)?)).copied()
     }
 
-    /// Plans a write of `bytes`, preceded by a pending committed record, rolling the file if necessary. Also returns
-    /// the file offset of `bytes` and the checksum that they are chained to.
+    /// Plans a write of `bytes`, rolling the file if necessary. If the committed id has changed, a `Committed` record
+    /// is written first. Also returns the file offset of `bytes` and the checksum of the record before them.
     fn plan(&mut self, bytes: Vec<u8>) -> (WritePlan, u32, u32) {
         let mut plan = WritePlan::default();
         if self.committed_is_dirty {

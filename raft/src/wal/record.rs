@@ -19,13 +19,14 @@ const BLANK: u8 = 0;
 const PROPOSAL: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-/// Term, node and index.
+/// The encoded size of a log id: term, node and index, of 8 bytes each.
 const LOG_ID_BYTES: usize = 24;
 
 /// A record as decoded for recovery. Only the id of an entry is decoded.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Record {
-    /// The first record of each file. It is not chained, but stores the previous file's last checksum in `previous_checksum`.
+    /// The first record of each file. Unlike other records, its checksum does not cover the previous record's checksum.
+    /// The previous file's last checksum is stored in `previous_checksum` instead.
     FileHeader { version: u16, number: u64, previous_checksum: u32 },
     /// This node's vote.
     Vote(Vote),
@@ -98,7 +99,7 @@ pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
         FILE_HEADER => {
             let version = u16::from_le_bytes(input.take()?);
             if version != FORMAT_VERSION {
-                // Another version may have a different header, so decode no further.
+                // Another format version may have a different header layout, so decode only the version.
                 return Ok(Record::FileHeader { version, number: 0, previous_checksum: 0 });
             }
             let (number, previous_checksum) = (input.u64()?, u32::from_le_bytes(input.take()?));

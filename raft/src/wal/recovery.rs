@@ -124,7 +124,7 @@ impl Replay<'_> {
             let Some(file) = number else {
                 match self.register_file(path, record)? {
                     Ok(found) => number = Some(found),
-                    // A file with a foreign header contains no records of this log.
+                    // The first record is not this file's header, so the file contains no records of this log.
                     Err(reason) => return Ok(FileEnd { position: 0, error: Some(reason) }),
                 }
                 self.state.set_checksum(checksum);
@@ -138,7 +138,7 @@ impl Replay<'_> {
             self.state.set_checksum(checksum);
             self.apply_record(path, record, at)?;
         }
-        // Only the last file may have lost its header.
+        // Report a file without a header. The caller tolerates that only for the last file.
         let error = number.is_none().then_some("the file is empty");
         Ok(FileEnd { position: reader.position(), error })
     }
@@ -147,7 +147,7 @@ impl Replay<'_> {
         self.disk.open(path, false).map_err(RaftError::io("open", path))
     }
 
-    /// Registers a file from its first record. The inner error means that the record is not this file's header, for
+    /// Registers a file from its first record. The inner `Err` means that the record is not this file's header, for
     /// example because a crash exposed the blocks of a deleted file.
     fn register_file(
         &mut self,
@@ -161,8 +161,8 @@ impl Replay<'_> {
         if number_in_name(path) != Some(number) {
             return Ok(Err("the sequence number in the header does not match the file name"));
         }
-        // After a crash, a purged file may still exist although later purged files are gone. Checksums cannot be
-        // compared across such a gap, but the entry indexes reveal any missing data.
+        // A crash can undo the deletion of one purged file but not that of later ones, which leaves a gap in the file
+        // numbers. Checksums cannot be compared across such a gap, but the entry indexes reveal any missing data.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
         if is_next && previous_checksum != self.state.checksum() {
             return Ok(Err("the file does not continue the previous log file"));
@@ -216,9 +216,9 @@ impl Replay<'_> {
             self.paths.insert(number, path.to_owned());
             self.state.add_file(number, bytes);
         }
-        // Everything read is treated as durable from here on, but after a process kill it may be only in the page
-        // cache. After a failed flush the kernel keeps the pages but marks them clean, so they must be rewritten
-        // before syncing.
+        // Flush the records after the checkpoint: they are treated as durable from here on, but after a process kill
+        // they may be only in the page cache. Rewrite them first, because after a failed flush the kernel keeps the
+        // pages but marks them clean.
         let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
         let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
         files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
@@ -230,7 +230,8 @@ impl Replay<'_> {
     fn check_only_unflushed_is_missing(&self, path: &Path, number: u64, end: &FileEnd) -> Result<(), RaftError> {
         let is_damaged = match self.checkpoint {
             Some(checkpoint) => WalPosition { file: number, offset: end.position } < checkpoint.durable,
-            // Data format 1 has no checkpoint.
+            // There is no checkpoint, as in data format 1. Look for a commit record after the bad record instead, which
+            // would prove that the bad record was flushed.
             None if end.error.is_some() => {
                 let bytes = files::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();
                 let next = self.state.end_index().or(self.state.purged.map(|purged| purged.index + 1));
@@ -262,7 +263,8 @@ impl Replay<'_> {
             None => state.purged,
         };
         if state.committed > state.last {
-            // The committed id is written lazily, so after a crash it may refer to entries that were lost.
+            // The id of the last committed entry is written lazily, so after a crash it may refer to entries that were
+            // lost.
             let (committed, last) = (state.committed.map(|id| id.index), state.last.map(|id| id.index));
             tracing::warn!(committed, last, "the metadata log lost unflushed entries in a crash");
             state.committed = state.last;

@@ -16,7 +16,7 @@ use crate::types::{Entry, LogId};
 /// The readable part of a log.
 #[derive(Default)]
 pub(crate) struct SalvagedLog {
-    /// By index. Damage leaves gaps.
+    /// The readable entries, by index. Damage leaves gaps.
     pub(crate) entries: BTreeMap<u64, Entry>,
     /// The highest term of any vote.
     pub(crate) term: u64,
@@ -40,8 +40,8 @@ impl SalvagedLog {
             Ok(Record::Committed(log_id)) => self.committed = self.committed.max(Some(log_id)),
             Ok(Record::TruncateFrom(index)) => drop(self.entries.split_off(&index)),
             Ok(Record::Entry(log_id)) => {
-                // Drop the entries from this index on: if the index was rewritten, its truncation record may be
-                // damaged.
+                // Drop the entries from this index on. If the index was written twice, the log was truncated in
+                // between, and the truncation record may be among the damaged ones.
                 self.entries.split_off(&log_id.index);
                 self.entries.extend(record::decode_entry(payload).ok().map(|entry| (log_id.index, entry)));
             }
@@ -50,15 +50,17 @@ impl SalvagedLog {
     }
 }
 
-/// Whether `bytes`, which start at a bad record, contain a commit of entry `index` or a later one. An entry is flushed
-/// before it is committed, so the bad record is then corruption rather than a torn write.
+/// Whether `bytes`, which start at a bad record, contain a record that commits entry `index` or a later entry. An entry
+/// is flushed before it is committed, so such a commit proves that the bad record is corruption rather than a torn
+/// write.
 pub(super) fn commits_entry(bytes: &[u8], index: u64) -> bool {
     chained_records(bytes).any(|(kind, payload)| {
         matches!(record::decode(kind, payload), Ok(Record::Committed(log_id)) if log_id.index >= index)
     })
 }
 
-/// Kind and payload of every record in `bytes` that is chained to the checksum stored in the record before it.
+/// Returns the kind and payload of every record in `bytes` whose checksum is valid, given the checksum stored in the
+/// record before it.
 fn chained_records(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     let mut start = 0;
     std::iter::from_fn(move || {
@@ -76,7 +78,7 @@ fn chained_records(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
     })
 }
 
-/// The bytes that the header at `start` claims for its record.
+/// Returns the record at `start`, using the length in its header. The checksum is not verified.
 fn record_at(bytes: &[u8], start: usize) -> Option<&[u8]> {
     let rest = bytes.get(start..)?;
     let (length, _) = frame::split_header(*rest.first_chunk()?);

@@ -21,7 +21,7 @@ use crate::mutex::lock;
 use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
 use crate::{frame, runtime};
 
-/// The maximum encoded size of one limited read, unless a single entry is larger.
+/// The maximum encoded size of the entries that `limited_get_log_entries` returns, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
 
 /// A handle to the log. Clones share the same log.
@@ -89,15 +89,16 @@ impl WalStore {
         self.writer.state()
     }
 
-    /// Keeps the vote but forgets that its candidate won. Call it before openraft starts, which would otherwise resume
-    /// leadership in the stored term, or refuse to vote until the stored leader's lease expires.
+    /// Keeps the stored vote but forgets that its candidate won the election. Call this before openraft starts.
+    /// openraft would otherwise resume leadership in the stored term, or refuse to vote until the stored leader's lease
+    /// expires.
     pub(crate) fn forget_leader(&self) {
         if let Some(vote) = &mut self.state().vote {
             vote.committed = false;
         }
     }
 
-    /// Writes the pending committed id. Called at shutdown; no writes may follow.
+    /// Writes the id of the last committed entry, if it is not on disk yet. Called at shutdown; no writes may follow.
     pub(crate) async fn flush(&self) -> io::Result<()> {
         let plan = self.state().flush_committed();
         self.write(plan).await
@@ -223,7 +224,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             record::encode_entry(&mut bytes, entry).map_err(write_failed)?;
             let size = bytes.len() - start;
             if size > frame::HEADER_BYTES + frame::MAX_RECORD_BYTES {
-                // Recovery would treat an oversized record as corrupt.
+                // Refuse to write an oversized record, which recovery would treat as corrupt.
                 let message =
                     format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);
                 return Err(write_failed(io::Error::new(io::ErrorKind::InvalidInput, message)));
@@ -253,7 +254,8 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         };
         let plan = self.state().truncate(log_id.index, last);
         self.write(plan).await.map_err(write_failed)?;
-        // New entries will reuse these indexes, and must stay cached until they are written.
+        // Lower `written_end`, because new entries will reuse the truncated indexes and must stay cached until they are
+        // written.
         self.writer.written_end.store(log_id.index, Ordering::Release);
         Ok(())
     }

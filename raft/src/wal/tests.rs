@@ -175,11 +175,12 @@ async fn torn_tail_is_truncated_at_the_last_complete_record() {
         for tail in [&b""[..], &[0; 100], &[0xff; 100], b"\x05\0\0\0garbage"] {
             let torn = copy_dir(dir.path());
             let contents = [&whole[..cut], tail].concat();
-            // The garbage may happen to equal the truncated bytes.
+            // Count the bytes that are really intact, because the appended garbage may happen to equal the bytes that
+            // were cut off.
             let intact = contents.iter().zip(&whole).take_while(|(a, b)| a == b).count();
             let step = ends.iter().rposition(|(end, ..)| *end as usize <= intact).unwrap_or(0);
             let (_, vote, last) = ends[step];
-            // A torn write was never flushed, so use the checkpoint from before it.
+            // A torn write was never flushed, so use the checkpoint from before that write.
             fs::write(torn.path().join(CHECKPOINT), &checkpoints[step]).unwrap();
             fs::write(last_file(torn.path()), contents).unwrap();
             let mut wal = WalStore::open(Arc::new(OsDisk), torn.path().to_owned()).unwrap();
@@ -311,7 +312,7 @@ async fn random_operations_match_an_in_memory_model() {
                     wal.save_vote(&new).await.unwrap();
                     vote = Some(new);
                 }
-                // Committed entries are never truncated.
+                // Truncate only among the uncommitted entries, as Raft does.
                 6 if !model.is_empty() && kept < next => {
                     let from = random.u64(kept.max(*model.keys().next().unwrap())..next);
                     wal.truncate(log_id(1, from)).await.unwrap();

@@ -47,7 +47,7 @@ pub(crate) struct FlushState {
 }
 
 impl FlushState {
-    /// The median of the last flushes, so that a single stall does not count.
+    /// The median duration of the last three flushes, so that a single stall does not count.
     pub(crate) fn flush_time(&self) -> Duration {
         let mut recent = self.recent;
         recent.sort_unstable();
@@ -112,7 +112,8 @@ impl Writer {
         self.tasks.send(Task::Write(job)).await.map_err(|_| io::Error::other("the metadata log is closed"))
     }
 
-    /// Records the committed entry in the checkpoint, without waiting. If the queue is full, the next commit does it.
+    /// Records the last committed entry in the checkpoint, without waiting. If the queue is full, the update is
+    /// dropped, and the next commit supersedes it.
     pub(super) fn commit(&self, committed: Option<LogId>) {
         let _ = self.tasks.try_send(Task::Commit(committed));
     }
@@ -270,7 +271,7 @@ impl WriterThread {
         }
         match job.completion {
             Completion::Flushed(callback) => callback.log_io_completed(result),
-            // The caller may have been cancelled.
+            // Ignore a send error: the caller may have been cancelled.
             Completion::Reply(reply) => drop(reply.send(result)),
         }
     }

@@ -76,7 +76,7 @@ fn restart_some(world: &mut World) {
     voters[..count].iter().for_each(|node| world.take_down(*node));
     pause(world);
     if count == voters.len() {
-        // A bare majority is enough.
+        // Restart only a bare majority of the voters, which must be enough to make progress.
         voters[..=count / 2].iter().for_each(|node| world.start(*node));
         world.expect_progress(20_000);
     }
@@ -170,8 +170,9 @@ fn stale_backup_with_lagging_node(world: &mut World) {
     }
 }
 
-/// Restores a block-level snapshot while all nodes that saw later entries (the witnesses) are down. The majority serves
-/// old metadata; a witness must refuse to follow it, and a recovery from that witness must bring everything back.
+/// Restores a block-level snapshot while all nodes that saw later entries (the witnesses) are down. The majority then
+/// serves old metadata. A witness must refuse to follow that majority, and `ottla cluster recover` on the witness must
+/// bring everything back.
 fn undetectable_rollback(world: &mut World) {
     let absent = start_stale_majority(world, Rollback { is_snapshot: true, has_witness: false });
     let acknowledged = world.workload.borrow().acknowledged.clone();
@@ -203,7 +204,8 @@ fn restore_all(world: &mut World) {
     }
     world.rewind_to(&newest.unwrap());
     if is_snapshot {
-        // A restored snapshot can be detected only by comparing the directories of all nodes.
+        // Start every node, because a restored block-level snapshot can be detected only by comparing the directories
+        // of all nodes.
         world.members.clone().into_iter().for_each(|node| world.start(node));
     }
 }
@@ -221,7 +223,7 @@ fn damage(world: &mut World, node: usize, is_wanted: impl Fn(&Path) -> bool) {
         1 => content.truncate(position),
         _ => drop(backup.files.remove(index)),
     }
-    // Skip damage that looks like a later format version, which the node would reject.
+    // Skip damage that turns a file's `version=` into a later format version, because the node would refuse to start.
     if !backup.files.iter().any(|(_, content)| {
         content.starts_with(b"version=") && content.get(8).is_some_and(|digit| (b'3'..=b'9').contains(digit))
     }) {

@@ -1,8 +1,9 @@
-//! The quorum as it ships (openraft, the write-ahead log, admission, elections and membership) on a simulated network, disk and
-//! clock. Each seed is one cluster and a sequence of faults; after every fault the cluster must heal without an operator.
+//! Runs the production quorum code (openraft, the write-ahead log, admission, elections and membership) on a simulated
+//! network, disk and clock. Each seed determines one cluster and a sequence of faults; after every fault the cluster
+//! must heal without an operator.
 //!
-//! `cargo xtask simulate` builds it with the required flags, and `cargo xtask simulate --seed N` replays one seed exactly.
-//! `OTTLA_LOG=info` adds the logs of all nodes, openraft's included.
+//! `cargo xtask simulate` builds this test with the required flags, and `cargo xtask simulate --seed N` replays one
+//! seed exactly. `OTTLA_LOG=info` adds the logs of all nodes, openraft's included.
 
 #![cfg(simulation)]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]

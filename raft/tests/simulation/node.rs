@@ -21,7 +21,7 @@ const PROPOSAL_INTERVAL: Duration = Duration::from_millis(400);
 pub(crate) struct Machine {
     pub(crate) node_id: i32,
     pub(crate) host: String,
-    /// The hosts in the node's configured list.
+    /// The hosts in the node's configured list of voters.
     pub(crate) voter_hosts: Vec<String>,
     pub(crate) volume: Volume,
     pub(crate) process: Process,

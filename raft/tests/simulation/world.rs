@@ -14,7 +14,7 @@ use turmoil::Sim;
 use crate::disk::{Backup, Volume};
 use crate::node::{self, Machine, Process, Workload, config_keys};
 
-/// The machine on which copies of other nodes are started.
+/// The index of the spare machine, on which copies of other nodes are started.
 pub(crate) const SPARE: usize = 0;
 const TICK_MS: u64 = 2;
 const CHECK_INTERVAL_MS: u64 = 50;
@@ -203,7 +203,7 @@ impl World {
         }
     }
 
-    /// Requires that clients get a few changes acknowledged.
+    /// Fails the test unless clients get a few more changes acknowledged within `timeout_ms`.
     pub(crate) fn expect_progress(&mut self, timeout_ms: u64) {
         let target = self.workload.borrow().acknowledged.len() + 5;
         self.workload.borrow_mut().is_idle = false;

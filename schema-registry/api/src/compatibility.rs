@@ -123,7 +123,8 @@ impl Registry {
         let forward_messages = forward.iter().map(|difference| format_difference(kind, difference, ["old", "new"]));
         let backward_messages = backward.iter().map(|difference| format_difference(kind, difference, ["new", "old"]));
         let mut messages: Vec<String> = forward_messages.chain(backward_messages).take(DIFFERENCES_MAX).collect();
-        // Include the old schema only if the last direction checked (forward, then backward) found differences.
+        // Add the old schema to the messages only if the last direction checked found differences. Forward
+        // compatibility is checked first, then backward.
         if !backward.is_empty() || !level.checks_backward() && !forward.is_empty() {
             messages.push(format!("{{oldSchemaVersion: {}}}", version.number));
             messages.push(match definition.text.char_indices().nth(MESSAGE_SCHEMA_MAX_CHARS) {
@@ -181,7 +182,8 @@ fn top_level_fields(definition: &Definition) -> BTreeSet<String> {
             fields.iter().filter_map(|field| field.get("name")?.as_str()).map(str::to_owned).collect()
         }
         SchemaType::Supported(SchemaKind::Protobuf) => {
-            // The stored text has one field per line and is indented by two spaces per level.
+            // Scan the lines instead of parsing: the stored text has one field per line, indented by two spaces per
+            // level.
             let is_message = |line: &str| {
                 ["message ", "export message ", "local message "].iter().any(|start| line.starts_with(start))
             };

@@ -148,7 +148,7 @@ impl CompatibilityPolicy {
     }
 }
 
-/// The configuration of one scope. `None` means that the scope does not set the field.
+/// The configuration of a subject, a context or the whole registry. A field is `None` if it is not set at that scope.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) alias: Option<String>,
@@ -167,8 +167,8 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Parses a JSON object. `level_name` is the key that holds the compatibility level; only requests call it
-    /// `compatibility`.
+    /// Parses a JSON object. `level_name` is the key that holds the compatibility level, because that key is
+    /// `compatibility` only in requests.
     pub(crate) fn read(fields: Fields<'_>, level_name: &str) -> Result<Config, Error> {
         let level = fields.text(level_name)?.map(|name| name.parse().map_err(|UnknownLevel| Error::invalid_level()));
         let metadata = |name| fields.object(name)?.map(Metadata::read).transpose();

@@ -12,16 +12,16 @@ use crate::heap_size::{tree_entry_bytes, tree_root_bytes};
 /// Clients parse IDs as signed 32-bit integers.
 const ID_MAX: u32 = i32::MAX.cast_unsigned();
 
-/// The part of a context's ID state that needs its own record, because compaction can remove the schema records that
-/// imply it.
+/// The part of a context's schema ID state that is stored in a separate record of `_schemas`, because compaction can
+/// remove the schema records from which it could be derived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdRecord {
     /// The highest ID so far.
     pub(crate) last_id: u32,
-    /// The most recent ID assigned after the maximum ID was taken.
+    /// The most recent ID that was assigned below `last_id`, as happens once the maximum ID is taken.
     pub(crate) wrapped_id: Option<u32>,
-    /// From this ID on, Protobuf schemas are printed so that protoc parses them like their source. Earlier IDs may
-    /// have the text of `schemas::protobuf::legacy_text`.
+    /// From this ID on, the stored text of a Protobuf schema means the same to protoc as the submitted source. Earlier
+    /// IDs may have the text of `schemas::protobuf::legacy_text`.
     pub(crate) exact_protobuf_from: Option<u32>,
 }
 
@@ -61,9 +61,9 @@ impl Context {
 
     /// Returns the ID for a new schema, or `None` if all IDs are taken.
     ///
-    /// An import can take the maximum ID. Assignment then continues from the middle of the widest unused range. A
-    /// permanently deleted schema leaves no trace, but its ID was close to other IDs, so starting far from them avoids
-    /// reusing it.
+    /// An import can take the maximum ID. Assignment then continues from the middle of the widest unused range. That
+    /// avoids reusing the ID of a permanently deleted schema: such a schema leaves no trace, but its ID was close to
+    /// IDs that are still in use.
     pub(crate) fn next_id(&self) -> Option<u32> {
         if self.last_id < ID_MAX {
             return Some(self.last_id + 1);
@@ -93,7 +93,8 @@ impl Context {
         self.recorded.last_id >= self.last_id || self.id_users(self.last_id).any(remains)
     }
 
-    /// Merges an ID record. Earlier releases write only the last ID, which must not clear the other fields.
+    /// Merges an `IdRecord` read from the topic. Earlier releases write only `last_id`, so an absent field keeps its
+    /// value.
     pub(crate) fn apply(&mut self, record: IdRecord) {
         self.recorded = IdRecord {
             last_id: self.recorded.last_id.max(record.last_id),

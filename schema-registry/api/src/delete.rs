@@ -85,8 +85,8 @@ impl Registry {
             versions.iter().rev().for_each(|version| plan.remove_version(&self.store, subject, version.number));
             self.delete_settings(subject, &mut plan);
         } else {
-            // Compaction replaces the previous DELETE_SUBJECT record with this one, so it must also cover the versions
-            // that the previous one deleted.
+            // Compaction keeps only the subject's latest DELETE_SUBJECT record, so the new record must also cover the
+            // versions that the previous one deleted.
             let covered = all.iter().rev().find(|version| version.deletion != Deletion::ByVersion);
             covered.into_iter().for_each(|last| plan.write(records::delete_subject(subject, last.number)));
         }
@@ -121,8 +121,8 @@ impl Registry {
         Ok(plan.into_outcome(&self.store, Response::empty()))
     }
 
-    /// Permanently removes the soft-deleted versions of a scope, so that imported schemas can keep their IDs and
-    /// version numbers.
+    /// Permanently removes the soft-deleted versions of a subject or context, so that imported schemas can keep their
+    /// IDs and version numbers.
     pub(crate) fn purge_soft_deleted(&self, scope: &str, plan: &mut WritePlan) -> Result<(), Error> {
         let effective_scope = if scope.is_empty() { crate::subject::GLOBAL_SCOPE } else { scope };
         if self.store.has_subject(effective_scope, false) {

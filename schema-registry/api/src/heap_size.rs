@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemas::allocation_bytes;
 
-/// The capacity of a B-tree node.
+/// The number of entries that a node of Rust's `BTreeMap` can hold.
 const NODE_ENTRIES: usize = 11;
 
 pub(crate) fn text_bytes(text: &str) -> usize {

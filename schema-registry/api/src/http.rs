@@ -13,7 +13,7 @@ pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
 /// The supported response media types, in order of preference.
 const RESPONSE_TYPES: [&str; 3] = [MEDIA_TYPE, "application/vnd.schemaregistry+json", JSON];
-/// Treated as JSON, because some clients do not set a content type.
+/// A body of this content type is treated as JSON, because some clients do not set a content type.
 const OCTET_STREAM: &str = "application/octet-stream";
 
 /// An HTTP request.
@@ -34,7 +34,8 @@ pub struct Request<'a> {
     pub accepts_unknown_properties: bool,
     /// The complete body, at most 1 MB.
     pub body: &'a [u8],
-    /// Whether the caller may read a subject. Lists omit other subjects. `None` allows all.
+    /// Tells whether the client may read a subject. List responses omit the subjects that it may not read. `None`
+    /// allows all subjects.
     pub may_read: Option<&'a dyn Fn(&str) -> bool>,
 }
 
@@ -84,7 +85,7 @@ fn accept_quality(accept: &str, media_type: &str) -> u32 {
         };
         let quality = parts.find_map(|part| part.strip_prefix("q=")).map_or(Some(1.0), |quality| quality.parse().ok());
         let quality: f32 = quality?;
-        // Quality values have at most three decimal places.
+        // Convert the quality to thousandths, which is exact because it has at most three decimal places.
         Some((specificity, (1..=1000_u16).rev().find(|step| f32::from(*step) <= quality * 1000.0).map_or(0, u32::from)))
     });
     ranges.max_by_key(|(specificity, _)| *specificity).map_or(0, |(_, quality)| quality)

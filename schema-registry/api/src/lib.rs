@@ -80,7 +80,7 @@ pub struct MemoryLimits {
 }
 
 impl MemoryLimits {
-    /// For a broker without a memory limit.
+    /// No limits, for a broker without a memory limit.
     pub const NONE: MemoryLimits = MemoryLimits { growth_bytes: usize::MAX, list_bytes: usize::MAX };
 }
 
@@ -101,7 +101,7 @@ pub enum Outcome {
     /// The records must be written in order and in one batch, so that the write is atomic. The response may be sent
     /// only after they are committed and applied.
     Write {
-        /// Never empty.
+        /// The records to append to `_schemas`. Never empty.
         records: Vec<Record>,
         /// The response to send after the commit.
         response: Response,
@@ -145,7 +145,8 @@ impl Registry {
         self.store.retained_bytes()
     }
 
-    /// An upper estimate of the parsed schema cache, which holds up to 6 MiB, or one oversized schema plus 3 MiB.
+    /// An upper estimate of the memory of the parsed schema cache, which holds up to 6 MiB, or one oversized schema
+    /// plus 3 MiB.
     pub fn cached_bytes(&self) -> usize {
         self.schemas.retained_bytes()
     }

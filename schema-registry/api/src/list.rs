@@ -73,8 +73,8 @@ impl Registry {
             let rules = version.definition.rules.as_ref();
             rule_type.is_none_or(|rule_type| rules.is_some_and(|rules| rules.has_type(rule_type)))
         };
-        // Associations between subjects and topics are not supported, so these filters match nothing unless they select
-        // subjects without an association.
+        // Ottla does not support associations between subjects and topics. A filter on associations therefore matches
+        // nothing, unless it is `lifecycle=NONE`, which selects the subjects without an association.
         let wants_associations =
             ["resourceType", "associationType", "lifecycle"].iter().any(|name| query.get(name).is_some());
         let is_empty =
@@ -91,7 +91,8 @@ impl Registry {
         });
         let versions = versions.filter(|(_, version)| has_rules(version));
         let versions: Vec<_> = query.page(SCHEMAS_MAX)?.apply(versions).collect();
-        // Many subjects can share one definition, so the list can be much larger than the store.
+        // Limit the size of the response: many subjects can share one stored definition, so the list can be much larger
+        // than the store.
         let entry_bytes = |(name, version): &(&Arc<str>, &Version)| {
             let aliases = aliases.get(&***name).into_iter().flatten().map(|alias| alias.len());
             name.len() + version.definition.retained_bytes() + aliases.sum::<usize>()

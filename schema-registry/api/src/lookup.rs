@@ -42,7 +42,8 @@ impl Registry {
         let options = LookupOptions { with_deleted, ..LookupOptions::live(normalize) };
         let mut found = self.find_or_inherit(subject, &submission, options)?;
         if found.is_none() && normalize {
-            // The schema may have been registered without normalization.
+            // Retry with the stored schemas normalized too, because the schema may have been registered without
+            // normalization.
             found = self.find_or_inherit(subject, &submission, LookupOptions { normalize_stored: true, ..options })?;
         }
         if found.is_none() && QualifiedName::parse(subject).is_in_default_context() {
@@ -145,7 +146,8 @@ impl Registry {
                 && new.references.iter().all(|reference| old.references.contains(reference))
         };
         let has_same_references = new.references == old.references || options.normalize_stored && in_any_order();
-        // Avro clients send schemas with all referenced types inlined.
+        // Avro clients send schemas with all referenced types inlined, so a schema without references may match a
+        // stored one that has them.
         let is_resolved = new.references.is_empty() && !old.references.is_empty();
         if !has_same_references && !is_resolved {
             return false;
@@ -156,8 +158,8 @@ impl Registry {
             return true;
         }
         let is_avro = new.schema_type == SchemaType::Supported(SchemaKind::Avro);
-        // Equivalent Avro schemas can differ in text: attributes may be in any order, which keeps the length, and other
-        // registries store JSON with spaces.
+        // Decide cheaply whether two different Avro texts could be equivalent. Reordered attributes leave the length
+        // unchanged, and other registries store JSON with spaces.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
         if !(may_differ || is_avro && options.normalize || options.normalize_stored || version.is_from_karapace) {
             return false;

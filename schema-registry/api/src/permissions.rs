@@ -36,14 +36,16 @@ impl Registry {
     pub(crate) fn route_permissions(&self, parsed: &ParsedRequest) -> Vec<Permission> {
         let on_subject = |operation, subject: &str| {
             let subject = normalized(subject);
-            // A context does not map to a topic, so it requires registry-wide permission.
+            // A name without a subject denotes a context. A context does not map to a topic, so it requires
+            // registry-wide permission.
             let is_subject = !QualifiedName::parse(&subject).subject.is_empty();
             vec![Permission { operation, subjects: if is_subject { vec![subject] } else { Vec::new() } }]
         };
         let on_resolved_subject =
             |operation, subject: &str| on_subject(operation, &self.resolve_alias(&normalized(subject)));
         match &parsed.route {
-            // List endpoints filter out the subjects that the caller may not read.
+            // These routes need no permission. The list endpoints among them omit the subjects that the caller may not
+            // read.
             Route::Root
             | Route::Types
             | Route::ClusterId
@@ -79,8 +81,8 @@ impl Registry {
 
     /// Returns the permissions that depend on the request body.
     ///
-    /// All subjects of a context share one ID space, so choosing an ID, or setting a mode that allows it, requires
-    /// registry-wide permission.
+    /// All subjects of a context share one ID space. Choosing a schema's ID, or setting a mode that lets clients choose
+    /// IDs, therefore requires registry-wide permission.
     pub(crate) fn body_permissions(&self, parsed: &ParsedRequest, body: &[u8]) -> Vec<Permission> {
         let on_registry = |operation| Permission { operation, subjects: Vec::new() };
         let subject = match &parsed.route {
@@ -99,7 +101,8 @@ impl Registry {
         };
         let mut permissions: Vec<Permission> =
             submission.references.iter().map(|reference| permission(&reference.subject)).collect();
-        // Only import and forward modes store a schema with an explicit ID, and they reject schemas without one.
+        // Storing a schema under an explicit ID needs registry-wide permission. Only the IMPORT and FORWARD modes store
+        // such a schema, and they reject schemas without an ID.
         let imports = submission.id.is_some() && self.effective_mode(&parent).is_import_or_forward();
         if imports && matches!(parsed.route, Route::Register { .. }) {
             permissions.push(on_registry(Operation::Write));
@@ -107,7 +110,8 @@ impl Registry {
         permissions
     }
 
-    /// Read permission on any subject that uses the schema suffices. The existence of an ID is not secret.
+    /// Returns the permission for reading a schema by ID: read permission on any subject that uses the schema. An
+    /// unknown ID needs none, because the existence of an ID is not secret.
     fn read_permission_for_id(&self, found: Option<VersionView>) -> Vec<Permission> {
         let users = found.iter().flat_map(|found| self.store.id_users(&found.subject, found.id));
         let mut subjects: Vec<String> = users.map(|user| user.subject.to_string()).collect();

@@ -73,8 +73,8 @@ impl Registry {
         }
     }
 
-    /// Chooses the version that represents an ID in responses. `subject` is only a hint, because clients may pass any
-    /// subject.
+    /// Chooses the subject version that represents a schema ID in responses. `subject` is only a hint, because clients
+    /// may pass any subject.
     pub(crate) fn version_for_id(&self, id: i32, subject: &str) -> Option<VersionView> {
         let id = u32::try_from(id).ok()?;
         let name = QualifiedName::parse(subject);
@@ -140,7 +140,7 @@ impl Registry {
         }
     }
 
-    /// Lists the subjects that use the schema, each with its newest such version.
+    /// Lists the subjects that use the schema, each with its newest version that has the schema.
     fn get_id_users(
         &self,
         view: &VersionView,

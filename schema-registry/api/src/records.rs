@@ -34,8 +34,8 @@ pub(crate) enum Key {
     Context {
         context: String,
     },
-    /// The highest ID assigned in a context, for when no remaining schema has it. Uses the NOOP key type, which other
-    /// registries write to find the end of the topic and otherwise ignore.
+    /// The highest ID assigned in a context, stored in case no remaining schema has that ID. The record uses the NOOP
+    /// key type, which other registries write to find the end of the topic and otherwise ignore.
     LastId {
         scope: String,
     },
@@ -151,7 +151,7 @@ pub(crate) fn delete_subject(subject: &str, last_version: u32) -> Record {
     Key::DeleteSubject { subject: subject.to_owned() }.with_value(value)
 }
 
-/// Builds the record that purges the soft-deleted versions of a scope.
+/// Builds the record that purges the soft-deleted versions of a subject or context.
 pub(crate) fn clear_subject(scope: &str) -> Record {
     let value = ObjectBuilder::new().text("subject", scope).finish();
     Key::ClearSubject { scope: scope.to_owned() }.with_value(value)
@@ -163,7 +163,7 @@ pub(crate) fn context(context: &str) -> Record {
     Key::Context { context: context.to_owned() }.with_value(value)
 }
 
-/// Builds the record that prevents ID reuse.
+/// Builds the record that stores a context's highest schema ID, so that IDs are not reused after compaction.
 pub(crate) fn ids(scope: &str, record: IdRecord) -> Record {
     let mut object = ObjectBuilder::new();
     object.value("lastId", record.last_id).optional("wrappedId", record.wrapped_id);

@@ -86,7 +86,8 @@ impl Registry {
         if version.number == found.version {
             return Ok(Some(found));
         }
-        // An import may have registered the same schema under two versions.
+        // The requested version may match too, because an import may have registered the same schema under two
+        // versions.
         let is_match = version.is_live() && version.id == found.id && version.definition.guid == found.definition.guid;
         Ok(is_match.then(|| VersionView::stored(subject, version)))
     }
@@ -192,7 +193,7 @@ impl Registry {
         }
     }
 
-    /// Fills in what the submission omits from the latest version.
+    /// Fills in the parts that the submission omits with those of the subject's latest version.
     fn fill_in_from_latest(&self, subject: &str, submission: &mut Submission, next_version: u32) -> Result<(), Error> {
         let latest = self.store.latest(subject);
         if !submission.has_text() {
@@ -231,8 +232,8 @@ impl Registry {
             plan.write(records::context(context));
         }
         for old in self.store.versions(subject) {
-            // The new version takes over the ID of a soft-deleted one. Keep the old version if it is referenced,
-            // because references use version numbers.
+            // Remove a soft-deleted version whose ID the new version takes over. Keep it if another schema refers to
+            // it, because references use version numbers.
             let is_replaced = !old.is_live() && old.id == id && old.number < version;
             if is_replaced && self.store.referrers(subject, old.number, true).next().is_none() {
                 plan.remove_version(&self.store, subject, old.number);
@@ -242,7 +243,8 @@ impl Registry {
             plan.replace_version(subject, version);
         }
         let record = records::schema(subject, version, id, definition, false);
-        // The store skips records that it cannot read, which would leave the client with a dangling ID.
+        // Check that the record can be read back. The store skips unreadable records, which would leave the client with
+        // an ID that identifies no schema.
         if Store::from_records(std::slice::from_ref(&record)).version(subject, version).is_none() {
             let reason = "Invalid schema: it cannot be stored, because its subject or the name or subject of a reference is empty or ambiguous";
             return Err(Error::invalid_schema(reason));

@@ -109,7 +109,8 @@ impl Route {
         )
     }
 
-    /// Whether the route always needs the leader. Registration does not, because the schema may already exist.
+    /// Whether the route must always be handled by the leader of the `_schemas` partition. Registration need not be,
+    /// because the schema may already exist.
     pub(crate) fn requires_leader(&self) -> bool {
         matches!(
             self,

@@ -11,8 +11,8 @@ use crate::subject::{QualifiedName, qualify_relative_to};
 
 /// The maximum number of transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
-/// The size of each of the cache's two generations. One schema above this size is also kept, because consecutive
-/// records of a topic need it repeatedly.
+/// The size of each of the cache's two generations. The cache also keeps one schema that exceeds this size, because
+/// consecutive records of a topic usually need the same schema.
 const GENERATION_BYTES: usize = 3 * 1024 * 1024;
 /// The overhead per entry: its share of the table, and its `Arc`.
 const ENTRY_BYTES: usize = 256;
@@ -21,8 +21,8 @@ type ParseResult = Result<Arc<Schema>, SchemaError>;
 /// A schema's GUID and its context, because references resolve differently in each context.
 type CacheKey = (Guid, Box<str>);
 
-/// A two-generation cache. When the younger half is full, the older half is dropped. A hit in the older half moves the
-/// entry to the younger.
+/// A two-generation cache. When the younger generation is full, the older one is dropped. A hit in the older generation
+/// moves the entry to the younger.
 #[derive(Debug, Default)]
 struct TwoGenerationCache {
     younger: HashMap<CacheKey, (ParseResult, usize)>,
@@ -54,7 +54,7 @@ impl TwoGenerationCache {
         if bytes > GENERATION_BYTES && self.older_bytes > GENERATION_BYTES {
             (self.older, self.older_bytes) = (HashMap::new(), 0);
         }
-        // Two readers may have parsed the same schema at once.
+        // Subtract the size of any replaced entry: two readers may have parsed the same schema at once.
         self.younger_bytes += bytes;
         self.younger_bytes -= self.younger.insert(key, (schema, bytes)).map_or(0, |(_, replaced)| replaced);
     }

@@ -5,7 +5,7 @@ use crate::config::{Config, Mode};
 use crate::subject::{GLOBAL_CONTEXT, GLOBAL_SCOPE, QualifiedName};
 
 impl Registry {
-    /// Returns the config of exactly this scope. Global scopes always have one.
+    /// Returns the config set for exactly this subject or context. A global scope without one gets the default config.
     pub(crate) fn config_of(&self, scope: &str) -> Option<Config> {
         let default = self.default_config();
         let mut config = match self.store.config(scope) {

@@ -22,7 +22,8 @@ pub(crate) enum Deletion {
     Live,
     /// The version's own record has the deleted flag.
     ByVersion,
-    /// Deleted only by a DELETE_SUBJECT record. Later such records must keep covering the version.
+    /// Deleted only by a DELETE_SUBJECT record. Compaction keeps only the subject's latest such record, so later ones
+    /// must cover this version too.
     BySubject,
 }
 
@@ -34,7 +35,8 @@ pub(crate) struct Version {
     pub(crate) definition: Arc<Definition>,
     pub(crate) timestamp_ms: i64,
     pub(crate) deletion: Deletion,
-    /// Karapace stores a different text than clients send: it sorts JSON keys and has its own Protobuf formatting.
+    /// Whether Karapace wrote this version. Karapace stores a different text than clients send: it sorts JSON keys and
+    /// has its own Protobuf formatting.
     pub(crate) is_from_karapace: bool,
 }
 
@@ -61,8 +63,8 @@ pub(crate) struct Store {
     modes: BTreeMap<String, Mode>,
     /// For each referenced version, the versions that refer to it.
     referrers: HashMap<SubjectVersion<String>, BTreeSet<SubjectVersion<Arc<str>>>>,
-    /// The bytes of live record keys that other registries serialized differently. Compaction compares bytes, so each
-    /// form needs its own tombstone.
+    /// The raw bytes of live record keys that other registries serialized differently from Ottla. Compaction compares
+    /// keys byte for byte, so each serialization needs its own tombstone.
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
     /// Incremented whenever a reference may resolve differently, to invalidate the schema cache.
     generation: u64,
@@ -160,7 +162,8 @@ impl Store {
             return;
         };
         let Some(SchemaValue { id, definition, is_deleted, is_from_karapace }) = SchemaValue::read(fields) else {
-            // Earlier releases acknowledged some schemas whose records cannot be read. A client may have used the id.
+            // Reserve the ID of an unreadable schema. Earlier releases acknowledged some schemas whose records cannot
+            // be read, so a client may have used the ID.
             if let Some(id) = read_id(fields, "id") {
                 self.context_mut(QualifiedName::parse(subject).context).mark_issued(id);
             }
@@ -355,7 +358,7 @@ impl Store {
     /// Returns an upper bound on the increase of [`Store::retained_bytes`] from applying these records.
     pub(crate) fn growth_bytes(&self, records: &[Record]) -> usize {
         let added = Store::from_records(records);
-        // Subtract the entries that replace or share existing ones.
+        // Subtract the entries that replace existing ones or share their memory.
         let configs = added.configs().filter_map(|(scope, _)| Some(config_bytes(scope, self.config(scope)?)));
         let modes = added.modes().filter(|scope| self.mode(scope).is_some()).map(mode_bytes);
         let contexts = added.contexts.keys().filter(|name| self.contexts.contains_key(*name));
@@ -461,7 +464,8 @@ impl Store {
         self.modes.keys().map(String::as_str)
     }
 
-    /// Returns tombstones for every live byte form of a key.
+    /// Returns a tombstone for each serialization of `key` that is live in the topic. Other registries serialize keys
+    /// differently.
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let foreign = self.foreign_keys.get(key).into_iter().flatten();
         let foreign = foreign.map(|encoding| Record { key: encoding.clone(), value: None });

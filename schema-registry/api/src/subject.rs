@@ -4,7 +4,7 @@
 pub(crate) const DEFAULT_CONTEXT: &str = ".";
 /// The context whose config and mode are the fallback for all other scopes.
 pub(crate) const GLOBAL_CONTEXT: &str = ".__GLOBAL";
-/// The scope of [`GLOBAL_CONTEXT`], as a name without a subject.
+/// [`GLOBAL_CONTEXT`] in the form of a qualified name with an empty subject.
 pub(crate) const GLOBAL_SCOPE: &str = ":.__GLOBAL:";
 /// The wildcard context in a subject prefix.
 pub(crate) const WILDCARD_CONTEXT: &str = ":*:";
@@ -44,7 +44,8 @@ impl<'a> QualifiedName<'a> {
         }
     }
 
-    /// The scope of the name's context. Empty for the default context.
+    /// The name's context as a qualified name with an empty subject, such as `:.billing:`. Empty for the default
+    /// context.
     pub(crate) fn scope(self) -> String {
         QualifiedName { subject: "", ..self }.canonical()
     }
