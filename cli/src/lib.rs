@@ -135,7 +135,7 @@ fn run_against_cluster(subcommand: &NativeCommand, target: &Target, properties: 
 
 async fn connect_and_dispatch(subcommand: &NativeCommand, target: &Target, properties: &Properties) -> Outcome {
     let cluster = match subcommand {
-        // The doctor must run even when connecting fails.
+        // `ottla doctor` connects by itself, because it must run even when connecting fails.
         NativeCommand::Doctor(args) => return doctor::run(target, args).await,
         // Benchmarks open their own connections.
         NativeCommand::Perf(subcommand) => return perf::run(target, subcommand).await,
@@ -171,7 +171,8 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         NativeCommand::Consume(args) => {
             let registry = match RegistryClient::find(args.registry.registry.as_deref(), properties, &target.bootstrap)
             {
-                // Records can still be printed without a registry.
+                // Without `--registry`, invalid registry settings are only a warning, because records can be printed
+                // undecoded.
                 Err(reason) if args.registry.registry.is_none() => {
                     eprintln!("ottla: warning: records are printed without decoding: {reason}");
                     None

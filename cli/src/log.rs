@@ -9,7 +9,7 @@ use protocol::records::{Batch, BatchError};
 use crate::failure::{Failure, Outcome};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
-/// Longer keys and values are truncated in the output.
+/// The maximum number of bytes printed of a key or a value.
 const SHOWN_BYTES: usize = 120;
 
 #[derive(Debug, Subcommand)]

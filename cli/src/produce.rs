@@ -154,8 +154,8 @@ pub(crate) async fn produce_stdin(cluster: &Cluster, settings: &ProduceSettings<
 /// Assigns records to partitions by key hash, with a sticky partition for records without a key.
 struct Partitioner {
     partitions: i32,
-    /// The partition for the next chunk's keyless records. They share a partition because one large batch is cheaper
-    /// than many small ones (KIP-480).
+    /// The partition for the keyless records in the next chunk of input lines. They share a partition because one large
+    /// batch is cheaper than many small ones (KIP-480).
     sticky_partition: i32,
 }
 

@@ -60,8 +60,8 @@ impl Properties {
         if let Some(path) = path {
             let invalid = |reason: String| Failure::Input(format!("{path}: {reason}"));
             let read = declared::properties::parse(&small_file::read(path)?).map_err(invalid)?;
-            // Reject keys that contain NUL bytes. Otherwise every key of a wrongly encoded file would be ignored as
-            // unknown.
+            // A NUL byte inside a key indicates a wrongly encoded file. Reject the file, because all its keys would
+            // otherwise be ignored as unknown.
             if let Some(garbled) = read.iter().find(|property| property.key.trim_matches('\0').contains('\0')) {
                 return Err(invalid(format!("line {} is not valid UTF-8: save the file as UTF-8", garbled.line)));
             }

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-/// Longer response bodies from a server that is not a registry are truncated.
+/// The maximum number of characters that an error quotes from the response of a server that is not a registry.
 const SHOWN_MAX_CHARS: usize = 200;
 
 /// A failed registry request.

@@ -15,8 +15,8 @@ const CHUNK_LINES: usize = 10_000;
 /// The number of chunks to read ahead.
 const CHUNKS_AHEAD: usize = 2;
 const READ_BYTES: usize = 64 << 10;
-/// A longer line of spaces is never treated as blank. This bounds the memory for blank lines, which are held back in
-/// case they are the end of the input.
+/// The maximum length of a whitespace-only line that counts as blank. This bounds the memory for blank lines, which are
+/// held back because trailing ones are dropped.
 const BLANK_MAX_BYTES: usize = 256;
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
@@ -42,7 +42,7 @@ pub(crate) fn line_chunks() -> mpsc::Receiver<Chunk> {
 
 struct Lines {
     input: BufReader<Box<dyn Read>>,
-    /// On a terminal, an empty line is intentional and is sent immediately.
+    /// Whether standard input is a terminal. There, an empty line is intentional and is sent immediately.
     is_interactive: bool,
     has_started: bool,
     has_content: bool,

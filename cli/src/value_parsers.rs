@@ -36,7 +36,7 @@ fn config_value(name: &str, text: &str) -> Result<String, String> {
     }
 }
 
-/// `1MiB` as a number of bytes. Text without a size unit is returned as it is.
+/// Converts a size such as `1MiB` to a number of bytes. Text without a size unit is returned unchanged.
 pub(crate) fn size_bytes(text: &str) -> Result<String, String> {
     declared::canonical("size.bytes", text)
 }

@@ -95,8 +95,8 @@ impl Cluster {
         Err(ClientError::NoBroker { reason })
     }
 
-    /// Returns the broker addresses. Each stale-metadata error rotates the order, because a broker that is cut off by a
-    /// network partition keeps serving stale metadata.
+    /// Returns the broker addresses. The order rotates whenever cached metadata turns out to be stale, so that the
+    /// client asks another broker: one that is isolated by a network partition would keep serving stale metadata.
     fn known_addresses(&self) -> Vec<String> {
         let state = self.state();
         let mut known: Vec<String> = state.addresses.values().cloned().collect();
@@ -221,8 +221,9 @@ impl Cluster {
         }
     }
 
-    /// Opens a dedicated coordinator connection for a group member. A pending JoinGroup blocks all later responses on
-    /// its connection, including those that tell other members to rejoin. Does not retry; the member does.
+    /// Opens a dedicated coordinator connection for a group member. On a shared connection, one member's pending
+    /// JoinGroup would block the responses that tell the other members to rejoin. The caller is responsible for
+    /// retries.
     pub(crate) async fn member_connection(&self, group_id: &str) -> Result<Arc<Connection>, ClientError> {
         let (_, address) = self.find_coordinator(group_id, GROUP_KEY_TYPE).await?;
         Ok(Arc::new(self.open(&address).await?))

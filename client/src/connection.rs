@@ -20,7 +20,8 @@ use crate::versions::Versions;
 
 /// The maximum response size in bytes, as in Kafka's clients.
 const RESPONSE_MAX_BYTES: usize = 100 << 20;
-/// The broker rejects clients that re-authenticate more than once per second.
+/// The minimum time between authentications, because the broker rejects clients that re-authenticate more than once per
+/// second.
 const REAUTH_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An open connection. Several tasks may send requests concurrently; responses are matched by correlation id.
@@ -47,8 +48,8 @@ struct Writer {
 
 /// A SASL session with a limited lifetime.
 struct SaslSession {
-    /// The first request after this time re-authenticates. Once the session expires, the broker accepts no other
-    /// requests.
+    /// The first request after this time triggers re-authentication. Once the session has expired, the broker accepts
+    /// only re-authentication requests.
     reauth_at: Instant,
     /// The latest time until which the broker may hold a pending request, delaying all later responses.
     long_poll_until: Instant,
@@ -202,7 +203,7 @@ impl Connection {
     async fn reauthenticate(&self) -> Result<(), ClientError> {
         let (send_half, security) = (Arc::clone(&self.send_half), Arc::clone(&self.security));
         let version = authn::version(&send_half.address, &self.versions)?;
-        // A separate task, so that cancelling the caller cannot interrupt the SASL exchange.
+        // Authenticate in a separate task, so that cancelling the caller cannot interrupt the SASL exchange.
         let task = tokio::spawn(async move {
             let mut writer = send_half.writer.lock().await;
             let is_due = writer.session.as_ref().is_some_and(|session| Instant::now() >= session.reauth_at);

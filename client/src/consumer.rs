@@ -223,7 +223,7 @@ impl Consumer {
 
     /// Invalidates the cached metadata and backs off. Returns the error if it is not retriable.
     async fn recover(&mut self, failure: ClientError) -> Result<(), ClientError> {
-        // Invalidate first: the caller may be cancelled during the backoff and call again.
+        // Invalidate the metadata before the backoff, because the caller may be cancelled while it sleeps.
         self.positions.keys().for_each(|topic_partition| self.cluster.invalidate_topic(&topic_partition.topic));
         self.retries.after(failure).await
     }

@@ -75,7 +75,7 @@ impl GroupCoordinatorClient {
         })
     }
 
-    /// Sends heartbeats until the assignment changes or a heartbeat fails for good. Returns the reason.
+    /// Sends heartbeats until the assignment changes or a heartbeat fails permanently. Returns the reason for stopping.
     pub(crate) async fn heartbeat_until_reassigned(
         &self,
         membership: &Membership,

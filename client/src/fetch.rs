@@ -47,7 +47,8 @@ pub struct FetchedRecord {
 #[derive(Debug)]
 pub(crate) struct FetchedPartition {
     pub(crate) records: Vec<FetchedRecord>,
-    /// The next fetch offset. It also skips invisible records, such as transaction markers.
+    /// The offset for the next fetch. It also moves past records that consumers do not see, such as transaction
+    /// markers.
     pub(crate) next_offset: i64,
     /// The last stable offset under `read_committed`, otherwise the high watermark.
     pub(crate) end_offset: i64,
@@ -172,7 +173,8 @@ fn decode_partition(
         if !aborted.is_aborted(&batch) && !batch.is_control() {
             for record in batch.records(BATCH_MAX_BYTES).map_err(corrupt)?.iter() {
                 let record = record.map_err(corrupt)?;
-                // Batches are returned whole, even if the fetch offset is in the middle of one.
+                // Skip records before the fetch offset: the broker returns whole batches, even if that offset is in the
+                // middle of a batch.
                 if record.offset < fetched.next_offset {
                     continue;
                 }
@@ -303,7 +305,7 @@ mod tests {
             let response = PartitionData {
                 last_stable_offset: 9,
                 high_watermark: 12,
-                // A broker may list the aborted transactions in any order.
+                // List the aborted transactions out of offset order, as a broker may.
                 aborted_transactions: Some(vec![transaction(2, 7), transaction(1, 0)]),
                 ..data(log[from..].concat())
             };

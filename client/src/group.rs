@@ -147,7 +147,7 @@ impl GroupConsumer {
             self.commit_if_due().await;
             tokio::select! {
                 biased;
-                // The heartbeat task stopped or was dropped; the next iteration handles both.
+                // Wake up if the heartbeat task stops or is dropped. The next loop iteration handles both cases.
                 _ = stopped.wait_for(Option::is_some) => {}
                 record = self.consumer.next(deadline.saturating_duration_since(Instant::now())) => {
                     return Ok(record?.map(GroupEvent::Record));
@@ -181,7 +181,7 @@ impl GroupConsumer {
         while let Err(failure) = self.coordinator.commit(&self.membership, &changed).await {
             match failure.code() {
                 Some(ErrorCode::REBALANCE_IN_PROGRESS) => return Err(failure),
-                // A concurrent heartbeat has updated the member epoch.
+                // Retry, because a concurrent heartbeat has updated the member epoch.
                 Some(ErrorCode::STALE_MEMBER_EPOCH) => retries.after_any(failure).await?,
                 _ => retries.after(failure).await?,
             }
@@ -390,7 +390,7 @@ impl HeartbeatTask {
     }
 }
 
-/// Sends heartbeats until the group rebalances or a heartbeat fails for good. Returns the reason.
+/// Sends heartbeats until the group rebalances or a heartbeat fails permanently. Returns the reason for stopping.
 async fn heartbeat_until_rebalance(coordinator: &GroupCoordinatorClient, membership: &Membership) -> ErrorCode {
     let mut retries = Retries::default();
     loop {
@@ -415,8 +415,8 @@ async fn watch_topics(
     let Some(assigned_counts) = assigned_counts else { return std::future::pending().await };
     loop {
         tokio::time::sleep(coordinator.config.metadata_interval).await;
-        // `assigned_counts` omits topics that did not exist. Check this member's own topics anyway; other members' missing
-        // topics are not tracked.
+        // `assigned_counts` omits topics that did not exist at assignment time, so add this member's subscription to
+        // notice when they are created. A new topic that only other members subscribe to goes unnoticed.
         let names = assigned_counts.keys().chain(&coordinator.config.topics);
         match coordinator.partition_counts(names).await {
             Ok(current_counts) if current_counts != assigned_counts => return ErrorCode::REBALANCE_IN_PROGRESS,

@@ -88,7 +88,7 @@ impl GroupCoordinatorClient {
             protocols: vec![protocol],
             reason: None,
         };
-        // The coordinator waits for the slowest member, and for the initial rebalance delay.
+        // Allow time for the coordinator to wait for the slowest member and for the initial rebalance delay.
         let max_wait = self.config.rebalance_timeout.saturating_add(self.config.session_timeout);
         self.send(&request, i16::MAX, max_wait).await
     }

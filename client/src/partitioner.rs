@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn murmur2_matches_java() {
-        // Values of org.apache.kafka.common.utils.Utils.murmur2.
+        // The expected values come from Kafka's org.apache.kafka.common.utils.Utils.murmur2.
         for (key, hash) in [("21", -973_932_308), ("foobar", -790_332_482), ("a-little-bit-long-string", -985_981_536)]
         {
             assert_eq!(murmur2(key.as_bytes()) as i32, hash, "{key}");
@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn group_id_partition_matches_java() {
-        // From java: Math.abs("group".hashCode()) % 50 and so on; "polygenelubricants" hashes to Integer.MIN_VALUE.
+        // The expected values come from Java, as in Math.abs("group".hashCode()) % 50. "polygenelubricants" hashes to
+        // Integer.MIN_VALUE.
         assert_eq!(partition_for_id("group", 50), 98_629_247 % 50);
         assert_eq!(partition_for_id("", 50), 0);
         assert_eq!(partition_for_id("polygenelubricants", 50), 0);

@@ -39,7 +39,7 @@ impl Retries {
         }
         tracing::debug!(error = %failure, attempt = self.failures + 1, "request failed; retrying");
         let backoff = backoff(self.failures);
-        // Count first: the caller may be cancelled during the backoff and call again.
+        // Count the failure before the backoff, because the caller may be cancelled while it sleeps.
         self.failures += 1;
         tokio::time::sleep(backoff).await;
         Ok(())

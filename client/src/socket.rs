@@ -95,7 +95,8 @@ impl Socket {
 
     /// Polls for read readiness. Fails if the connection is broken.
     pub fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // Flush buffered TLS data first, or the response to it will never arrive.
+        // Flush buffered TLS data first. Otherwise the broker may never receive the request whose response the caller
+        // is waiting for.
         if let Stream::Tls(stream) = &self.0
             && stream.get_ref().1.wants_write()
             && let Poll::Ready(Err(error)) = self.poll_writable(context)
@@ -226,7 +227,7 @@ fn drain_plaintext(session: &mut rustls::ClientConnection, buffer: &mut BytesMut
                 buffer.extend_from_slice(chunk);
                 chunk.len()
             }
-            // Return the data first; the next call reports the error again.
+            // Return the data read so far. The next call hits the same error and reports it.
             Err(_) if buffer.len() > before => 0,
             Err(error) => return Err(error),
         };

@@ -25,7 +25,7 @@ impl Target {
     }
 }
 
-/// Uses plaintext.
+/// Converts a bootstrap server list to a target without TLS or SASL.
 impl From<&str> for Target {
     fn from(bootstrap: &str) -> Target {
         Target { bootstrap: bootstrap.into(), security: ClientSecurity::plaintext() }

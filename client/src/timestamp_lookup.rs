@@ -98,7 +98,8 @@ impl TimestampLookup {
     }
 }
 
-/// Returns a timestamp of the batch that contains `offset`, or of the following batch.
+/// Returns the first timestamp of the first fetched batch, or its maximum timestamp if the batch starts before
+/// `offset`.
 fn batch_timestamp_ms(data: &PartitionData, offset: i64) -> Option<i64> {
     let (batch, _) = Batch::parse_header(data.records.as_ref()?.chunks().first()?).ok()?;
     Some(if batch.base_offset() >= offset { batch.base_timestamp() } else { batch.max_timestamp() })

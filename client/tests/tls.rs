@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-/// Larger than any buffer along the path.
+/// The payload is larger than any socket or TLS buffer between the client and the server.
 const PAYLOAD_BYTES: usize = 5 << 20;
 
 /// Starts an echo server with a certificate for `name`. Returns its address and the CA certificate.

@@ -77,8 +77,8 @@ fn records(criterion: &mut Criterion) {
     group.bench_function("walk 64 records of 1 KB", |bencher| bencher.iter(|| walk_records(&parse(), 1 << 20, |_| {})));
 }
 
-/// Measures the CPU time to walk the records in each codec. Throughput is in uncompressed bytes, so 1 GiB/s is 0.93
-/// CPU seconds per GB.
+/// Measures the CPU time to iterate over a batch's records with each codec. Throughput is reported in uncompressed
+/// bytes; for example, 1 GiB/s means 0.93 CPU seconds per GB.
 fn compressed_records(criterion: &mut Criterion) {
     let mut random = fastrand::Rng::with_seed(7);
     let half_random: Vec<Vec<u8>> =

@@ -55,7 +55,7 @@ impl Source {
     }
 }
 
-/// A type that can be generated randomly and normalized to a version.
+/// A type whose values can be generated randomly and reduced to what a given protocol version can encode.
 pub trait Fill {
     /// Generates a value with every field set, regardless of version.
     fn fill(source: &mut Source) -> Self;

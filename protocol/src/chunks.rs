@@ -8,7 +8,7 @@ use bytes::Bytes;
 #[derive(Clone)]
 pub struct Records(Chunks);
 
-/// The common single-chunk case needs no allocation.
+/// One or several byte chunks. The common single-chunk case has its own variant, which needs no allocation.
 #[derive(Clone)]
 enum Chunks {
     One(Bytes),

@@ -7,7 +7,7 @@ use crate::api::Message;
 use crate::arbitrary::{Fill, Source};
 use crate::field::Layout;
 
-/// A whole message that can be filled, compared and printed.
+/// A whole message that can be generated from a seed, compared and printed.
 pub trait FillMessage: Message + Fill + Clone + PartialEq + Debug {
     /// Generates a message.
     fn filled(source: &mut Source) -> Self {

@@ -10,7 +10,8 @@ use base64::{Engine, alphabet};
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Uuid(pub [u8; 16]);
 
-/// 22 characters carry 132 bits. Java's decoder ignores the last four, and hand-written cluster ids rely on that.
+/// A base64 engine that ignores the last four of the 132 bits in 22 characters. Java's decoder does so too, and
+/// hand-written cluster ids rely on that.
 const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 impl Uuid {
@@ -25,7 +26,7 @@ impl Uuid {
         bytes[6] = (bytes[6] & 0x0f) | 0x40;
         bytes[8] = (bytes[8] & 0x3f) | 0x80;
         let uuid = Uuid(bytes);
-        // The first character holds the first six bits; 62 is '-'.
+        // The first base64 character encodes the first six bits, and the value 62 is '-'.
         (bytes[0] >> 2 != 62).then_some(uuid)
     }
 
@@ -73,7 +74,7 @@ mod tests {
 
     #[test]
     fn text_form_matches_kafka() {
-        // KafkaRaft's well-known metadata topic id is 0…01.
+        // The UUID with value 1 is the well-known id of KRaft's metadata topic.
         let mut one = [0; 16];
         one[15] = 1;
         assert_eq!(Uuid(one).to_string(), "AAAAAAAAAAAAAAAAAAAAAQ");

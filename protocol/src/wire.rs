@@ -109,7 +109,8 @@ impl Decoder {
         match std::str::from_utf8(&bytes) {
             Ok(text) => Ok(text.to_owned()),
             Err(_) => {
-                // Each invalid byte becomes a three-byte replacement character, and the string grows by doubling.
+                // Charge extra memory: each invalid byte becomes a three-byte replacement character, and the string's
+                // capacity grows by doubling.
                 self.charge(5 * length)?;
                 Ok(String::from_utf8_lossy(&bytes).into_owned())
             }
@@ -218,10 +219,10 @@ impl Decoder {
     }
 }
 
-/// Most responses are small and short-lived, so the responses that one thread encodes share a block of this size. The
-/// block is reused once they are all dropped.
+/// The size of the per-thread buffer (block) that encoded responses share, because most are small and short-lived. The
+/// block is reused once all its responses are dropped.
 const BLOCK_BYTES: usize = 8 * 1024;
-/// A new frame is not started in a block with less than this left.
+/// A new frame is not started in the thread's shared buffer if fewer bytes than this are left.
 const MIN_BLOCK_REMAINDER_BYTES: usize = 512;
 
 thread_local! {
@@ -299,7 +300,8 @@ impl Encoder {
         let first = if self.head.is_empty() { &mut self.tail } else { &mut self.head };
         first[..SIZE_BYTES].copy_from_slice(&size);
         let tail = self.tail.split();
-        // Do not keep a block that had to grow for a long response.
+        // Keep the rest of the buffer for this thread's next response, unless the buffer had to grow for a long
+        // response.
         if self.head.len() + tail.len() <= BLOCK_BYTES && self.tail.capacity() <= BLOCK_BYTES {
             BLOCK.set(std::mem::take(&mut self.tail));
         }
@@ -345,7 +347,8 @@ impl Encoder {
 
     /// Appends a copy of `bytes`.
     pub fn slice(&mut self, bytes: &[u8]) {
-        // Doubling a large buffer would briefly need three times its size.
+        // Start a new chunk instead of growing a large buffer, because doubling the buffer would briefly need three
+        // times its size.
         if self.tail.len() >= CHUNK_BYTES && self.tail.capacity() - self.tail.len() < bytes.len() {
             self.seal();
             self.tail = BytesMut::with_capacity(CHUNK_BYTES + bytes.len());

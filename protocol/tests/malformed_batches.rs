@@ -128,7 +128,7 @@ fn decompression_bombs_stop_at_the_limit() {
         let (peak, result) = ALLOCATOR.peak_bytes(|| decompress(codec, &bomb, LIMIT_BYTES));
         assert_eq!(result, Err(CodecError::TooLarge { max_bytes: LIMIT_BYTES }), "{codec:?}");
         assert!(peak <= LIMIT_BYTES + SCRATCH_BYTES, "{codec:?} held {peak} bytes");
-        // The same payload inside a batch.
+        // Repeat the check with highly compressible zeros inside a batch.
         let mut batch = BatchBuilder::new(0).codec(codec, None);
         batch.append(0, None, Some(&zeros[..BOMB_BYTES / 8]), &[]);
         let batch = batch.build();
@@ -155,7 +155,8 @@ fn declared_sizes_are_not_preallocated() {
         assert!(peak <= SCRATCH_BYTES, "{codec:?} held {peak} bytes for {bytes:02x?}, then gave {result:?}");
         result
     };
-    // Large windows and block sizes are legal even in small frames. The other inputs declare false sizes.
+    // Frames that declare a large window or block size are legal and must decode. Frames that declare a false content
+    // size must be rejected.
     assert_eq!(check(Codec::Zstd, &zstd_window_of_128_mib), Ok(Vec::new()));
     assert_eq!(check(Codec::Zstd, &zstd_content_of_1_gib), Err(CodecError::Corrupt(Codec::Zstd)));
     assert_eq!(check(Codec::Lz4, &lz4_blocks_of_4_mib), Ok(b"x".to_vec()));

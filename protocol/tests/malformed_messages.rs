@@ -166,7 +166,8 @@ fn frames_of_empty_items_stay_within_the_memory_bound() {
     visit_all(&mut EachVersion(EmptyItems));
 }
 
-/// Some frame must hit the memory bound, or the tests above do not exercise it.
+/// Checks that at least one frame hits the decoder's memory bound; otherwise the tests above would not exercise that
+/// bound.
 #[test]
 fn frame_over_the_memory_bound_is_rejected() {
     use protocol::messages::MetadataRequest;

@@ -30,8 +30,8 @@ pub struct QuorumConfig {
     pub cluster_id: Option<String>,
     /// The leader's heartbeat interval, in milliseconds.
     pub heartbeat_interval_ms: u64,
-    /// How long a follower waits to campaign after its leader's lease has expired, in milliseconds. Longer than the heartbeat
-    /// interval.
+    /// How long a follower waits to start an election after `election_timeout_max_ms` (the leader's lease) has expired,
+    /// in milliseconds. Longer than the heartbeat interval.
     pub election_timeout_min_ms: u64,
     /// The leader's lease: for how many milliseconds after the leader's last message a follower rejects vote requests.
     /// Must exceed `election_timeout_min_ms`.
@@ -48,7 +48,8 @@ pub struct QuorumConfig {
     pub disk_stall_timeout_ms: u64,
     /// How long a command may take before its outcome is reported as unknown, in milliseconds.
     pub propose_timeout_ms: u64,
-    /// The number of entries between snapshots, and the number retained in the log before a snapshot.
+    /// The number of log entries between snapshots. The log also keeps this many entries that the latest snapshot
+    /// already covers.
     pub snapshot_interval_entries: u64,
     /// The multi-node configuration; `None` on a single node.
     pub multi_node: Option<MultiNodeConfig>,
@@ -99,11 +100,11 @@ impl fmt::Debug for MemberTls {
 /// How a peer is authenticated if there is no cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerAuthn {
-    /// Any peer that reaches the port and completes TLS, if there is TLS, is admitted.
+    /// Admits any peer that reaches the port and, if TLS is enabled, completes the handshake.
     None,
     /// The peer must be reachable at the address of a configured node or an existing member.
     Address,
-    /// The peer must prove the SASL credentials of the controller listener.
+    /// The peer must prove that it knows the SASL credentials of the controller listener.
     Password(Secret),
 }
 

@@ -60,7 +60,8 @@ impl OpenedDirectory {
     pub(crate) fn open(config: &QuorumConfig) -> Result<OpenedDirectory, RaftError> {
         let directory = Directory::open(config)?;
         let log = MetadataLog::open(config, &directory.dir)?;
-        // With an empty log, every partition directory would be moved aside as an orphan.
+        // Refuse to start if there are partitions but no metadata. The broker would treat every partition directory as
+        // an orphan and move it aside.
         if !log.has_entries()
             && let Some(partition) =
                 LogDir::any_partition(&*config.disk, &config.dir).map_err(RaftError::not_started)?
@@ -92,7 +93,8 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 pub fn format(config: &QuorumConfig) -> Result<(), RaftError> {
     config.check_node_id()?;
     read_or_format(config)?;
-    // If the file already existed, its writer may have been killed before syncing the directory.
+    // Sync the directory even if `meta.properties` already existed, because the process that wrote it may have been
+    // killed before syncing.
     config.disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
@@ -192,14 +194,15 @@ impl Directory {
         let dir = config.dir.join(METADATA_DIR);
         // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
         files::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
-        // Restrict access, because the stored SCRAM credentials are enough to guess passwords offline and to
-        // impersonate the server.
+        // Restrict access to the metadata directory, because its SCRAM credentials are enough to guess passwords
+        // offline and to impersonate the server.
         disk.restrict_permissions(&dir);
         let lock = lock(disk, &dir)?;
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
             found => {
-                // A directory in the current format always has `node.state`, so if the file is missing, it was lost.
+                // Treat the directory as a restored copy if `node.state` has another identity or was lost. A directory
+                // in the current format always has that file, so a missing file was lost.
                 let is_lost =
                     found.is_some() || format_version::check(disk, &config.dir)? >= Some(format_version::VERSION);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
@@ -209,7 +212,8 @@ impl Directory {
         };
         format_version::upgrade(disk, &config.dir)?;
         remove_temp_files(disk, &dir)?;
-        // A killed process may have left directory entries that are visible but not yet durable.
+        // Sync the directory, because a killed process may have left directory entries that are visible but not yet
+        // durable.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
         Ok(Directory { dir, state, lock })
     }

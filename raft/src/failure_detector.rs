@@ -21,7 +21,8 @@ use crate::types::Member;
 
 /// The probe timeout. A live member on a working network responds sooner.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
-/// The maximum number of probes. An exiting process may still accept connections and then reset them.
+/// The maximum number of connection attempts to a member. Several may be needed, because an exiting process may still
+/// accept connections and then reset them.
 const PROBES_MAX: usize = 20;
 const PROBE_BACKOFF: Duration = Duration::from_millis(5);
 
@@ -32,8 +33,8 @@ enum ProbeOutcome {
     Unresponsive,
 }
 
-/// Probes a peer after its connection has closed. Only one probe per member runs at a time; a disconnect during a probe
-/// causes another probe afterwards.
+/// Checks whether a peer's process has exited, by reconnecting after its connection has closed. Only one such probe per
+/// member runs at a time; a disconnect during a probe causes another probe afterwards.
 pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
     let Some(handles) = node.handles() else { return };
     let member = peer.member();

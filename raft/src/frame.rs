@@ -28,7 +28,8 @@ pub(crate) fn encode(out: &mut Vec<u8>, kind: u8, payload: impl FnOnce(&mut Vec<
     out[start + 4..start + 8].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Chains the complete records in `records`, starting from the checksum `seed`. Returns the last checksum.
+/// Rewrites the checksums of the complete records in `records` so that each also covers the previous checksum, starting
+/// from `seed`. Returns the last checksum.
 pub(crate) fn chain(records: &mut [u8], mut seed: u32) -> u32 {
     let mut rest = records;
     while let Some((header, after_header)) = rest.split_first_chunk_mut::<HEADER_BYTES>() {
@@ -94,7 +95,7 @@ impl<R: Read> FrameReader<R> {
         self.position
     }
 
-    /// Treats the following records as chained, starting from the checksum `seed`.
+    /// From now on, expects each record's checksum to cover the previous checksum too, starting from `seed`.
     pub(crate) fn set_chain_seed(&mut self, seed: u32) {
         self.seed = Some(seed);
     }

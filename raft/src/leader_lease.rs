@@ -10,15 +10,15 @@ use crate::types::{LeaderId, LogId, Membership, RaftId};
 
 /// The time at which each member last accepted a request from the leader.
 ///
-/// An openraft leader remains leader until it learns of another. Without this check, a partitioned or paused leader
-/// would keep telling its own broker that it may serve.
+/// An openraft leader remains leader until it learns of a newer one. Without these times, a partitioned or paused
+/// leader would keep telling its own broker that the broker may serve clients.
 #[derive(Default)]
 pub(crate) struct LeaderLease(Mutex<Option<LeaderAcks>>);
 
 struct LeaderAcks {
     leader: LeaderId,
-    /// For each member, when the last request that it accepted was sent. This is a lower bound on when it accepted the
-    /// request.
+    /// For each member, the send time of the last request that the member accepted. The member accepted it no earlier
+    /// than that.
     last_ack_sent_at: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,
@@ -114,7 +114,8 @@ mod tests {
         assert_eq!(last(&[&[1, 2, 3, 4]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3, 4, 5]]), Some(at(10)));
         assert_eq!(last(&[&[1, 2, 3], &[1, 4, 5]]), None);
-        // A newer term discards earlier acknowledgments and ignores late ones for the old term.
+        // An acknowledgment in a newer term discards the earlier ones, and a late acknowledgment for the old term is
+        // then ignored.
         lease.record_ack(LeaderId::new(4, 1), 2, at(50));
         lease.record_ack(leader, 3, at(60));
         assert_eq!(last(&[&[1, 2, 3]]), None);

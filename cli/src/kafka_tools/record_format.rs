@@ -93,7 +93,7 @@ impl RecordFormat {
         };
         column(self.partition, &|| format!("Partition:{}", record.partition));
         column(self.offset, &|| format!("Offset:{}", record.offset));
-        // Kafka's console consumer also always prints the delivery count and the leader epoch as NOT_PRESENT.
+        // Always print the delivery count and the leader epoch as NOT_PRESENT, as Kafka's console consumer does.
         column(self.delivery, &|| "Delivery:NOT_PRESENT".into());
         column(self.epoch, &|| "Epoch:NOT_PRESENT".into());
         if self.headers {

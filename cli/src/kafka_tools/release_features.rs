@@ -8,7 +8,7 @@ use crate::output::print_text;
 pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The level of the first entry in [`METADATA_VERSIONS`].
 const FIRST_LEVEL: i16 = 7;
-/// The level of the latest stable release.
+/// The `metadata.version` level of the latest stable Kafka release.
 pub(super) const LATEST_STABLE_LEVEL: i16 = 30;
 /// The names of consecutive `metadata.version` levels.
 const METADATA_VERSIONS: [&str; 25] = [
@@ -83,7 +83,7 @@ pub(super) fn metadata_level(release: &str, max_listed_level: i16) -> Result<i16
     })
 }
 
-/// The highest known level, including unreleased versions.
+/// The highest known `metadata.version` level, including unreleased Kafka versions.
 pub(super) const HIGHEST_KNOWN_LEVEL: i16 = FIRST_LEVEL + METADATA_VERSIONS.len() as i16 - 1;
 
 /// Parses `name=level`.

@@ -27,11 +27,12 @@ pub(crate) const STOP_FLAGS: &[Flag] = &[
     value("node-id", "n", "Not supported: stop that node's process with kill"),
 ];
 
-/// Scripts that run `kafka-server-start` wait for Kafka's startup lines on standard output.
+/// Makes the broker print Kafka's startup lines to standard output, because scripts that run `kafka-server-start` wait
+/// for those lines.
 const READY_LINES_SETTING: &str = "ottla.ready.lines=true";
 
-/// Returns the broker's config file and its overrides, of which later ones take precedence. Fails unless exactly one
-/// file is given.
+/// Returns the broker's config file and the `--override` settings; a later override takes precedence. Fails unless
+/// exactly one file is given.
 pub(crate) fn config_and_overrides(parsed: &ParsedArgs) -> Result<(PathBuf, Vec<String>), Failure> {
     match &parsed.positional[..] {
         [file] => {
@@ -63,14 +64,14 @@ pub(crate) fn start_in_background(parsed: &ParsedArgs) -> Outcome {
     Ok(())
 }
 
-/// Returns the arguments of the background process. They are rebuilt from the parsed options so that no spelling of
-/// `--daemon` is passed on, which would spawn another process.
+/// Returns the arguments of the background process. They are rebuilt from the parsed options so that `--daemon` is left
+/// out however it was spelled; otherwise the background process would spawn yet another process.
 fn foreground_args(parsed: &ParsedArgs) -> Vec<&str> {
     let settings = parsed.values("override").flat_map(|setting| ["--override", setting]);
     settings.chain(["--"]).chain(parsed.positional.iter().map(String::as_str)).collect()
 }
 
-/// Sends SIGTERM to all of this user's brokers on this machine. A container has only one.
+/// Sends SIGTERM to all of this user's brokers on this machine. In a container, that is a single broker.
 pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     if parsed.has("node-id") {
         return Err(Failure::Input("--node-id is not supported; stop that node's process with kill".into()));
@@ -79,7 +80,7 @@ pub(crate) fn stop(parsed: &ParsedArgs) -> Outcome {
     let mut stopped = 0;
     for entry in std::fs::read_dir("/proc")?.flatten() {
         let Some(id) = entry.file_name().to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        // A process may exit during the scan.
+        // Skip a process whose command line is unreadable: it may have exited during the scan.
         let Ok(cmdline) = std::fs::read(entry.path().join("cmdline")) else { continue };
         if id != own_pid && is_broker(&cmdline) {
             let process = i32::try_from(id).ok().and_then(Pid::from_raw);

@@ -278,7 +278,8 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let mut text = String::new();
     for mut topic in described {
         if parsed_id.is_some() {
-            // Kafka's tool looks up topic IDs with a different request, whose response lacks the ELR fields.
+            // Hide the eligible leader replicas (ELR) to match Kafka's tool, which looks up topic IDs with a request
+            // whose response lacks those fields.
             let partitions = topic.partitions.iter_mut();
             partitions
                 .for_each(|partition| (partition.eligible_leader_replicas, partition.last_known_elr) = (None, None));

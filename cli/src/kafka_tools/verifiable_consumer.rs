@@ -198,8 +198,8 @@ impl ConsumeLoop {
         Ok(())
     }
 
-    /// Prints a `records_consumed` event and returns the offsets to commit. Records beyond the limit are included in
-    /// the total count, but not in the summaries or offsets.
+    /// Prints a `records_consumed` event and returns the offsets to commit. Records beyond `--max-messages` are
+    /// included in the total count, but not in the per-partition summaries or the offsets.
     fn print_records(&mut self, records: &[FetchedRecord]) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
         let mut by_partition: BTreeMap<TopicPartition, Vec<&FetchedRecord>> = BTreeMap::new();
         for record in records {

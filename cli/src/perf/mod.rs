@@ -81,7 +81,8 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
     let is_temporary = args.topic.topic.is_none();
     let start = if args.tail { StartPosition::Latest } else { StartPosition::Earliest };
     let mut topics = args.topic.topics(&topic, is_temporary);
-    // The fill run and the consume run share the topic, so it is deleted only after both.
+    // Keep the topic after the run that fills it, because the consume run reads it next. It is deleted only after both
+    // runs.
     topics.keep = true;
     let fill = Workload {
         topics: topics.clone(),
@@ -117,7 +118,8 @@ async fn consume(target: &Target, args: &PerfConsumeArgs) -> Result<Summary, Fai
     result
 }
 
-/// Prefers the run's error to the cleanup's, which is often just a consequence of it.
+/// Combines the results of a benchmark and of deleting its topics. If both failed, returns the benchmark's error, which
+/// often caused the deletion to fail too.
 fn first_failure<T>(result: Result<T, Failure>, deleted: Outcome) -> Result<T, Failure> {
     let value = result?;
     deleted?;

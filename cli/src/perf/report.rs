@@ -11,7 +11,7 @@ pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
     print_as(output, summary, text)
 }
 
-/// Fails if any records were rejected or lost, so that the exit code reflects it.
+/// Fails if any records were rejected or lost, so that the command exits with a non-zero code.
 pub(super) fn check_errors(summary: &Summary) -> Outcome {
     let clients = [("produced", &summary.produced), ("consumed", &summary.consumed)];
     for (name, client) in clients {

@@ -18,7 +18,7 @@ use crate::registry_error::RegistryError;
 pub(crate) struct CompatibilityReport {
     subject: String,
     pub(crate) compatible: bool,
-    /// Whether this would be the first version.
+    /// Whether the checked schema would be the subject's first version.
     first: bool,
     /// The subject's compatibility level, if the registry reported it.
     level: Option<String>,
@@ -47,7 +47,8 @@ struct CompatibilityResponse {
 
 pub(super) fn run(registry: &RegistryClient, args: &SchemaCheckArgs) -> Outcome {
     let mut report = check_compatibility(registry, &args.subject, &request_body(&args.file)?)?;
-    // Report a subject without versions, so that a mistyped name is noticed.
+    // Tell the user if the subject has no versions, because a mistyped subject name would otherwise pass the check
+    // unnoticed.
     report.first = report.compatible && registry.version_numbers(&args.subject)?.is_empty();
     print_as(args.output, &report, |report| format!("{report}\n"))?;
     if report.compatible { Ok(()) } else { Err(Failure::AlreadyReported) }

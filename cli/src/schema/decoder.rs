@@ -16,8 +16,8 @@ use super::versions::SchemaVersion;
 use crate::failure::Failure;
 use crate::properties::Properties;
 
-/// After this many consecutive unknown schema IDs, the records are assumed to be other data that starts with a zero
-/// byte.
+/// After this many consecutive unknown schema IDs, the decoder assumes that the records have no schema and merely start
+/// with a zero byte, like the magic byte of a schema ID prefix.
 const UNKNOWN_IDS_MAX: usize = 32;
 
 /// The key or the value of a record.
@@ -206,7 +206,8 @@ mod tests {
     use super::*;
     use crate::properties::Properties;
 
-    /// Starts a mock registry that sends these responses and signals each request.
+    /// Starts a mock registry that sends these responses in order. The returned channel gets one message per request
+    /// served.
     fn registry(responses: &[(u16, &'static str)], is_explicit: bool) -> (RegistryClient, Receiver<()>) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());

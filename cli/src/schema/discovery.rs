@@ -39,8 +39,8 @@ pub(crate) fn locate(
 ) -> Result<Option<RegistryClient>, Failure> {
     match RegistryClient::find(option, properties, &target.bootstrap)? {
         Some(default_registry) if !default_registry.is_explicit => match discover(properties, target) {
-            // No cluster was specified and the default one is unreachable, so the default registry cannot be a
-            // mismatch.
+            // The bootstrap address is the default and no broker is reachable there. Use the default registry, because
+            // there is no cluster for it to mismatch.
             Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(default_registry)),
             discovered => discovered.map(Some),
         },

@@ -151,8 +151,8 @@ fn format_version(version: &SchemaVersion) -> String {
 fn request_body(file: &SchemaFileArgs) -> Result<Value, Failure> {
     let text = small_file::read_text(&file.file)?;
     if text.trim().is_empty() {
-        // The registry treats an empty schema as the latest version, so a deployment would continue without its new
-        // schema.
+        // Reject an empty file. The registry treats an empty schema as the subject's latest version, so the command
+        // would succeed and a deployment would continue without its new schema.
         return Err(Failure::Input(format!("{}: the file is empty", file.file.display())));
     }
     let kind: SchemaKind = file.kind()?;

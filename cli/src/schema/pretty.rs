@@ -17,7 +17,8 @@ pub(crate) fn pretty_print(text: &str) -> String {
     out
 }
 
-/// `used_width` is the width already used on the current line after its indentation.
+/// Appends `value` to `out`, on one line if it fits. `used_width` is the width already used on the current line after
+/// its indentation.
 fn write(value: &Value, depth: usize, used_width: usize, out: &mut String) {
     let start = out.len();
     if write_flat(value, start + WIDTH.saturating_sub(depth * INDENT + used_width), out) {

@@ -49,8 +49,8 @@ fn imports(registry: &RegistryClient, subject: &str, references: &[SchemaReferen
     Ok(imports)
 }
 
-/// Resolves `other` relative to the context of `subject`. A name with no context or the default context inherits that
-/// of the referrer: from `:.team:order`, `id` means `:.team:id`.
+/// Qualifies the subject name `other` with the Schema Registry context of `subject`, unless `other` names a non-default
+/// context itself. For example, a reference from `:.team:order` to `id` means `:.team:id`.
 pub(super) fn resolve_in_context(subject: &str, other: &str) -> String {
     let context = subject.strip_prefix(":.").and_then(|rest| rest.find(':')).map_or("", |end| &subject[..end + 3]);
     let other = other.strip_prefix(":.:").unwrap_or(other);

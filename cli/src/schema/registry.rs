@@ -27,8 +27,8 @@ const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The request timeout for a registry that was not configured explicitly.
 const IMPLICIT_REGISTRY_TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of schemas per page. A page from Ottla is at most 64 MB; the response limit below is higher, because
-/// other registries may add more overhead.
+/// The number of schemas requested per page. A page from Ottla's registry is at most 64 MB; `RESPONSE_MAX_BYTES` is
+/// higher, because other registries may add more overhead.
 const PAGE_SIZE: usize = 50;
 const RESPONSE_MAX_BYTES: u64 = 256 << 20;
 
@@ -138,7 +138,8 @@ impl RegistryClient {
             let offset = versions.len();
             let page: Vec<SchemaVersion> =
                 self.get(&format!("{target}&deleted={with_deleted}&offset={offset}&limit={PAGE_SIZE}"))?;
-            // A registry without pagination returns the full list every time.
+            // Also stop if the page repeats the first one: a registry without pagination returns the full list every
+            // time.
             let is_last = page.len() != PAGE_SIZE || page.first() == versions.first();
             if page.first() != versions.first() || versions.is_empty() {
                 versions.extend(page);

@@ -33,7 +33,8 @@ impl Setting {
         if scope.is_empty() { format!("/{name}") } else { format!("/{name}/{}", percent_encoded(scope)) }
     }
 
-    /// Fetches the settings made directly on a scope, or `None` if there are none.
+    /// Fetches the settings made directly on `scope` (a subject, a context, or empty for the global settings). Returns
+    /// `None` if there are none.
     pub(super) fn fetch(self, registry: &RegistryClient, scope: &str) -> Result<Option<Value>, RegistryError> {
         match registry.get(&self.target(scope)) {
             Err(error) if error.is_not_found() => Ok(None),
@@ -57,8 +58,8 @@ impl Setting {
         registry.send::<Value>("PUT", &target, Some(&body)).map(drop)
     }
 
-    /// Writes a configuration returned by [`Setting::fetch`]. Only the compatibility level has a different field
-    /// name in the request.
+    /// Writes a configuration returned by [`Setting::fetch`]. The response's `compatibilityLevel` field is called
+    /// `compatibility` in the request; the other fields keep their names.
     pub(super) fn put_config(registry: &RegistryClient, scope: &str, config: &Value) -> Result<(), RegistryError> {
         let mut config = config.clone();
         if let Some(level) = config.as_object_mut().and_then(|config| config.remove("compatibilityLevel")) {

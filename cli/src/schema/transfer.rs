@@ -19,8 +19,8 @@ use crate::output::print_text;
 
 /// The path that selects standard input or output.
 const PIPE: &str = "-";
-/// The file stem for the global settings. It cannot clash with a subject, because `@` is percent-encoded in their file
-/// names.
+/// The file stem for the global settings. It cannot clash with a subject's file, because `@` in a subject name is
+/// percent-encoded.
 const GLOBAL_FILE_STEM: &str = "@all";
 const IMPORT: &str = "IMPORT";
 
@@ -144,7 +144,7 @@ pub(super) fn import(registry: &RegistryClient, from: &str) -> Outcome {
     let mut outcome = Ok(());
     for subject in subjects {
         let previous_mode = Setting::Mode.fetch(registry, &subject)?.map(|mode| Setting::Mode.value(&mode).to_owned());
-        // An interrupted import may have left the subject in IMPORT mode.
+        // Also include a subject that an interrupted import left in IMPORT mode, so that its mode is reset afterwards.
         if written.contains(subject.as_str()) || previous_mode.as_deref() == Some(IMPORT) {
             outcome = outcome.and_then(|()| Setting::Mode.set(registry, &subject, IMPORT).map_err(Failure::from));
             modes.push((subject, previous_mode.filter(|mode| mode != IMPORT)));
@@ -198,7 +198,8 @@ fn missing(registry: &RegistryClient, versions: Vec<SchemaVersion>) -> Result<Ve
     Ok(missing)
 }
 
-/// Registers the versions, then soft-deletes those marked as deleted, referrers first.
+/// Registers the versions, then soft-deletes those marked as deleted. Deletes in reverse order, so that a schema is
+/// deleted before the schemas that it references.
 fn write(registry: &RegistryClient, versions: &[SchemaVersion]) -> Outcome {
     for version in versions {
         let target = format!("/subjects/{}/versions", percent_encoded(&version.subject));

@@ -314,7 +314,7 @@ async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, C
         internal: topic.is_internal,
         replication_factor: replication_factor(&topic),
         configs: match configs::topic_overrides(cluster, name).await {
-            // Describe on a topic does not imply DescribeConfigs.
+            // Show no configs: a user with the Describe permission on a topic may lack DescribeConfigs.
             Err(error) if error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED) => BTreeMap::new(),
             configs => configs?,
         },

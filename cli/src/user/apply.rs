@@ -138,7 +138,8 @@ async fn apply_credentials(
     let name = &declared.name;
     match &declared.authentication {
         DeclaredAuthentication::Certificate | DeclaredAuthentication::Unspecified => Ok(()),
-        // The current password cannot be compared, so it is always set.
+        // Always set the password: the cluster stores only a SCRAM hash, so the tool cannot tell whether the password
+        // changed.
         DeclaredAuthentication::PasswordFromSecret { secret, password: Some(password) } => {
             let password = decode_password(secret, password)?;
             result.changes.push(format!("set the SCRAM-SHA-512 password from secret {secret}"));

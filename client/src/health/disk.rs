@@ -6,8 +6,8 @@ use protocol::messages::describe_log_dirs::DescribeLogDirsResult;
 use super::Finding;
 
 const CHECK: &str = "disk";
-/// Free space thresholds, in percent of the volume. The check fails only if free space is also below
-/// `FREE_FAIL_BYTES`.
+/// The free space, in percent of the volume, below which the check warns or fails. It fails only if the free space is
+/// also below `FREE_FAIL_BYTES`.
 const FREE_WARN_PERCENT: i64 = 15;
 const FREE_FAIL_PERCENT: i64 = 3;
 const FREE_FAIL_BYTES: u64 = 2 << 30;

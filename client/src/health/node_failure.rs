@@ -1,4 +1,4 @@
-//! Single-node failure analysis: the data or availability that the failure of each node would cost.
+//! Reports, for each node, what data or availability the cluster would lose if that node alone failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -49,7 +49,8 @@ pub fn problem_groups(
 ) -> Vec<ProblemGroup> {
     let serving: BTreeSet<i32> = metadata.brokers.iter().map(|broker| broker.node_id).collect();
     let mut found: BTreeMap<PartitionProblem, (Vec<String>, BTreeSet<i32>)> = BTreeMap::new();
-    // Only the first few partitions are named, and those of user topics matter most to the reader.
+    // Put user topics before internal ones: a finding names only the first few partitions, and user topics matter most
+    // to the reader.
     let mut topics: Vec<_> = metadata.topics.iter().collect();
     topics.sort_by_key(|topic| topic.is_internal || is_internal(topic.name.as_deref().unwrap_or_default()));
     for topic in topics {
@@ -69,7 +70,8 @@ pub fn problem_groups(
             let (names, missing) = found.entry(problem).or_default();
             names.push(format!("{name}-{}", partition.partition_index));
             let is_missing = |id: &&i32| match problem {
-                // Only replicas that are down count as missing: a live one would have been elected if it were eligible.
+                // For a leaderless partition, only replicas that are down count as missing: a live replica would have
+                // been elected if it were eligible.
                 PartitionProblem::NoLeader => !serving.contains(*id),
                 _ => !isr.contains(id),
             };
@@ -140,7 +142,7 @@ fn cause(down: &[i32], lagging: &[i32], since_contact_ms: &BTreeMap<i32, i64>) -
     if !down.is_empty() {
         let since = |id: &i32| since_contact_ms.get(id).map(|ms| format!(", last seen {} ago", duration(*ms)));
         let since: Vec<String> = down.iter().filter_map(since).collect();
-        // A single last-seen time would be misleading for several brokers.
+        // Show the last-seen time only if one broker is down. For several brokers, a single time would be misleading.
         let since = if down.len() == 1 { since.concat() } else { String::new() };
         cause.push_str(&format!("; {} down{since}", brokers(down, "is", "are")));
     }
@@ -213,7 +215,8 @@ mod tests {
         assert!(
             found[1].what.ends_with("; broker 3 is down, last seen 1 min ago; broker 2 is running but out of sync")
         );
-        // Only the replica that is down could be elected.
+        // The leaderless partition is missing only broker 3, which is down and is the only replica that could be
+        // elected.
         assert_eq!(found[0].missing, BTreeSet::from([3]), "{}", found[0].what);
     }
 

@@ -70,7 +70,8 @@ pub fn voters(quorum: &PartitionData, brokers: &[DescribeClusterBroker]) -> Vec<
         let node_id = replica.replica_id;
         let (broker, silent_ms) =
             (brokers.iter().find(|broker| broker.broker_id == node_id), since_contact_ms.get(&node_id).copied());
-        // A killed broker is fenced immediately, long before `UNRESPONSIVE_AFTER_MS` passes.
+        // For a voter that is also a broker, use its fenced flag: a killed broker is fenced immediately, long before
+        // `UNRESPONSIVE_AFTER_MS` passes.
         let is_down = broker.map_or(silent_ms.is_none_or(|ms| ms > UNRESPONSIVE_AFTER_MS), |broker| broker.is_fenced);
         let entries = quorum.high_watermark - replica.log_end_offset.max(0);
         let state = match entries {

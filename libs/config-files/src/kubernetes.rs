@@ -37,10 +37,11 @@ pub(crate) struct Resource {
 }
 
 impl Resource {
-    /// Whether `node` is an object of this kind. Returns false for other kinds and for other operators' objects.
+    /// Whether `node` is a Strimzi object of this resource's kind. Returns false for other kinds and for the objects of
+    /// other Kubernetes operators.
     ///
     /// # Errors
-    /// The object is of this kind, or is evidently meant to be, and is invalid outside its `spec`.
+    /// The object is of this kind, or looks like a misspelling of it, but has an error outside its `spec`.
     pub(crate) fn matches(&self, node: &Node) -> Result<bool, LineError> {
         let (kind, api_version) = (scalar(node, "kind"), scalar(node, "apiVersion"));
         let (group, version) =

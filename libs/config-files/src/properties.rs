@@ -22,8 +22,8 @@ struct LogicalLine {
     is_utf8: bool,
 }
 
-/// Parses a UTF-8 or UTF-16 file. Java decodes every file as Latin-1, which garbles UTF-8; here, that decoding is only
-/// the fallback for invalid UTF-8.
+/// Parses a UTF-8 or UTF-16 properties file. Java decodes every such file as Latin-1, which garbles UTF-8. This parser
+/// falls back to Windows-1252, a variant of Latin-1, only for invalid UTF-8.
 ///
 /// # Errors
 /// A malformed `\u` escape. The message includes the line number.
@@ -54,7 +54,7 @@ fn logical_lines(bytes: &[u8]) -> Vec<LogicalLine> {
     let mut continued: Option<LogicalLine> = None;
     for (index, natural) in natural_lines(bytes).enumerate() {
         let (natural, is_utf8) = text::decode_lenient(natural);
-        // Concatenated files can have byte-order marks in the middle.
+        // Strip byte-order marks on every line, because concatenated files have them in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
         if continued.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {
             continue;

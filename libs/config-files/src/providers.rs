@@ -1,7 +1,7 @@
 //! Kafka's config providers (KIP-297, KIP-421): `${file:path:key}`, `${dir:path:file}` and `${env:NAME}` in settings.
 //!
-//! Only local configuration may be resolved. A value that arrived over the network would let a client read the
-//! broker's files and environment. No error message contains a resolved value.
+//! Only local configuration may be resolved. Resolving a value that arrived over the network would let a client read
+//! the broker's files and environment. No error message contains a resolved value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -141,7 +141,8 @@ impl Provider {
             Some("FileConfigProvider") => (Provider::File(allowed()?), paths),
             Some("DirectoryConfigProvider") => (Provider::Directory(allowed()?), paths),
             Some("EnvVarConfigProvider") => {
-                // Compile the pattern by itself first, so that `a)|(b` cannot escape the anchors.
+                // Compile the pattern without the anchors first, to reject one such as `a)|(b` that would break out of
+                // `^(?:…)$`.
                 let anchored = |text: &&str| Regex::new(text).and_then(|_| Regex::new(&format!("^(?:{text})$")));
                 let allowlist = settings.get(pattern).map(anchored).transpose();
                 (Provider::Environment(allowlist.map_err(|error| format!("{pattern}: {error}"))?), pattern)

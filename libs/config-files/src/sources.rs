@@ -34,7 +34,8 @@ impl error::Error for SourceError {}
 /// Reads a file, or the files of a directory in name order. `bytes_max` limits their combined size.
 ///
 /// # Errors
-/// A file cannot be read, or the directory has none. Applying a partial list might not be what the user intended.
+/// The directory has no YAML or JSON files, or any one file cannot be read: applying only the other files might not be
+/// what the user intended.
 pub fn read_path(path: &Path, bytes_max: u64) -> Result<Vec<Source>, SourceError> {
     let paths = if path.is_dir() { list_declaration_files(path)? } else { vec![path.to_owned()] };
     let mut left = bytes_max;

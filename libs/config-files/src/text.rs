@@ -86,8 +86,8 @@ fn strip_bom(bytes: &[u8]) -> &[u8] {
 }
 
 /// Detects UTF-16 and returns the byte order and the bytes after the byte-order mark. Without a mark, UTF-16 is
-/// recognized by its zero bytes: each ASCII character, including line endings, has one in the same half. Stray zeros
-/// in other text do not follow that pattern.
+/// recognized by its zero bytes: every ASCII character, including line endings, has a zero in the same byte of its
+/// two-byte code unit. Stray zeros in other text do not follow that pattern.
 fn detect_utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     match bytes {
         [0xff, 0xfe, rest @ ..] => return Some((u16::from_le_bytes, rest)),
@@ -110,7 +110,8 @@ fn detect_utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     }
 }
 
-/// Drops an odd trailing byte, as appended by a tool that assumes another encoding.
+/// Converts bytes to UTF-16 code units. Drops an odd trailing byte, which a tool that assumes another encoding may have
+/// appended.
 fn utf16_code_units(order: ByteOrder, bytes: &[u8]) -> Vec<u16> {
     bytes.as_chunks().0.iter().copied().map(order).collect()
 }

@@ -23,9 +23,9 @@ const KAFKA_TOPIC: Resource = Resource {
 };
 /// The keys of a topic in Ottla's list format.
 const NATIVE_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
-/// The keys that apply to a whole list of topics, in the spellings that are suggested for a misspelt key.
+/// The keys that apply to a whole list of topics. The error for a misspelt key suggests one of these spellings.
 const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
-/// Keys beside `topics` that describe the file and cannot be settings.
+/// Keys that may appear next to `topics` because they only describe the file and cannot be topic settings.
 const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "comment", "$schema"];
 /// The annotations, with their values, that make Strimzi skip a topic.
 const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.io/pause-reconciliation", true)];
@@ -67,7 +67,7 @@ pub enum ParsedTopic {
     Topic(DeclaredTopic),
     /// An object that is ignored.
     Skipped {
-        /// Kind, name and reason.
+        /// The object's kind and name, and the reason that it is ignored.
         description: String,
         /// The location of the object.
         location: SourceLocation,
@@ -126,7 +126,7 @@ struct Reader<'f> {
 impl Reader<'_> {
     fn document(&self, node: &Node, depth: usize) -> Vec<ParsedTopic> {
         match &node.value {
-            // An empty document, as after a last `---`.
+            // The YAML document is empty, for example after a trailing `---`.
             Value::Null => Vec::new(),
             Value::List(items) => self.native_list(items),
             Value::Map(_) if get(node, "kind").is_some() => self.object(node, depth),
@@ -219,7 +219,8 @@ impl Reader<'_> {
         ]
     }
 
-    /// Parses Helm's `provisioning.topics`. Ignores sibling keys, but rejects `config` and typos of [`LIST_KEYS`].
+    /// Parses `provisioning.topics` in a Helm values file. Ignores unrelated keys of `provisioning`, but rejects
+    /// `config` and typos of [`LIST_KEYS`].
     fn provisioning(&self, node: &Node) -> Vec<ParsedTopic> {
         let is_stray = |(key, _): &&(String, Node)| {
             key != "topics"

@@ -68,9 +68,9 @@ pub enum DeclaredAuthentication {
 /// A value of a Secret.
 #[derive(Clone, PartialEq, Eq)]
 pub enum SecretText {
-    /// From its `stringData`.
+    /// A plain-text value from the Secret's `stringData`.
     Plain(String),
-    /// From its `data`.
+    /// A base64-encoded value from the Secret's `data`.
     Base64(String),
 }
 
@@ -118,7 +118,7 @@ pub fn read_users(sources: &[Source]) -> Vec<ParsedUser> {
             }
         }
     }
-    // A second declaration would silently remove the rules of the first.
+    // Reject a user that is declared twice, because the second declaration would silently remove the ACLs of the first.
     let mut first_locations = BTreeMap::new();
     for found in &mut found {
         let Ok(DeclaredUser { name, location, authentication, .. }) = found else { continue };
@@ -212,7 +212,8 @@ impl Reader<'_> {
         check(reference, &["name", "key", "optional"])?;
         let (name, key) =
             optional_scalar(reference, "name")?.zip(optional_scalar(reference, "key")?).ok_or_else(incomplete)?;
-        // Kubernetes keeps the last Secret of a name, and prefers `stringData` to `data`.
+        // Follow Kubernetes: if several Secrets have the same name, the last one wins, and `stringData` overrides
+        // `data`.
         let Some(secret) = self.secrets.iter().rev().find(|secret| object_name(secret) == name) else {
             return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
@@ -306,7 +307,8 @@ fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>,
     node.map_or(Ok(None), |node| check(node, &[key]).map(|()| get(node, key)))
 }
 
-/// An optional scalar. A list or a map must not count as absent: the default, such as any host, may grant more.
+/// Returns the scalar at `key`, if present. A list or a map is an error: treating it as absent would apply a default,
+/// such as any host, that may grant more access than intended.
 fn optional_scalar<'n>(node: &'n Node, key: &str) -> Result<Option<&'n str>, LineError> {
     match get(node, key) {
         Some(value) if matches!(value.value, Value::List(_) | Value::Map(_)) => {

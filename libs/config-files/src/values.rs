@@ -5,7 +5,8 @@
 
 use std::collections::BTreeSet;
 
-/// Enough digits for an `i64`, plus spare ones for zeros that a negative exponent removes.
+/// The maximum number of digits in an integer: enough for an `i64`, plus trailing zeros that a negative exponent
+/// removes.
 const DIGITS_MAX: usize = 36;
 
 /// The type of a setting's value.
@@ -117,7 +118,8 @@ pub(crate) fn parse_integer(text: &str) -> Option<i64> {
     }
     let magnitude = if digits.is_empty() { 0 } else { digits.parse::<i128>().ok()? };
     let number = if is_negative { -magnitude } else { magnitude };
-    // Helm converts `i64::MAX`, Kafka's value for "forever", to a float, which rounds it up.
+    // Helm converts `i64::MAX`, Kafka's value for "forever", to a float, which rounds it up beyond the `i64` range. Map
+    // that float back to `i64::MAX`.
     let is_rounded_up = text.contains(['e', 'E']) && number as f64 == i64::MAX as f64;
     i64::try_from(number).ok().or(is_rounded_up.then_some(i64::MAX))
 }
@@ -215,7 +217,7 @@ mod tests {
         for (text, number) in extremes {
             assert_eq!(parse_integer(text), Some(number), "{text}");
         }
-        // Helm's renderings of 9223372036854775807.
+        // Helm renders `i64::MAX` (9223372036854775807) in these forms.
         assert_eq!(parse_integer("9.223372036854775807e+18"), Some(i64::MAX));
         assert_eq!(parse_integer("9.223372036854776e+18"), Some(i64::MAX));
         for text in [

@@ -1,7 +1,7 @@
 //! Parses YAML, and therefore JSON, into a small tree with line numbers.
 //!
-//! Scalars keep their original text. The broker decides the type of a setting, and 604800000 must not become 6.048e8
-//! on the way.
+//! Scalars keep their original text, because the broker decides the type of a setting. Parsing them as numbers could
+//! turn 604800000 into 6.048e8.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,7 +12,7 @@ const DEPTH_MAX: usize = 64;
 /// The maximum number of nodes per file, counting aliases as expanded. A few lines of anchors can expand to billions
 /// of nodes.
 const NODES_MAX: usize = 200_000;
-/// When an alias is expanded, this many bytes of text count as one extra node.
+/// When an alias is expanded, this many bytes of text count as one extra node toward `NODES_MAX`.
 const NODE_BYTES: usize = 64;
 /// YAML's merge key. Its value, a map or a list of maps, supplies the keys that the enclosing map lacks.
 const MERGE: &str = "<<";
@@ -24,7 +24,8 @@ pub(crate) struct Node {
     pub(crate) line: usize,
     /// The line of the node's key if the node is a map value; otherwise equal to `line`.
     pub(crate) key_line: usize,
-    /// Whether the node has an anchor, and so may exist only as the target of aliases.
+    /// Whether the node has a YAML anchor (`&name`). Such a node may be in the file only so that aliases can refer to
+    /// it.
     pub(crate) is_anchored: bool,
     pub(crate) value: Value,
 }
@@ -64,7 +65,7 @@ impl LineError {
 /// # Errors
 /// The text is not valid YAML, a map has a duplicate key, or the depth or node limit is exceeded.
 pub(crate) fn documents(text: &str) -> Result<Vec<Node>, LineError> {
-    // Concatenated files have byte-order marks in the middle.
+    // Remove the byte-order marks that concatenated files have in the middle.
     let text = &text.replace("\n\u{feff}", "\n");
     // JSON escapes may be UTF-16 surrogate pairs, which YAML does not allow. Retry with the pairs joined.
     read(text).or_else(|error| join_surrogate_pairs(text).map_or(Err(error), |text| read(&text)))

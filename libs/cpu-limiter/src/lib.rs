@@ -22,7 +22,8 @@ pub async fn run_with_permits<T: Send + 'static>(
         let permit = permits.acquire().await.expect("the semaphore is never closed");
         let waker = Waker::from(Arc::clone(&woken));
         let step = spawn_blocking(move || {
-            // The blocking thread releases the permit, because the caller may be cancelled before the poll ends.
+            // Move the permit to the blocking thread, so that it is held until the poll ends even if the caller is
+            // cancelled.
             let _permit = permit;
             let output = work.as_mut().poll(&mut Context::from_waker(&waker));
             (output, work)

@@ -1,7 +1,7 @@
-//! Runs one exchange of hyper's client on a blocking stream, so that callers need no async runtime.
+//! Runs one request and response of hyper's client on a blocking stream, so that callers need no async runtime.
 //!
-//! hyper also polls for input that it does not expect, for example before it has sent the request. A read therefore blocks
-//! only after a full round of polling has made no progress without it.
+//! hyper also tries to read when it expects no input, for example before it has sent the request. A blocking read at
+//! that point would hang, so the stream is read only after a full round of polling has made no progress.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -32,8 +32,8 @@ pub(crate) fn exchange(
     request: Request<String>,
     max_bytes: u64,
 ) -> io::Result<Response<Vec<u8>>> {
-    // hyper's channels draw on the cooperative budget of the surrounding tokio task, which a blocking caller never refills.
-    // A new thread has no such budget.
+    // Run on a new thread, outside any tokio task. hyper's channels use up the current task's cooperative scheduling
+    // budget, which is never refilled because a blocking caller does not yield.
     thread::scope(|scope| {
         let worker = thread::Builder::new().spawn_scoped(scope, || drive(stream, request, max_bytes))?;
         worker.join().unwrap_or_else(|_| Err(io::Error::other("the HTTP client panicked")))
@@ -71,7 +71,7 @@ fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> i
 
 async fn receive(mut sender: SendRequest<String>, request: Request<String>) -> io::Result<Response<Vec<u8>>> {
     let (head, mut incoming) = sender.send_request(request).await.map_err(head_error)?.into_parts();
-    // The buffer grows with what arrives, whatever Content-Length announces.
+    // Do not preallocate from Content-Length: the buffer grows only as data arrives.
     let mut body = Vec::new();
     while let Some(frame) = poll_fn(|context| Pin::new(&mut incoming).poll_frame(context)).await {
         if let Some(data) = frame.map_err(body_error)?.data_ref() {
@@ -162,7 +162,7 @@ impl hyper::rt::Write for Transport<'_> {
         self.get_mut().call(|transport| transport.stream.flush())
     }
 
-    /// The caller owns the stream, and keeps using it after CONNECT.
+    /// Does nothing, because the caller owns the stream and keeps using it as a tunnel after a CONNECT request.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }

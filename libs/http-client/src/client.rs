@@ -68,8 +68,8 @@ pub struct HttpLimits {
 
 /// Sends a request to `url` and follows redirects.
 ///
-/// A redirect never downgrades https to http. Only GET requests follow one to another origin, and without their
-/// `Authorization` header. Other methods are repeated after 307 and 308, and become GET after 303.
+/// A redirect never downgrades https to http. Only a GET request follows a redirect to another origin, and it then
+/// drops its `Authorization` header. Other methods are repeated after status 307 and 308, and become GET after 303.
 ///
 /// # Errors
 /// If there is no final response. A response with an error status is not an error.
@@ -82,8 +82,8 @@ pub fn http_request(
     send_following_redirects(url, tls, request, limits, &|_| true)
 }
 
-/// Like [`http_request`], but follows only redirects to URLs below `url`. For requests that a broker makes on behalf of its
-/// users, which must not reach anything that the operator has not configured.
+/// Like [`http_request`], but follows only redirects that stay under the origin and path of `url`. Use it for requests
+/// that a broker makes on behalf of its users, which must reach only URLs that the operator has configured.
 pub fn http_request_within(
     url: &HttpUrl,
     tls: Option<HttpTls>,
@@ -177,7 +177,7 @@ impl Client {
     }
 }
 
-/// Escapes and truncates a `Location` header for a message, because the server chooses it.
+/// Escapes and truncates a `Location` header for an error message, because the header is untrusted input.
 fn printable_location(location: &HeaderValue) -> String {
     let location = String::from_utf8_lossy(location.as_bytes());
     let shown: String = location.chars().take(LOCATION_MAX_CHARS).collect();

@@ -62,7 +62,7 @@ impl HttpUrl {
     /// Resolves a `Location` header against this URL (RFC 3986, section 5). `None` if the result is not an HTTP URL, or
     /// would downgrade from https to http.
     pub(crate) fn resolve(&self, location: &[u8]) -> Option<HttpUrl> {
-        // Some servers send spaces and UTF-8 unencoded.
+        // Percent-encode spaces and non-ASCII bytes, which some servers send unencoded.
         let encode = |byte: &u8| match byte.is_ascii_graphic() {
             true => char::from(*byte).to_string(),
             false => format!("%{byte:02X}"),

@@ -17,7 +17,8 @@ pub(crate) const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// The time base of a run and the end of its warm-up. Times are in nanoseconds since the clock was created.
 pub(crate) struct Clock {
     epoch: Instant,
-    /// The start of the measurement. Until it is set, no records are measured.
+    /// The time at which the warm-up ends and the measurement starts. Until it is set, no records count toward the
+    /// results.
     measure_from: AtomicU64,
 }
 

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::CLIENT_ID;
 
-/// The maximum response size, as in Kafka's clients.
+/// The maximum response size in bytes, as in Kafka's clients.
 const RESPONSE_MAX_BYTES: usize = 100 << 20;
 /// The minimum buffer space reserved for each read.
 const READ_BYTES: usize = 16 << 10;

@@ -3,7 +3,8 @@
 use client::ClientError;
 use tokio::task::JoinError;
 
-/// The reason why a run failed. Error responses during a run are counted instead.
+/// The reason why a run failed. A broker's error responses during a run do not fail it; they are counted in the
+/// statistics.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The workload is invalid or cannot be completed. The text gives the reason and the remedy.

@@ -109,7 +109,7 @@ mod tests {
         let moved = [position(0, 3), position(1, 5), position(2, 9)];
         assert_eq!(session.next_request(&moved), session_request(77, 1, &moved[..1], &[]));
         session.on_response(77);
-        // The second partition has been read to its end.
+        // Partition 1 is no longer being read, so the request removes it from the session.
         assert_eq!(session.next_request(&[moved[0], moved[2]]), session_request(77, 2, &[], &[1]));
         session.on_response(77);
         assert!(session.reset());

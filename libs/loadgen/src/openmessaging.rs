@@ -1,7 +1,7 @@
 //! Parses OpenMessaging Benchmark workload files, which are flat YAML maps.
 //!
-//! A workload file sets the number of topics, clients and records. Client settings (acks, batching, linger) are in a
-//! separate file in that benchmark, and come from the caller here.
+//! A workload file sets the number of topics, clients and records. The OpenMessaging Benchmark keeps client settings
+//! (acks, batching, linger) in a separate driver file; this module takes them from the caller.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -12,7 +12,8 @@ const FILL_BYTE: u8 = b'.';
 pub(crate) struct ValuePool {
     pool: Vec<Vec<u8>>,
     next: usize,
-    /// The prefix that identifies this run's records. Set if each value also carries its scheduled send time.
+    /// A value prefix that identifies this run's records. If it is set, each value also carries its scheduled send
+    /// time.
     run_marker: Option<[u8; 8]>,
 }
 

@@ -101,7 +101,7 @@ impl ProduceEncoder {
         self.template = None;
     }
 
-    /// Encodes a request with the `due` records for the partition at index `partition_index`.
+    /// Encodes a request that sends the records described by `due` to the partition at index `partition_index`.
     pub(crate) fn encode(&mut self, partition_index: usize, due: &DueBatch, correlation_id: i32) {
         let sequence = self.sequences[partition_index];
         if self.template.as_ref().is_none_or(|template| template.count != due.count) {
@@ -155,7 +155,8 @@ impl ProduceEncoder {
     }
 
     fn template(&self, count: u32, batch: &[u8]) -> Template {
-        // The batch ends the request, except that flexible versions add three empty tagged-field sections.
+        // The batch is at the very end of the request, except in flexible versions, where three empty tagged-field
+        // sections of one byte each follow it.
         let ends = [0, 3].map(|tail| self.frame.len() - tail);
         let end = ends.into_iter().find(|end| self.frame[..*end].ends_with(batch)).expect("the batch is in its frame");
         let batch_position = end - batch.len();
@@ -244,7 +245,8 @@ mod tests {
             for is_pre_encoded in [false, true] {
                 let mut encoder = encoder(version, Codec::None, is_pre_encoded, Some(RUN_MARKER));
                 encoder.set_producer_id(ProducerIdAndEpoch { producer_id: 5, epoch: 1 });
-                // Change the record count, then return to the original count.
+                // Each pair is a partition index and a record count. The count changes and then returns to its original
+                // value.
                 let wanted = [(0, 3), (2, 3), (1, 3), (2, 1), (2, 1), (0, 3)];
                 let mut next = [0; 3];
                 for (correlation_id, (partition_index, count)) in (40..).zip(wanted) {

@@ -10,7 +10,7 @@ use crate::clock::NANOS_PER_SECOND;
 
 /// How long each rate is tried.
 pub(crate) const PERIOD_NS: u64 = NANOS_PER_SECOND;
-/// A rate is sustained if at least this fraction of it was produced.
+/// A rate counts as sustained if the producers reach at least this fraction of it.
 const SUSTAINED_FRACTION: f64 = 0.95;
 /// Consumers keep up if they read at least `SUSTAINED_FRACTION` of the rate and lag by at most this many seconds of
 /// traffic. They also keep up if they lag by at most `MAX_LAG_RECORDS`.
@@ -46,7 +46,7 @@ impl TargetRate {
     }
 }
 
-/// The total records produced, and consumed per group.
+/// The total number of records produced, and the number consumed per consumer group.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Totals {
     pub(crate) produced: f64,
@@ -111,7 +111,8 @@ impl RateSearch {
     fn on_failed(&mut self, written: f64) {
         self.steady_periods = 0;
         self.failed = Some(self.failed.map_or(self.rate, |failed| failed.min(self.rate)));
-        // A rate that was sustained earlier has now failed.
+        // If a rate that was sustained earlier has now failed, lower the sustained rate to just below what was
+        // achieved.
         if self.sustained.is_some_and(|sustained| sustained >= self.rate) {
             self.sustained = Some(written.min(self.rate) * (1.0 - CONVERGENCE_GAP));
         }
@@ -147,7 +148,8 @@ mod tests {
         read: f64,
     }
 
-    /// Returns the seconds until the rate stays within 10% of the capacity, and the rate.
+    /// Simulates 120 seconds of the search. Returns the seconds until the sustained rate stays within 10% of the
+    /// capacity, and the final sustained rate.
     fn search(search: &mut RateSearch, totals: &mut Totals, capacity: &Capacity) -> (u32, f64) {
         let best = capacity.write.min(capacity.read);
         let mut settled = 0;

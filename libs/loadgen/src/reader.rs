@@ -1,8 +1,8 @@
-//! A consumer connection that fetches manually assigned partitions. When a partition's leader changes, a new
-//! connection takes it over.
+//! A consumer connection that fetches manually assigned partitions. When a partition's leader changes, a new connection
+//! takes over that partition.
 //!
-//! Records are counted from batch headers and decoded only to read their due times, so that a client on the broker's
-//! machine uses little CPU.
+//! Records are counted from batch headers and decoded only to read their scheduled send times, so that a client on the
+//! broker's machine uses little CPU.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -53,7 +53,8 @@ pub(crate) struct Reader {
     pub(crate) restart_positions: Vec<FetchPosition>,
     pub(crate) session: FetchSession,
     pub(crate) fetch_settings: FetchSettings,
-    /// The prefix that identifies this run's records. Set if each value also carries its scheduled send time.
+    /// A value prefix that identifies this run's records. If it is set, each value also carries its scheduled send
+    /// time.
     pub(crate) run_marker: Option<[u8; 8]>,
     pub(crate) clock: Arc<Clock>,
     pub(crate) meter: Meter,
@@ -86,7 +87,7 @@ impl Reader {
     /// Fails after too many consecutive errors.
     pub(crate) async fn run(mut self) -> Result<(), LoadError> {
         let (mut errors, mut correlation_id) = (0, 0);
-        // The readers of partitions whose leader has changed.
+        // Holds the additional readers that are spawned for partitions whose leader has changed.
         let mut spawned = JoinSet::new();
         self.drop_finished();
         while !self.positions.is_empty() {
@@ -367,7 +368,7 @@ mod tests {
         let (mut once, _) = reader(read(), Vec::new()).await;
         once.drop_finished();
         assert_eq!(once.positions, [position(1, 4)]);
-        // The last partition is empty.
+        // Partition 2 is empty, so the reader drops it instead of restarting it.
         let (mut again, _) = reader(read(), vec![position(0, 3), position(1, 0), position(2, 10)]).await;
         again.drop_finished();
         assert_eq!(again.positions, [position(0, 3), position(1, 4)]);

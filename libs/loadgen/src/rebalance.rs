@@ -152,7 +152,8 @@ impl Round<'_> {
         results.one_joins.push(elapsed_ms(started));
 
         let started = Instant::now();
-        // The first member is probably the group leader, whose departure is the harder case for the others.
+        // Remove the first member, because it is probably the group leader, and losing the leader is the harder case
+        // for the remaining members.
         let leaver = self.members.remove(0);
         let _ = leaver.leave.send(true);
         self.wait_for_stable_generation(generation).await?;
@@ -161,7 +162,7 @@ impl Round<'_> {
             let _ = member.leave.send(true);
         }
         for member in &mut self.members {
-            // A member that cannot leave is removed when its session times out.
+            // Ignore a failure to leave: the coordinator removes the member when its session times out.
             let _ = timeout(self.benchmark.heartbeat + Duration::from_secs(5), &mut member.task).await;
         }
         Ok(())

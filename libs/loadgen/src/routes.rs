@@ -59,7 +59,7 @@ impl Routes {
         self.all.iter().map(|route| route.in_flight.len()).sum()
     }
 
-    /// Returns the connection index and creation time of the oldest in-flight request.
+    /// Returns the connection index and send time of the oldest in-flight request.
     pub(crate) fn oldest(&self) -> Option<(usize, u64)> {
         let oldest = self
             .all

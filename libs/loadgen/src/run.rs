@@ -183,7 +183,7 @@ impl<'a> ActiveRun<'a> {
                     if stops_at_end { Some(context.existing_records().await? * consume.groups as u64) } else { None };
                 let (members, assigned) = context.members(consume, has_producer).await?;
                 if !has_producer {
-                    // Group members start consuming as soon as they have joined.
+                    // Start the run now, because group members start consuming as soon as they have joined.
                     start = Some(context.clock.now());
                     context.clock.set_measure_from(context.clock.now() + nanos(workload.warmup));
                 }
@@ -276,7 +276,8 @@ impl<'a> ActiveRun<'a> {
         let Some(consume) = &self.workload.consume else { return Ok(true) };
         if !self.pending_readers.is_empty() {
             if self.workload.produce.is_some() {
-                // The producers have finished without reaching the requested backlog.
+                // The producers have finished without reaching the requested backlog, so start the waiting readers
+                // anyway.
                 self.pending_readers.drain(..).for_each(|reader| drop(self.readers.spawn(reader.run())));
             }
             return Ok(false);
@@ -346,7 +347,7 @@ impl<'a> ActiveRun<'a> {
         self.senders.abort_all();
         if self.workload.consume.is_some_and(|consume| consume.joins_group) {
             let leave = async { while self.readers.join_next().await.is_some() {} };
-            // A member that cannot leave is removed when its session times out.
+            // Ignore a failure to leave: the coordinator removes the member when its session times out.
             let _ = timeout(LEAVE_TIMEOUT, leave).await;
         }
         self.readers.abort_all();

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use crate::clock::NANOS_PER_SECOND;
 use crate::rate_search::TargetRate;
 
-/// How long after the end of a timed run overdue records may still be sent. A broker that keeps up needs no grace
-/// period. Records that remain after it are counted as unsent.
+/// How long overdue records may still be sent after a timed run has ended. Records that are still waiting after this
+/// grace period are counted as unsent. If the broker keeps up, no records are overdue.
 const GRACE_NS: u64 = 1_000_000_000;
 
 /// The parameters of a schedule. Times are in nanoseconds on the run's clock.

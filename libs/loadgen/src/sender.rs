@@ -134,7 +134,7 @@ impl SendLoop {
                 WriteStep::WaitUntil(time) => time,
                 WriteStep::Write | WriteStep::WaitForResponse | WriteStep::Done => u64::MAX,
             };
-            // During a leader change, the pending metadata refresh comes first.
+            // Do not recover while a metadata refresh is pending after a leader change; the refresh must run first.
             if self.needs_recovery() && in_flight == 0 && self.refresh_at == u64::MAX {
                 self.sender.routes.close_expiring();
                 return Err(Interruption::NeedsReinit);
@@ -367,8 +367,7 @@ mod tests {
     const RECORDS: u64 = 1000;
     const STALL: Duration = Duration::from_millis(400);
 
-    /// Starts a mock broker that responds to each Produce request with the error code that `respond` returns for its
-    /// number.
+    /// Starts a mock broker that responds to the n-th Produce request with the error code `respond(n)`.
     fn mock_broker(respond: impl Fn(usize) -> Option<ErrorCode> + Send + 'static) -> String {
         mock_broker_with(move |number| {
             let partition = PartitionProduceResponse { error_code: respond(number)?, ..Default::default() };
@@ -376,8 +375,7 @@ mod tests {
         })
     }
 
-    /// Starts a mock broker that responds to each Produce request with the topics that `respond` returns for its
-    /// number.
+    /// Starts a mock broker that responds to the n-th Produce request with the topic results `respond(n)`.
     fn mock_broker_with(respond: impl Fn(usize) -> Option<Vec<TopicProduceResponse>> + Send + 'static) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -96,7 +96,7 @@ impl StatsCollector {
         })
     }
 
-    /// Returns the meter for the connection with this number.
+    /// Returns the handle with which connection `number` records its statistics.
     pub(crate) fn meter(self: &Arc<StatsCollector>, number: usize) -> Meter {
         Meter { stats: Arc::clone(self), shard: number % SHARDS }
     }
@@ -178,8 +178,8 @@ impl Meter {
         self.with_counts(due.is_measured, |counts| counts.retried += u64::from(due.count));
     }
 
-    /// Counts a fetch. A record that carries its scheduled send time is measured if that time is after the warm-up.
-    /// Other records are measured if they arrive after the warm-up.
+    /// Counts a fetch. A record that carries its scheduled send time counts toward the results if that time is after
+    /// the warm-up. Any other record counts if it arrives after the warm-up.
     pub(crate) fn record_fetch(&self, fetch: &FetchSample<'_>, now: u64) {
         let FetchSample { sent_at, records, bytes, due_times } = *fetch;
         self.add_total(records, bytes);

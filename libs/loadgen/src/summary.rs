@@ -18,8 +18,8 @@ pub struct Summary {
     pub consumed: Option<ClientSummary>,
     /// The latency from a record's scheduled send time until a consumer received it.
     pub end_to_end: Option<Latency>,
-    /// The records that were due but not sent before the end. If this is not 0, the target rate was missed and the
-    /// latencies are optimistic.
+    /// The number of records whose scheduled send time passed but that were not sent before the run ended. If this is
+    /// not 0, the target rate was missed and the reported latencies are too low.
     pub unsent: u64,
     /// The highest rate that the producers and consumers sustained, in records per second, if the run searched for it.
     pub sustainable_rate: Option<f64>,
@@ -27,8 +27,8 @@ pub struct Summary {
     pub missing: u64,
     /// Whether the run was stopped early.
     pub interrupted: bool,
-    /// The CPU time of this process, including the warm-up. A broker on the same machine could use only the CPU time
-    /// that was left.
+    /// The CPU time that this process used, including the warm-up. That time was not available to a broker on the same
+    /// machine.
     pub client_cpu_seconds: f64,
 }
 

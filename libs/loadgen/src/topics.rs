@@ -80,7 +80,8 @@ async fn find_or_create_all(
                     security::escape::ShellOption("--topic", name)
                 ))
             })?;
-            // Record the topic first, because a cancelled request may still create it.
+            // Note the topic for cleanup before sending the request, because the broker may create the topic even if
+            // the request is cancelled.
             prepared.created.push(name.clone());
             if let Err(failure) = create(cluster, name, new).await {
                 prepared.created.pop();

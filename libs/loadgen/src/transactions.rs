@@ -63,7 +63,7 @@ pub struct TransactionBenchmark {
 pub enum TransactionSize {
     /// After this many records, at least 1.
     Records(usize),
-    /// After the request during which the transaction reaches this age.
+    /// Once the transaction has reached this age and its current request has completed.
     Age(Duration),
 }
 
@@ -82,8 +82,8 @@ pub struct TransactionResults {
     pub transactions_per_second: f64,
     /// The record throughput.
     pub records_per_second: f64,
-    /// The time from a transaction's first request until its commit is acknowledged. With a rate, it is measured from
-    /// the request's due time.
+    /// The time from a transaction's first request until its commit is acknowledged. With a target rate, it is measured
+    /// from that request's scheduled send time.
     pub begin_to_commit: Latency,
     /// The latency of the commit alone.
     pub commit: Latency,
@@ -123,7 +123,7 @@ impl TransactionBenchmark {
             TransactionSize::Records(records) => (Duration::ZERO, records),
             TransactionSize::Age(age) => (age, self.batch_records),
         };
-        // The time spent waiting for the records to become due.
+        // With a target rate, a transaction also stays open while it waits for its records' scheduled send times.
         let wait = self.interval_ns().map_or(0, |interval_ns| (interval_ns * records as f64) as u64);
         TIMEOUT_MARGIN.saturating_add(age).saturating_add(Duration::from_nanos(wait))
     }
@@ -271,9 +271,9 @@ struct ProducerTiming {
 }
 
 impl ProducerTiming {
-    /// Waits until a total of `records` records are due, and returns their due time. Returns `None` if that is after
-    /// the end of the run, or if it is too late to send them. Without a rate, an open transaction always
-    /// continues.
+    /// Waits until a total of `records` records are due to be sent, and returns that due time. Returns `None` if the
+    /// due time is after the end of the run, or if the grace period after the run has passed. Without a target rate, it
+    /// never waits, and returns `None` only between transactions.
     async fn wait_until_due(&mut self, records: u64, is_in_transaction: bool) -> Option<u64> {
         let now = self.clock.now();
         let Some(schedule) = self.schedule else {
@@ -291,7 +291,7 @@ impl ProducerTiming {
         }
     }
 
-    /// Returns whether a transaction that has just been committed is measured.
+    /// Returns whether a transaction that has just been committed counts toward the results.
     fn is_measured(&self, started: u64) -> bool {
         started >= self.measure_from && (self.schedule.is_some() || self.clock.now() <= self.measure_until)
     }
@@ -308,9 +308,9 @@ impl ProducerTiming {
 struct TransactionCounts {
     records: u64,
     unsent: u64,
-    /// In microseconds.
+    /// The latency from a transaction's first request to its commit, in microseconds.
     begin_to_commit: Histogram<u64>,
-    /// In microseconds.
+    /// The latency of the commit alone, in microseconds.
     commit: Histogram<u64>,
 }
 

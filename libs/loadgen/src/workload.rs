@@ -69,7 +69,7 @@ pub struct Topics {
 pub struct NewTopic {
     /// The number of partitions, at least 1.
     pub partitions: i32,
-    /// -1 selects the broker's default.
+    /// The replication factor; -1 selects the broker's default.
     pub replication_factor: i16,
     /// Topic configs, such as `retention.ms`.
     pub settings: Vec<(String, String)>,
@@ -138,11 +138,11 @@ pub struct ConsumerSettings {
     pub joins_group: bool,
     /// The Fetch request settings.
     pub fetch_settings: FetchSettings,
-    /// The backlog to build before the consumers start, in bytes produced times the number of groups. Requires a
+    /// The consumers start once the bytes produced, multiplied by the number of groups, reach this backlog. Requires a
     /// producer.
     pub backlog_bytes: u64,
-    /// Whether to restart a partition on reaching its initial end offset, until the run ends. Valid only without a
-    /// producer and without `joins_group`.
+    /// Whether to read a partition again from the start position on reaching its initial end offset, until the run
+    /// ends. Valid only without a producer and without `joins_group`.
     pub repeats: bool,
 }
 

@@ -9,8 +9,8 @@ const MAX_CODE_POINT: u32 = 0x10_ffff;
 const FIRST_NON_ASCII: u32 = 0x80;
 /// The non-ASCII characters that case-fold to ASCII letters: the Kelvin sign and the long s.
 const FOLDS_INTO_ASCII: [(u32, char); 2] = [(0x212a, 'k'), (0x17f, 's')];
-/// A class can repeat `\pL` thousands of times. Duplicate ranges are removed above this count, which exceeds the
-/// number of distinct ranges that a pattern can spell out.
+/// Duplicate ranges are removed once a set has more ranges than this, because a character class can repeat `\pL`
+/// thousands of times. The threshold exceeds the number of distinct ranges that a pattern can list.
 const DEDUP_THRESHOLD: usize = 100_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

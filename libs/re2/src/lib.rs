@@ -67,8 +67,8 @@ impl Pattern {
             return Err(PatternError::too_large());
         }
         let max_bytes = max_bytes.min(MAX_COMPILED_BYTES);
-        // Limit the translation's length too, because a class such as `\pL` expands to kilobytes. The text of a
-        // character range is less than three times its compiled size.
+        // Limit the translation's length too, because a class such as `\pL` expands to kilobytes. The factor is 3
+        // because the text of a character range is less than three times its compiled size.
         let translated = translate::translate(pattern, 3 * max_bytes + 4 * pattern.len())?;
         let whole =
             RegexBuilder::new(&format!(r"\A(?:{translated})\z")).size_limit(max_bytes).nest_limit(MAX_NESTING).build();

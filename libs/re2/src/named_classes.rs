@@ -17,7 +17,7 @@ const SCRIPTS: &str = "Arabic Armenian Avestan Balinese Bamum Batak Bengali Bopo
 
 const SYMBOLS: &[u8] = b"$+<=>^`|~";
 
-/// `\d`, `\s`, `\w`.
+/// Looks up the Perl class `\d`, `\s` or `\w` by its letter.
 pub(super) fn perl(letter: char) -> Option<CharSet> {
     Some(match letter {
         'd' => CharSet::new(|byte| byte.is_ascii_digit(), false),

@@ -1,4 +1,4 @@
-//! The expected results are those of RE2/J 1.8.
+//! Tests of RE2 pattern compilation and matching. The expected results are those of RE2/J 1.8.
 
 use super::*;
 
@@ -124,7 +124,8 @@ fn non_ascii_characters_count_as_letters() {
     assert!(!matches(r"\w+|\pN+|\PL+|[[:alpha:]]+", "\u{e9}"));
 }
 
-/// The client chooses the pattern, and it may be matched against many topics.
+/// Checks that a malicious pattern cannot be expensive, because clients choose the patterns and each may be matched
+/// against many topics.
 #[test]
 fn oversized_patterns_are_rejected_and_matching_is_linear() {
     for pattern in ["(a{1000}){1000}", &"a".repeat(100_000), &"(".repeat(10_000), &"[[:".repeat(20_000)] {

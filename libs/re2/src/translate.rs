@@ -144,7 +144,8 @@ impl<'a> Translator<'a> {
                 }
                 None => {
                     self.literal('{');
-                    // RE2/J still treats a literal brace as a repetition and rejects a repetition after it.
+                    // Count the literal `{` as a repetition operator. RE2/J does so too, and therefore rejects a
+                    // repetition that follows it.
                     return Ok(true);
                 }
             },
@@ -330,7 +331,7 @@ impl<'a> Translator<'a> {
     fn escaped_character(&mut self) -> Result<u32, SyntaxError> {
         let next = self.take().ok_or(TRAILING_BACKSLASH)?;
         Ok(match next {
-            // A single digit is a backreference, which cannot be matched in linear time.
+            // Reject a single digit such as `\1`: it is a backreference, which cannot be matched in linear time.
             '1'..='7' if !self.rest.starts_with(|digit: char| digit.is_digit(8)) => return Err(INVALID_ESCAPE),
             '0'..='7' => {
                 let mut code = next.to_digit(8).unwrap_or(0);
@@ -397,11 +398,11 @@ impl<'a> Translator<'a> {
         Ok(if is_negated { all.negated() } else { all })
     }
 
-    /// `[:alpha:]`, `\d` or `\pL` within a class.
+    /// Parses `[:alpha:]`, `\d` or `\pL` within a character class.
     fn named_class_item(&mut self) -> Result<Option<CharSet>, SyntaxError> {
         let before = self.rest;
         if self.may_contain_posix_class_end && self.take_if("[:") {
-            // In `[:]`, the same colon both opens and closes the name.
+            // Reject `[:]`: the same colon both opens and closes the class name, so there is no valid name.
             if self.rest.starts_with(']') {
                 return Err(INVALID_RANGE);
             }

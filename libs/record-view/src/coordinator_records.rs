@@ -125,12 +125,12 @@ fn consumer_group_record_type(key_type: i16) -> Option<RecordType> {
 }
 
 impl DecodedRecord {
-    /// Whether it is the metadata of a classic group.
+    /// Whether the record is the metadata of a classic group.
     pub fn is_group(&self) -> bool {
         self.key_type == GROUP
     }
 
-    /// Whether it is a committed offset.
+    /// Whether the record is a committed offset.
     pub fn is_offset(&self) -> bool {
         [LEGACY_OFFSET, OFFSET].contains(&self.key_type)
     }

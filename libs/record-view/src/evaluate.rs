@@ -10,8 +10,8 @@ use serde_json::{Number, Value};
 use crate::filter::{Filter, Operator, PartName, Predicate, Selector, Step};
 use crate::json_text;
 
-/// The maximum number of path steps into JSON that is too large to parse into a tree, where each step scans the text.
-/// The tree parser has the same depth limit.
+/// The maximum number of steps in a filter's path when the JSON is too large to parse into a tree, so that each step
+/// has to scan the text. The tree parser has the same depth limit.
 const LARGE_STEPS_MAX: usize = 128;
 
 /// A key, a value, or the value of a header.
@@ -192,7 +192,8 @@ fn compare_json(json: &Value, literal: &Value) -> Option<Ordering> {
     match (json, literal) {
         (Value::Number(a), Value::Number(b)) => compare_numbers(a, b),
         (Value::String(a), Value::String(b)) => Some(a.cmp(b)),
-        // Protobuf's JSON quotes 64-bit integers, and Avro dates and times are numbers that are displayed as text.
+        // Compare a string with a number literal numerically: Protobuf's JSON form quotes 64-bit integers, and Avro
+        // dates and times are numbers that are displayed as text.
         (Value::String(a), Value::Number(b)) => {
             compare_numbers(&a.parse().ok().or_else(|| parse_avro_time(a).map(Number::from))?, b)
         }
@@ -200,8 +201,8 @@ fn compare_json(json: &Value, literal: &Value) -> Option<Ordering> {
     }
 }
 
-/// Returns the number that encodes an Avro date or time: days for a date, otherwise the unit implied by its 3, 6 or 9
-/// fraction digits.
+/// Converts a displayed Avro date or time back to its number: days for a date; otherwise milliseconds, microseconds or
+/// nanoseconds, for 3, 6 or 9 fraction digits.
 fn parse_avro_time(text: &str) -> Option<i64> {
     let Some((time, fraction)) = text.strip_suffix('Z').unwrap_or(text).split_once('.') else {
         return Some((text.parse::<NaiveDate>().ok()? - DateTime::UNIX_EPOCH.date_naive()).num_days());

@@ -168,7 +168,7 @@ impl<'a> Parser<'a> {
         if self.eat("!=") {
             return Ok(Predicate::Not(Box::new(Predicate::Compare(selector, Operator::Equal, self.literal()?))));
         }
-        // Longer operators must be tried first.
+        // Try the two-character operators first, so that `<=` is not read as `<`.
         const OPERATORS: [(&str, Operator); 5] = [
             ("==", Operator::Equal),
             ("<=", Operator::LessOrEqual),
@@ -284,7 +284,7 @@ impl<'a> Parser<'a> {
         while let Some((index, character)) = characters.next() {
             match character {
                 '\\' => match characters.next() {
-                    // `\'` is not a valid JSON escape.
+                    // Unescape `\'` here, because it is not a valid JSON escape.
                     Some((_, '\'')) => json.push('\''),
                     Some((_, escaped)) => json.extend(['\\', escaped]),
                     None => break,

@@ -162,7 +162,8 @@ versioned! {
         member_epoch: i32,
         /// The member's previous epoch, kept because the response with the new epoch may have been lost.
         previous_member_epoch: i32,
-        /// 0 stable, 1 unrevoked partitions, 2 unreleased partitions.
+        /// The member's reconciliation state: 0 is stable, 1 has unrevoked partitions, and 2 waits for other members to
+        /// release partitions.
         state: i8,
         assigned_partitions: Vec<CurrentTopicPartitions>,
         partitions_pending_revocation: Vec<CurrentTopicPartitions>,

@@ -26,7 +26,7 @@ versioned! {
         /// The epoch for the next producer ID (KIP-939). Not written yet.
         next_producer_epoch: i16 [since 1, tag 3] = -1,
         transaction_timeout_ms: i32,
-        /// The state, as a number.
+        /// The transaction's state, such as Ongoing or PrepareCommit, as Kafka's numeric ID.
         transaction_status: i8,
         /// Null while there is no transaction.
         transaction_partitions: Option<Vec<PartitionsSchema>> [nullable 0] = Some(Vec::new()),

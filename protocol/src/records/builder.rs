@@ -12,7 +12,7 @@ use super::varint::{put_varint, varint_size};
 use super::{Batch, Codec, HEADER_LEN, Header, LOG_OVERHEAD, Record, TimestampType, compress};
 
 const NO_TIMESTAMP: i64 = -1;
-/// How much [`BatchBuilder::build_from`] passes to the compressor at a time.
+/// The number of bytes that [`BatchBuilder::build_from`] passes to the compressor at a time.
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// Collects records and writes them as one batch, byte for byte as Kafka's Java classes would.

@@ -24,7 +24,7 @@ pub enum ControlType {
     KRaftVersion,
     /// The current Raft voter set (KIP-853).
     KRaftVoters,
-    /// A type of a later release. Kafka's clients skip these.
+    /// A type that a later Kafka release defines. Kafka's clients skip such batches.
     Unknown(i16),
 }
 
@@ -102,11 +102,11 @@ impl Batch<'_> {
 fn control_type(record: &Record<'_>) -> Option<ControlType> {
     let [version_high, version_low, high, low] = *record.key?.first_chunk()?;
     let version = i16::from_be_bytes([version_high, version_low]);
-    // Later versions only add to the key.
+    // Accept any key version, because later versions only append fields to the key.
     (version >= 0).then(|| ControlType::from_id(i16::from_be_bytes([high, low])))
 }
 
-/// Where and when a marker is written.
+/// The offset, leader epoch and timestamp with which a transaction marker is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MarkerPosition {
     /// The offset that the marker takes.

@@ -19,7 +19,7 @@ pub struct Record<'a> {
     pub key: Option<&'a [u8]>,
     /// The value. `None` is a null value, which is a tombstone in a compacted topic.
     pub value: Option<&'a [u8]>,
-    /// In the order in which the producer added them; a key may occur twice (KIP-82).
+    /// The headers, in the order in which the producer added them. A header key may occur more than once (KIP-82).
     pub headers: Headers<'a>,
     pub(super) offset_delta: i32,
     pub(super) attributes: u8,
@@ -36,7 +36,7 @@ pub struct Headers<'a> {
 /// One header. Keys are UTF-8 by convention, but this is not validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header<'a> {
-    /// Never null.
+    /// The header key, which is never null.
     pub key: &'a [u8],
     /// The header value; `None` for a null value.
     pub value: Option<&'a [u8]>,
@@ -232,7 +232,7 @@ fn read_record<'s>(cursor: &mut Cursor<'s>, base: DeltaBase) -> Result<Record<'s
         return Err("its length is larger than its content");
     }
     Ok(Record {
-        // Wrap as Java does: writers of extreme timestamps rely on the wrapped sum.
+        // Let the sum wrap on overflow, as in Java: producers that write extreme timestamps rely on that.
         timestamp: base.append_timestamp.unwrap_or(base.timestamp.wrapping_add(timestamp_delta)),
         offset: base.offset.saturating_add(i64::from(offset_delta)),
         key,
@@ -243,7 +243,7 @@ fn read_record<'s>(cursor: &mut Cursor<'s>, base: DeltaBase) -> Result<Record<'s
     })
 }
 
-/// As in Kafka, any negative length means null.
+/// Reads a nullable byte field. As in Kafka, any negative length means null.
 fn read_nullable<'s>(cursor: &mut Cursor<'s>) -> Result<Option<&'s [u8]>, Reason> {
     match usize::try_from(cursor.varint().ok_or(INVALID_VARINT)?) {
         Ok(length) => cursor.take(length).map(Some).ok_or("a key or value is longer than the record"),
@@ -254,7 +254,7 @@ fn read_nullable<'s>(cursor: &mut Cursor<'s>) -> Result<Option<&'s [u8]>, Reason
 fn read_headers<'s>(cursor: &mut Cursor<'s>) -> Result<Headers<'s>, Reason> {
     let count = cursor.varint().ok_or(INVALID_VARINT)?;
     let count = usize::try_from(count).map_err(|_| "its header count is negative")?;
-    // A header takes at least two bytes, so the input bounds the loop regardless of the count.
+    // A huge header count cannot prolong this loop: each header takes at least two bytes, so the input runs out first.
     let start = cursor.rest;
     for _ in 0..count {
         read_header(cursor)?;

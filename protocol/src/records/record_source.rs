@@ -17,7 +17,7 @@ pub(super) trait RecordSource {
     /// Returns the total bytes buffered so far, read or not.
     fn total_bytes(&self) -> usize;
 
-    /// Whether all clients can read this stream.
+    /// Whether every Kafka client can decompress this stream.
     fn is_portable(&self) -> bool;
 
     /// How many bytes were read.

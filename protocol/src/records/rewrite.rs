@@ -17,8 +17,8 @@ const MAX_PREFIX_BYTES: usize = 5 + 1 + 10 + 5;
 
 /// Returns a batch with the same records, compressed with `codec` and with consecutive offsets from the base offset.
 ///
-/// The records are streamed and never fully held uncompressed in memory. Other header fields are preserved, except for
-/// broker-only attributes.
+/// The records are streamed and never fully held uncompressed in memory. Other header fields are preserved, except that
+/// only the timestamp type and transactional flags of the attributes are kept.
 ///
 /// # Errors
 /// If the result exceeds `max_bytes`, or `summary` does not describe `batch`.

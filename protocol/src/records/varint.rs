@@ -10,8 +10,8 @@ pub(super) struct Cursor<'a> {
     pub(super) rest: &'a [u8],
 }
 
-// Always inlined: these run six times per record, a call costs several times their work, and some profiles compile
-// this crate with little optimization (Cargo.toml).
+// These methods are always inlined: they run six times per record, a call costs several times their work, and some
+// profiles compile this crate with little optimization (Cargo.toml).
 impl<'a> Cursor<'a> {
     /// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
     #[inline(always)]
@@ -43,7 +43,7 @@ impl<'a> Cursor<'a> {
 
     #[inline(always)]
     fn unsigned(&mut self, max_bytes: u32) -> Option<u64> {
-        // Most numbers take one byte, some two.
+        // Handle one- and two-byte numbers without a loop, because most numbers are that short.
         match *self.rest {
             [first @ 0..0x80, ref rest @ ..] => {
                 self.rest = rest;

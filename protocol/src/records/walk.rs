@@ -5,7 +5,7 @@ use super::record_source::{ReadError, RecordSource, Uncompressed, byte, skip, va
 use super::varint::Cursor;
 use super::{Batch, BatchError};
 
-/// No timestamp was set.
+/// The timestamp of a record whose producer set none.
 const NO_TIMESTAMP: i64 = -1;
 
 /// A record's metadata, without its contents.
@@ -126,7 +126,7 @@ fn read(source: &mut impl RecordSource, base_timestamp: i64, index: u32) -> Resu
     let start = source.position();
     // No record attributes are defined, and Kafka ignores the byte.
     byte(source)?;
-    // Wrap as Java does: writers of extreme timestamps rely on the wrapped sum.
+    // Let the sum wrap on overflow, as in Java: producers that write extreme timestamps rely on that.
     let timestamp = base_timestamp.wrapping_add(varlong(source)?);
     let offset_delta = varint(source)?;
     let has_key = skip_nullable(source)?;
@@ -135,7 +135,7 @@ fn read(source: &mut impl RecordSource, base_timestamp: i64, index: u32) -> Resu
     if headers < 0 {
         return Err(ReadError::Malformed("its header count is negative"));
     }
-    // A header takes at least two bytes, so the input bounds the loop regardless of the count.
+    // A huge header count cannot prolong this loop: each header takes at least two bytes, so the input runs out first.
     for _ in 0..headers {
         if !skip_nullable(source)? {
             return Err(ReadError::Malformed("a header key is null"));

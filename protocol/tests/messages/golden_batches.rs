@@ -148,8 +148,8 @@ fn records_match_java() {
 #[test]
 fn uncompressed_batches_match_java_bytes() {
     for golden in Golden::all() {
-        // The original timestamps of a LogAppendTime batch cannot be recovered from its records, and compaction has
-        // its own test.
+        // Skip LogAppendTime batches, whose original timestamps cannot be recovered from their records, and compacted
+        // batches, which have their own test.
         let batch = golden.batch();
         if batch.codec() != Codec::None
             || batch.timestamp_type() == TimestampType::LogAppendTime
@@ -259,7 +259,7 @@ fn walk_records_matches_java() {
             }
         });
         let summary = summary.unwrap();
-        // Compaction left an offset gap before or between the records.
+        // In these two golden batches, compaction left an offset gap before or between the records.
         let has_gap = ["compacted_to_b_and_d", "compacted_to_d"].contains(&golden.name);
         assert_eq!((count, summary.is_in_order), (golden.number::<u32>("records"), !has_gap), "{}", golden.name);
         assert!(summary.is_common, "{}", golden.name);

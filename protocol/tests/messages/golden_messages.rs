@@ -62,7 +62,8 @@ fn java_message_sets_up_convert_to_one_batch_with_the_same_codec() {
         assert!(batch.is_crc_valid());
         assert_eq!((batch.base_offset(), batch.producer_id(), batch.base_sequence()), (0, -1, -1), "{name}");
         assert!(name.ends_with(batch.codec().name()), "{name}");
-        // Up-conversion discards the producer's offsets.
+        // Up-conversion discards the producer's offsets and starts at 0, so add the golden file's base offset before
+        // comparing.
         let records: Vec<String> = (batch.records(MAX_BYTES).unwrap().iter())
             .map(|record| record.unwrap())
             .map(|r| format!("{} {} {} {}", r.offset + 1234, r.timestamp, text(r.key), text(r.value)))

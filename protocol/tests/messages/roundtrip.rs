@@ -82,14 +82,14 @@ fn every_message_version_round_trips() {
     println!("{} messages, {} layouts, {average} bytes on average", round_trips.messages, round_trips.layouts);
 }
 
-/// Default values must round-trip too, and most broker tests send them.
+/// Checks that messages with default values round-trip too, because most broker tests send such messages.
 #[test]
 fn default_messages_round_trip() {
     struct Defaults;
     impl Visitor for Defaults {
         fn visit<M: FillMessage>(&mut self, versions: RangeInclusive<i16>) {
             for version in versions {
-                // A nonexistent version has no fields, so fitting to it yields the defaults.
+                // A nonexistent version has no fields, so `fitted` resets every field to its default.
                 let default = M::filled(&mut Source::new(0)).fitted(NO_VERSION);
                 let bytes = encoded(&default, version);
                 let read = M::decode(&mut Decoder::new(bytes.clone()), version);
@@ -104,7 +104,8 @@ fn default_messages_round_trip() {
 /// A version below every field's first version.
 const NO_VERSION: i16 = -1;
 
-/// A generator that skipped a field or never produced null would silently weaken the tests above.
+/// Tests the message generator itself: if it skipped a field or never produced null, the tests above would silently be
+/// weaker.
 #[test]
 fn filled_messages_differ_from_their_defaults_in_every_field() {
     struct Fields;

@@ -19,7 +19,8 @@ const RELEASES: [&str; 2] = ["3.9.1", NEWEST];
 /// Inter-broker and controller APIs, which this crate does not declare.
 const INTER_BROKER_APIS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
 
-/// Names used before Kafka 4.1. The old API's only version is the first version of the renamed API.
+/// The names that renamed APIs had before Kafka 4.1. The old API's only version is the first version of the renamed
+/// API.
 const FORMER_NAMES: &[&str] = &["ListClientMetricsResourcesRequest"];
 
 /// A message as this crate declares it.
@@ -165,7 +166,8 @@ fn compare_struct(
     let tagged: BTreeMap<_, _> =
         ours.iter().filter(|f| f.meta.is_tagged_in(version)).map(|f| (f.meta.tag, f)).collect();
     let kafka_tagged: BTreeMap<_, _> = kafka.iter().filter(|f| f.is_tagged_in(version)).map(|f| (f.tag, f)).collect();
-    // A later release may add tags to an already released version.
+    // A later release may add tags to an already released version, so a tag that Kafka's schema lacks is a difference
+    // only for the newest release.
     let missing_in_kafka = tagged.keys().any(|tag| !kafka_tagged.contains_key(tag)) && context.contains(NEWEST);
     if kafka_tagged.keys().any(|tag| !tagged.contains_key(tag)) || missing_in_kafka {
         differences.push(format!("{context}: tags {:?}, in Kafka {:?}", tagged.keys(), kafka_tagged.keys()));

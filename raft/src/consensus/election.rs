@@ -1,9 +1,10 @@
-//! Campaigns for leadership.
+//! Decides when and how this node stands for election (campaigns).
 //!
-//! openraft's election timer is disabled, because its timeouts are fixed and a vote must be flushed within them. A campaign here
-//! has two phases. The candidate first collects the votes of a majority for the next term, waiting as long as the voters' disks
-//! need. Only then does it start openraft's election, in which the voters repeat a vote that is already durable. A node that
-//! cannot win therefore never raises its term, and never disturbs a working leader.
+//! openraft's election timer is disabled, because its timeouts are fixed and a vote must be flushed to disk within
+//! them. A campaign here has two phases. The candidate first collects the votes of a majority for the next term,
+//! waiting as long as the voters' disks need. Only then does it start openraft's election, in which the voters repeat a
+//! vote that is already durable. A node that cannot win therefore never raises its term, and never disturbs a working
+//! leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,8 +27,9 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 /// The vote timeout doubles after each failed campaign, at most this many times.
 const TIMEOUT_DOUBLINGS_MAX: u32 = 3;
 
-/// Starts an election after the leader's process has exited. Every voter does so immediately, which is the only way to
-/// end openraft's leader lease early. The voter with the highest id wins if its log is as long as the others'.
+/// Starts an election after the leader's process has exited. Every voter starts its own election immediately, because
+/// nothing else ends openraft's leader lease early, and voters reject vote requests during that lease. The voter with
+/// the highest id wins if its log is as long as the others'.
 pub(crate) async fn on_leader_exit(node: &Node, handles: &RaftHandles) {
     if node.elections.may_lead(handles) && handles.raft.trigger().elect().await.is_ok() {
         node.elections.on_direct_election();
@@ -114,8 +116,8 @@ async fn collect_votes(
         match response.map(|response| response.reply) {
             Ok(Reply::Vote(vote)) if vote.vote_granted => granted.extend([id]),
             Ok(Reply::Vote(vote)) if is_term_outdated(request, &vote) => {
-                // Adopt the voter's later term by voting for id 0. That is the term's lowest possible vote, so it
-                // cannot depose a leader of that term.
+                // Adopt the voter's later term by voting in that term for Raft id 0. openraft orders a term's votes by
+                // id, so this is the lowest possible vote and cannot depose a leader of that term.
                 let adopted = VoteRequest::new(Vote::new(vote.vote.leader_id.term, 0), request.last_log_id);
                 let _ = handles.raft.vote(adopted).await;
                 return false;

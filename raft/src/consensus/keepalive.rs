@@ -66,7 +66,8 @@ fn is_stalled(node: &Node, handles: &RaftHandles) -> bool {
     handles.wal.flush_state().flushing_since.is_some_and(|since| since.elapsed() > node.disk_stall_timeout)
 }
 
-/// Renews the lease of `leader` if this node has voted for it, and for no later candidate.
+/// Handles a keepalive by renewing the lease of `leader`, if this node has voted for that leader and for no later
+/// candidate.
 pub(crate) fn handle_keepalive(node: &Node, handles: &RaftHandles, leader: Vote) -> Reply {
     if handles.wal.vote().leader_id != leader.leader_id || is_stalled(node, handles) || node.has_failed() {
         return Reply::Rejected(format!("node {} does not follow that leader", node.me.node_id));

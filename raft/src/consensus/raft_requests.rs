@@ -64,7 +64,8 @@ fn check_history(
     leader: Vote,
     mut log_ids: impl Iterator<Item = LogId>,
 ) -> Option<String> {
-    // A deposed leader may have uncommitted entries that diverge. openraft rejects its requests.
+    // Skip the check for a deposed leader. Its uncommitted entries may legitimately diverge, and openraft rejects its
+    // requests anyway.
     let committed = handles.wal.committed().filter(|_| leader >= handles.wal.vote())?;
     log_ids.find(|log_id| log_ids_conflict(committed, *log_id))?;
     let reason = lost_entries_message(node_id(leader.leader_id.node_id), committed);

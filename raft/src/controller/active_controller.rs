@@ -49,8 +49,8 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
     tracing::info!(replaced = previous_controller_id, "this node is the active controller");
     node.broker_sessions.activate(&handles.published.image(), previous_controller_id);
     failure_detector::probe_all_members(node, handles);
-    // The clock that times broker sessions advances by at most one heartbeat interval per check, so check more often
-    // than that.
+    // Check the broker sessions twice per heartbeat interval. Their clock advances by at most one heartbeat interval
+    // per check, so it would run slow with less frequent checks.
     let mut interval =
         tokio::time::interval(node.broker_sessions.heartbeat_interval().max(Duration::from_millis(2)) / 2);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -93,7 +93,8 @@ fn log_decision(command: &Command) {
     tracing::info!(broker_id = incarnation.broker_id, broker_epoch = incarnation.broker_epoch, "{action}");
 }
 
-/// Commits `ControllerElected`. Once that is applied locally, so are all earlier entries.
+/// Commits a `ControllerElected` command. Once this node has applied that command, it has also applied all earlier log
+/// entries.
 async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     let mut commands = Vec::new();
     if let (None, Some(cluster_id)) = (handles.published.image().cluster_id(), node.cluster_id()) {

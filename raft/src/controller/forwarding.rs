@@ -17,8 +17,8 @@ use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{CallError, Reply, Request};
 use crate::types::{Member, RaftId, node_id};
 
-/// How long to keep waiting for a deposed leader's reply. The reply often arrives, because the new leader has the
-/// entry too.
+/// How long to keep waiting for the reply to a forwarded command after the leader was deposed. The reply often still
+/// arrives, because the new leader has the command's log entry too.
 const DEPOSED_LEADER_GRACE: Duration = Duration::from_millis(300);
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -34,7 +34,8 @@ impl Node {
             }
             let Some((id, leader)) = self.leader() else {
                 self.await_new_leader(handles, None, deadline).await;
-                // A node that has just joined learns the leader's id before its address.
+                // Back off to avoid a busy loop: a node that has just joined may know the leader's id but not yet its
+                // address.
                 tokio::time::sleep(self.retry_backoff).await;
                 continue;
             };
@@ -105,7 +106,7 @@ impl Node {
         let changed = metrics.wait_for(|metrics| {
             metrics.running_state.is_err() || metrics.current_leader.is_some_and(|leader| Some(leader) != previous)
         });
-        // The caller checks whether there is a new leader.
+        // Ignore a timeout: the caller checks whether there is a new leader.
         let _ = tokio::time::timeout_at(deadline, changed).await;
     }
 

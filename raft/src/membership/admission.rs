@@ -27,7 +27,7 @@ pub(super) struct AdmissionInputs<'a> {
     pub(super) peers: &'a [NodeReport],
     /// Whether every node in the configured voter list responded.
     pub(super) is_list_complete: bool,
-    /// Whether absent nodes, which may be starting too, have had time to respond.
+    /// Whether the nodes that have not responded, and may be starting too, have had enough time to do so.
     pub(super) grace_expired: bool,
 }
 
@@ -37,10 +37,10 @@ pub(super) enum AdmissionDecision {
     Resume {
         has_controller: bool,
     },
-    /// Move the log aside and rejoin through this controller as a learner, with a new Raft id (the next generation).
+    /// Move this node's log aside and rejoin through the given controller as a learner, with a new Raft id.
     Rejoin(Member),
-    /// Every voter is present, and too many are stale to elect a leader without them. Start as the voter `id` in a later `term`
-    /// than any node has seen, and elect only a node that has `longest_log`.
+    /// Every voter has responded, but too few have intact logs to elect a leader on their own. Start as the voter `id`
+    /// in a later `term` than any node has seen, and elect only a node whose log ends at `longest_log`.
     Rebuild {
         id: RaftId,
         member: Member,
@@ -73,13 +73,13 @@ impl NodeReport {
     fn is_active_controller(&self) -> bool {
         match self.status() {
             Some(status) => status.is_active_controller,
-            // An older release reports only its leader.
+            // A node that runs an older Ottla release sends no status, only the id of its leader.
             None => self.info.leader.is_some_and(|leader| node_id(leader) == self.member.node_id),
         }
     }
 
-    /// Returns the members in this report that have `node_id`: one per generation, since a node rejoins with a new Raft
-    /// id after it loses its log.
+    /// Returns the members in this report that have `node_id`. There can be several, because a node rejoins with a new
+    /// Raft id (generation) each time it loses its log.
     fn generations(&self, node_id: i32) -> impl Iterator<Item = (&RaftId, &Member)> {
         self.info.members.iter().filter(move |(_, member)| member.node_id == node_id)
     }
@@ -121,8 +121,8 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
     let voters = longest.status().map_or(&[][..], |status| &status.voters);
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
-    // If there is only one voter, only the observers can detect that its directory was rolled back, so all members must
-    // have reported.
+    // Normally, reports from all voters are enough. With a single voter, all members must have reported, because only
+    // the observers can detect that the voter's directory was rolled back to an older state.
     let is_complete = inputs.is_list_complete
         && match longest.is_sole_voter() {
             true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
@@ -190,8 +190,8 @@ fn decide_with_controller(own: &NodeReport, controller: &NodeReport) -> Admissio
     }
 }
 
-/// Decides once every voter has reported. The longest log is accepted, unless a node shows that more was committed or
-/// a voter's last log position is unknown.
+/// Decides how to restart a quorum without an intact majority, once every voter has reported. Accepts the longest log,
+/// unless some node committed entries that this log lacks, or a voter's last log position is unknown.
 fn rebuild(inputs: &AdmissionInputs<'_>, longest: &NodeReport) -> Result<AdmissionDecision, String> {
     let all = || inputs.peers.iter().chain([inputs.own]);
     let voters: BTreeSet<RaftId> =

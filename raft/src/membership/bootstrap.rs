@@ -100,7 +100,7 @@ impl Node {
     /// Sends a join request and returns the Raft id that the leader assigned to this node.
     pub(super) async fn request_join(&self, peer: &Member) -> Result<RaftId, String> {
         let mut target = CallTarget::Member(peer.clone());
-        // The first peer may redirect to the leader.
+        // Make up to two attempts, because the first peer may redirect to the leader.
         for _ in 0..2 {
             let call = self.connections.call(target, Request::Join(self.me.member()), JOIN_TIMEOUT);
             match call.await.map(|response| response.reply) {

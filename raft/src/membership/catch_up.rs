@@ -1,5 +1,5 @@
-//! The steps between starting openraft and serving: the node applies all committed entries, verifies its image, and
-//! becomes a voter again.
+//! The steps between starting openraft and serving clients: the node applies all committed entries, checks its metadata
+//! image against its peers', and, if it rejoined as a learner, becomes a voter again.
 
 use std::sync::Mutex;
 use std::time::Duration;

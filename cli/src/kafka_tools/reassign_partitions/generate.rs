@@ -48,8 +48,8 @@ fn brokers(text: &str) -> Result<Vec<i32>, Failure> {
     }
 }
 
-/// Assigns replicas round-robin: the leader advances by one broker per partition, and the next brokers are its
-/// followers.
+/// Assigns replicas round-robin: each partition's leader is one broker further along the list than the previous
+/// partition's, and the brokers after the leader are its followers.
 fn assign_round_robin(
     current: &BTreeMap<TopicPartition, Vec<i32>>,
     brokers: &[i32],

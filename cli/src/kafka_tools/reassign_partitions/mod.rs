@@ -88,8 +88,8 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         "cancel" => execute::cancel(parsed).await,
         _ => list(parsed).await,
     };
-    // Kafka's tool prints the error to standard output. Ottla's remedy goes to standard error to keep that output
-    // compatible.
+    // Print the error to standard output, as Kafka's tool does. Print Ottla's suggested fix to standard error, so that
+    // standard output stays the same as Kafka's.
     match result {
         Err(failure @ (Failure::Input(_) | Failure::Client(_) | Failure::Exception(_))) => {
             print_text(&format!("Error: {}\n", errors::message(&failure)))?;

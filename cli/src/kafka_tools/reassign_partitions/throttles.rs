@@ -48,8 +48,8 @@ pub(super) async fn set(
     print_text(&format!("The inter-broker throttle limit was set to {bytes_per_second} B/s\n"))
 }
 
-/// Sets the log directory throttle on brokers whose replicas have an explicit directory in the plan. Those replicas
-/// never change directory, but the brokers store the setting as Kafka's brokers do.
+/// Sets the log directory throttle on the brokers for which the plan names a log directory. Ottla never moves a replica
+/// between directories, but it stores the setting as Kafka does.
 pub(super) async fn set_for_log_dirs(
     cluster: &Cluster,
     bytes_per_second: i64,

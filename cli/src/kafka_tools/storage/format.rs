@@ -195,8 +195,8 @@ fn check_identity(dir: &Path, meta: &MetaProperties, cluster_id: &str, node_id: 
     }
 }
 
-/// Returns the name of the requested `metadata.version`. The version and the features have no effect, but are still
-/// validated.
+/// Returns the name of the requested `metadata.version`. Ottla ignores `--release-version` and `--feature`, but still
+/// validates them.
 fn release(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
     let requested = parsed.value("release-version")?;
     let mut level = requested

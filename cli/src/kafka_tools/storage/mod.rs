@@ -20,7 +20,8 @@ use crate::properties::Properties;
 const DEFAULT_LOG_DIR: &str = "ottla-data";
 /// The identity file that a broker writes to each of its directories.
 const META_PROPERTIES: &str = "meta.properties";
-/// The number of attempts to generate an ID that does not start with a hyphen. Each fails with probability 1/64.
+/// The maximum number of attempts to generate a UUID whose base64 form does not start with a hyphen. An attempt fails
+/// with probability 1/64.
 const UUID_ATTEMPTS: usize = 100;
 
 pub(crate) const FLAGS: &[Flag] = &[

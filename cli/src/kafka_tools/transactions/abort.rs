@@ -10,9 +10,9 @@ use crate::failure::{Failure, Outcome};
 /// How the command line identifies the transaction.
 #[derive(Debug, PartialEq, Eq)]
 enum TransactionSelector {
-    /// By its start offset. The producer is looked up in the partition's state.
+    /// The transaction's start offset. The tool looks up the producer with DescribeProducers.
     StartOffset(i64),
-    /// By producer ID and epochs, for brokers that do not support DescribeProducers.
+    /// The producer ID and epochs, for brokers that do not support DescribeProducers.
     Producer(OpenTransaction),
 }
 
@@ -59,8 +59,8 @@ fn selector(parsed: &ParsedArgs) -> Result<TransactionSelector, Failure> {
     }
 }
 
-/// Maps an unknown coordinator epoch to 0, the oldest epoch that a marker can have. The epoch is unknown during a
-/// producer's first transaction.
+/// Maps an unknown (negative) coordinator epoch to 0, the oldest epoch that a transaction marker can have. A partition
+/// does not know the coordinator epoch during a producer's first transaction.
 fn epoch_or_zero(coordinator_epoch: i32) -> i32 {
     coordinator_epoch.max(0)
 }

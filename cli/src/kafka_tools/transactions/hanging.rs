@@ -112,8 +112,8 @@ fn exceeds_timeout(producer: &ProducerState, max_timeout_ms: i64, now_ms: i64) -
     producer.current_txn_start_offset >= 0 && now_ms.saturating_sub(producer.last_timestamp) > max_timeout_ms
 }
 
-/// For each producer with a transactional ID, returns the partitions in which its coordinator will complete the
-/// transaction.
+/// Returns, by producer ID, the partitions to which the transaction coordinator has yet to write a marker. Omits the
+/// producers that no coordinator knows.
 async fn partitions_by_producer(
     cluster: &Cluster,
     candidates: &[Candidate],

@@ -35,7 +35,7 @@ struct ApplyResult {
     /// The location of the declaration, as `FILE:LINE`.
     source: String,
     result: ApplyStatus,
-    /// For a new topic, all its declared settings.
+    /// The differences from the existing topic. For a new topic, all its declared settings.
     changes: Vec<Change>,
     error: Option<String>,
 }

@@ -16,17 +16,18 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// The maximum output size for decoding a gzip member in one call (one-shot) instead of streaming it.
 const ONE_SHOT_MAX_BYTES: usize = 1 << 20;
 
-/// One-shot decoding also allocates at most this multiple of the input size, regardless of the declared length.
+/// The output buffer for decoding a member in one call is at most this multiple of the input size, whatever length the
+/// gzip trailer declares.
 const ONE_SHOT_MAX_RATIO: usize = 64;
 
-/// Slack after the output, which lets the decoder stay on its fast path.
+/// Spare bytes after the output, which let the decoder use its fast path up to the end.
 const SLACK_BYTES: usize = 512;
 
 const MAGIC: [u8; 3] = [0x1f, 0x8b, 8];
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Gzip);
 
 thread_local! {
-    // Reused, because allocating an inflater's 40 KiB would be costly for each small batch.
+    // Each thread reuses its inflater, because allocating its 40 KiB for each small batch would be costly.
     static INFLATER: Cell<Option<Decompress>> = const { Cell::new(None) };
 }
 
@@ -68,7 +69,7 @@ impl<'a> GzipDecoder<'a> {
         }
     }
 
-    /// Whether the input is exactly one member. Some clients cannot read anything else.
+    /// Whether the input is exactly one gzip member. Some Kafka clients cannot read concatenated members.
     pub(super) fn is_single_member(&self) -> bool {
         self.member_count == 1 && !self.has_trailing_bytes
     }
@@ -121,7 +122,8 @@ impl<'a> GzipDecoder<'a> {
     /// Decodes the current member in one call, if it is small and valid. Returns false otherwise; the streaming decoder
     /// then decodes the member or reports its error.
     fn decode_one_shot(&mut self, out: &mut Output) -> Result<bool, CodecError> {
-        // The last member's trailer has its uncompressed length, and there is usually only one member.
+        // Estimate the output size from the input's last four bytes. They hold the uncompressed length of the last gzip
+        // member, which is usually the only one.
         let Some(declared) = self.rest.last_chunk() else { return Ok(false) };
         let declared = u32::from_le_bytes(*declared) as usize;
         if declared > ONE_SHOT_MAX_BYTES.min(self.rest.len().saturating_mul(ONE_SHOT_MAX_RATIO)) {

@@ -12,7 +12,8 @@ use libdeflate_sys::{
 };
 
 thread_local! {
-    // Reused, because it takes 11 KiB and creating it costs as much as decoding a small batch.
+    // Each thread reuses its inflater, because an inflater takes 11 KiB and creating it costs as much as decoding a
+    // small batch.
     static INFLATER: Cell<Option<Inflater>> = const { Cell::new(None) };
 }
 

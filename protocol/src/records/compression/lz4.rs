@@ -2,8 +2,9 @@
 //! format.
 //!
 //! Frames are parsed here rather than by lz4_flex, whose reader allocates for the block size in the header: up to 13
-//! MiB for a few bytes of input. Blocks are decoded directly into the output, whose tail serves as the window for
-//! linked blocks. As in Kafka, trailing bytes that do not start a frame end the stream.
+//! MiB for a few bytes of input. Blocks are decoded directly into the output buffer, so linked blocks can refer back to
+//! earlier output without a separate history buffer. As in Kafka, trailing bytes that do not start a frame end the
+//! stream.
 
 use std::io::Write;
 
@@ -15,10 +16,10 @@ use super::{Codec, CodecError, Output};
 
 pub(super) const MAGIC: [u8; 4] = 0x184d_2204_u32.to_le_bytes();
 
-/// How far back a linked block may refer.
+/// How many bytes back a match in a linked block may refer to the output of earlier blocks.
 const WINDOW_BYTES: usize = 64 * 1024;
 
-/// Blocks that may yield more than this are decompressed in parts.
+/// A block that may decompress to more bytes than this is decompressed in parts.
 const PIECE_BYTES: usize = 64 * 1024;
 
 /// The minimum match length.
@@ -27,7 +28,7 @@ const MIN_MATCH: usize = 4;
 /// The maximum compression ratio of a block.
 const MAX_EXPANSION: usize = 255;
 
-/// Set in a block's size when it is stored uncompressed.
+/// The bit in a block's size field that marks the block as uncompressed.
 const STORED: u32 = 1 << 31;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Lz4);
@@ -47,7 +48,8 @@ pub(super) fn encoder(out: Vec<u8>) -> FrameEncoder<Vec<u8>> {
     FrameEncoder::with_frame_info(info, out)
 }
 
-/// A frame whose header checksum covers the magic number too, as the readers of Kafka 0.8 and 0.9 expect (KIP-57).
+/// Compresses `data` into a frame whose header checksum covers the magic number too, as the readers of Kafka 0.8 and
+/// 0.9 expect (KIP-57).
 pub(super) fn compress_with_old_checksum(data: &[u8]) -> Vec<u8> {
     let mut frame = compress(data);
     // The checksum follows the magic number, flags and block descriptor, because the header has no content size.
@@ -202,7 +204,8 @@ impl FrameHeader {
         let content_bytes = if has(3) { Some(u64::from_le_bytes(input.array()?)) } else { None };
         let length = descriptor.len() - input.rest.len();
         let [declared] = input.array()?;
-        // Kafka's writers of the old message format included the magic number in the checksum.
+        // Accept two header checksums: the standard one, and the one that Kafka wrote for magic 0 messages, which also
+        // covers the frame's magic number.
         let header_checksum = |bytes: &[u8]| (xxh32(bytes) >> 8) as u8;
         let has_old_checksum = declared != header_checksum(&descriptor[..length]);
         if has_old_checksum && declared != header_checksum(&with_magic[..4 + length]) {

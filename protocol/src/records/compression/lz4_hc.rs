@@ -12,7 +12,7 @@ use super::xxh32::xxh32;
 /// The frame descriptor: version 1, independent 64 KiB blocks, and only the header checksum.
 const DESCRIPTOR: [u8; 2] = [0x60, 0x40];
 const BLOCK_BYTES: usize = 64 * 1024;
-/// Set in a block's size when it is stored uncompressed.
+/// The bit in a block's size field that marks the block as uncompressed.
 const STORED: u32 = 1 << 31;
 
 /// The minimum match length.
@@ -23,7 +23,7 @@ const LAST_LITERALS: usize = 5;
 const LAST_MATCH: usize = 12;
 
 const LEVELS: std::ops::RangeInclusive<i32> = 1..=17;
-/// Higher levels find no better matches.
+/// The highest compression level that makes a difference. Higher levels find no better matches.
 const MAX_EFFECTIVE_LEVEL: i32 = 11;
 
 const HASH_BITS: u32 = 15;

@@ -99,7 +99,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Returns the decoder's own window memory after `written_bytes` of output.
+    /// Returns the memory that the decoder itself holds for back-references (its sliding window) after `written_bytes`
+    /// of output.
     fn window_bytes(&self, written_bytes: usize) -> usize {
         match self {
             Decoder::Zstd(frames) => frames.window_bytes(written_bytes),
@@ -107,7 +108,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Whether every client's decoder can read the input so far.
+    /// Whether every Kafka client can decompress the input read so far.
     fn is_portable(&self) -> bool {
         match self {
             Decoder::Gzip(members) => members.is_single_member(),

@@ -21,7 +21,7 @@ static LARGE_BUFFER_LOCK: Mutex<()> = Mutex::new(());
 /// A decoder's output. It grows with the actual output up to the caller's limit, never with sizes that a header
 /// declares. In streaming mode, consumed output is discarded.
 pub(super) struct Output {
-    /// Fully initialized. The first `filled` bytes are output.
+    /// The buffer, which is fully initialized. Its first `filled` bytes are output.
     bytes: Vec<u8>,
     filled: usize,
     /// The total output, including discarded bytes.
@@ -70,8 +70,8 @@ impl Output {
         self.total_bytes
     }
 
-    /// Returns space for up to `wanted` bytes, capped by the limit. It is always at least one byte, to distinguish a
-    /// stream that ends at the limit from one that exceeds it.
+    /// Returns space for up to `wanted` bytes, capped by the output size limit. The space is always at least one byte,
+    /// to distinguish a stream that ends at the limit from one that exceeds it.
     pub(super) fn spare_space(&mut self, wanted: usize) -> &mut [u8] {
         let length = wanted.min(self.remaining_bytes()).max(1);
         self.grow(length);
@@ -97,10 +97,10 @@ impl Output {
         Ok((&mut self.bytes[self.filled - history..self.filled + length + SLACK_BYTES], history))
     }
 
-    /// Commits `length` bytes that were written into the last returned space.
+    /// Counts as output the `length` bytes that the caller wrote into the most recently returned space.
     ///
     /// # Errors
-    /// If they exceed the limit.
+    /// If the output would exceed its size limit.
     pub(super) fn commit(&mut self, length: usize) -> Result<(), CodecError> {
         if length > self.remaining_bytes() {
             return Err(self.too_large());

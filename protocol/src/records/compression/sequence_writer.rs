@@ -6,10 +6,10 @@
 /// The fixed copy size. A constant-length copy needs no function call, and most copies are no longer than this.
 const COPY_STEP_BYTES: usize = 16;
 
-/// Above this length, a function call is cheap relative to the copy.
+/// The length in bytes above which a copy is so long that the cost of a function call no longer matters.
 const LONG_COPY_BYTES: usize = 8 * COPY_STEP_BYTES;
 
-/// Slack after the output, into which fixed-size copies may overrun.
+/// Spare bytes after the output, into which fixed-size copies may overrun.
 pub(super) const SLACK_BYTES: usize = LONG_COPY_BYTES + COPY_STEP_BYTES;
 
 /// An output slice whose first `position` bytes are already written.
@@ -38,7 +38,7 @@ impl<'a> SequenceWriter<'a> {
             && let Some(from) = from.first_chunk::<COPY_STEP_BYTES>()
             && let Some(to) = to.first_chunk_mut()
         {
-            // Later output overwrites the excess bytes.
+            // Copy a fixed `COPY_STEP_BYTES` even if `length` is smaller. Later output overwrites the excess bytes.
             *to = *from;
         } else {
             to.get_mut(..length)?.copy_from_slice(from.get(..length)?);

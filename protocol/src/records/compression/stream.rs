@@ -53,12 +53,12 @@ impl<'a> Stream<'a> {
         Ok(true)
     }
 
-    /// How much was decompressed so far.
+    /// The number of bytes decompressed so far.
     pub(in super::super) fn total_bytes(&self) -> usize {
         self.output.total_bytes()
     }
 
-    /// Whether every client's decoder can read this stream. Valid only after reading to the end.
+    /// Whether every Kafka client can decompress this stream. Valid only after reading to the end.
     pub(in super::super) fn is_portable(&self) -> bool {
         self.decoder.is_portable()
     }

@@ -183,7 +183,7 @@ fn corrupted_blocks_decode_like_the_reference_libraries() {
     let mut random = fastrand::Rng::with_seed(5);
     let (mut read, mut rejected) = (0, 0);
     for round in 0..20_000 {
-        // Patterns of every length, at every distance.
+        // Generate repeating patterns, so that the compressed blocks have matches of many lengths and distances.
         let mut data = Vec::new();
         while data.len() < round % 900 {
             let pattern: Vec<u8> = (0..random.usize(1..40)).map(|_| random.u8(..4)).collect();

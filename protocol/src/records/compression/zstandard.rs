@@ -1,8 +1,8 @@
 //! Zstandard: any number of concatenated frames.
 //!
-//! The library allocates the window that a frame header requests, up to 128 MiB for a tiny frame, although the kernel
-//! commits the pages only as they are written. Small batches need no window, because they are decoded in one shot
-//! directly into the output.
+//! The C library allocates the sliding window (back-reference buffer) that a frame header requests, up to 128 MiB for a
+//! tiny frame, although the kernel commits the pages only as they are written. Small batches need no such buffer,
+//! because they are decoded in one call directly into the output.
 
 use std::cell::Cell;
 
@@ -19,7 +19,8 @@ const PIECE_BYTES: usize = 64 * 1024;
 /// The maximum output size for one-shot decoding.
 const ONE_SHOT_MAX_BYTES: usize = 256 * 1024;
 
-/// Java clients omit the content size, so it is first estimated as this multiple of the input size.
+/// Java clients omit the uncompressed size from the frame header, so the decoder first estimates it as this multiple of
+/// the input size.
 const ESTIMATED_RATIO: usize = 16;
 const MIN_ESTIMATE_BYTES: usize = 16 * 1024;
 
@@ -31,13 +32,14 @@ const MAGIC_LEN: usize = 4;
 /// The base-2 logarithm of the largest window that decoders accept by default.
 const MAX_WINDOW_LOG: u32 = 27;
 
-/// A context that has grown beyond this size is not reused.
+/// A decompression context that has grown beyond this size is not reused.
 const MAX_CACHED_CONTEXT_BYTES: usize = 1 << 20;
 
 const CORRUPT: CodecError = CodecError::Corrupt(Codec::Zstd);
 
 thread_local! {
-    // Reused, because a context takes 160 KiB and creating it costs as much as decoding a small batch.
+    // Each thread reuses its decompression context, because a context takes 160 KiB and creating it costs as much as
+    // decoding a small batch.
     static CONTEXT: Cell<Option<DCtx<'static>>> = const { Cell::new(None) };
 }
 
@@ -73,12 +75,13 @@ impl<'a> ZstdDecoder<'a> {
         ZstdDecoder { data, at: 0, in_frame: false, context: Some(cached.unwrap_or_else(DCtx::create)) }
     }
 
-    /// Whether the input is exactly one frame. Some clients cannot read anything else.
+    /// Whether the input is exactly one frame. Some Kafka clients cannot read concatenated frames.
     pub(super) fn is_single_frame(&self) -> bool {
         find_frame_compressed_size(self.data) == Ok(self.data.len())
     }
 
-    /// Returns the library's window memory, to the extent that `written_bytes` of output can have touched it.
+    /// Estimates the memory in use for the C library's sliding window: the context's size, but at most `written_bytes`,
+    /// because pages that were never written take no memory.
     pub(super) fn window_bytes(&self, written_bytes: usize) -> usize {
         self.context.as_ref().map_or(0, DCtx::sizeof).min(written_bytes)
     }
@@ -140,7 +143,8 @@ fn has_portable_window(data: &[u8]) -> bool {
     is_single_segment || u32::from(window >> 3) + 10 <= MAX_WINDOW_LOG
 }
 
-/// The C library returns errors as negative numbers in an unsigned type.
+/// Whether `code` means that the output buffer is too small. The C library returns error codes negated, in an unsigned
+/// type.
 fn is_too_small(code: ErrorCode) -> bool {
     0usize.wrapping_sub(code) == DESTINATION_TOO_SMALL
 }

@@ -12,8 +12,8 @@ use super::{LOG_APPEND_TIME, MessageFormat, NO_TIMESTAMP};
 pub struct DownConversion {
     /// The format that the consumer supports.
     pub format: MessageFormat,
-    /// The fetch offset. Uncompressed messages before it are omitted, because some consumers rely on that. A wrapper
-    /// message is returned whole, and consumers skip within it.
+    /// The fetch offset. Uncompressed messages before it are omitted, because some consumers rely on that. A compressed
+    /// (wrapper) message is returned whole, and consumers skip its earlier inner messages themselves.
     pub first_offset: i64,
     /// The maximum size of the message set.
     pub max_bytes: usize,

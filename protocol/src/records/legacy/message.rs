@@ -166,7 +166,7 @@ fn read_array<const N: usize>(cursor: &mut Cursor<'_>) -> Option<[u8; N]> {
     cursor.take(N)?.first_chunk().copied()
 }
 
-/// As in Kafka, any negative length means null.
+/// Reads a nullable byte field. As in Kafka, any negative length means null.
 fn read_nullable<'a>(cursor: &mut Cursor<'a>) -> Option<Option<&'a [u8]>> {
     match usize::try_from(i32::from_be_bytes(read_array(cursor)?)) {
         Ok(length) => cursor.take(length).map(Some),

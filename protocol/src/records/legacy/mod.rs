@@ -84,10 +84,10 @@ impl fmt::Display for MessageError {
 
 impl std::error::Error for MessageError {}
 
-/// No timestamp was set, or the format has none.
+/// The timestamp of a message whose producer set none, or whose format has none.
 const NO_TIMESTAMP: i64 = -1;
 
-/// Set in the attributes of a message of magic 1 whose timestamp is the broker's.
+/// The attribute bit of a magic 1 message that marks its timestamp as set by the broker.
 const LOG_APPEND_TIME: u8 = 1 << 3;
 /// The codec's bits in the attributes.
 const CODEC_MASK: u8 = 0x07;

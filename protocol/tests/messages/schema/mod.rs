@@ -88,7 +88,7 @@ impl SchemaField {
         (self.tag, self.tagged) = (Some(tag), Versions { first: since, last: i16::MAX });
     }
 
-    /// The default as Rust prints it; `None` for structs, whose fields have their own.
+    /// The field's default as Rust's `Debug` prints it; `None` for a struct, whose fields have their own defaults.
     pub(crate) fn default_in_rust(&self, optional: bool) -> Option<String> {
         let default = self.default.as_deref();
         // A nullable string defaults to null unless the schema has a default. This is the one deviation from Kafka.
@@ -141,10 +141,10 @@ pub(crate) fn read_all(dir: &Path) -> BTreeMap<String, Schema> {
 
 fn read(path: &Path) -> Option<Schema> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    // A comment is a whole line in all of Kafka's files.
+    // Strip the `//` comments, which are not valid JSON. In Kafka's schema files, a comment always takes a whole line.
     let json: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
     let json: Value = serde_json::from_str(&json).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    // A few files list the kinds of control records and such; they have no fields.
+    // Skip the few files that have no fields, such as those that only list the kinds of control records.
     let fields = json.get("fields")?;
     let structs: BTreeMap<&str, &Value> = array(json.get("commonStructs"))
         .iter()
