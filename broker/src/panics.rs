@@ -1,5 +1,6 @@
-//! Panic policy. A panic aborts the process, because the data plane's state may be inconsistent afterwards. The Schema
-//! Registry and the console run in contained sections instead, where a panic fails one request.
+//! Panic policy. A panic aborts the process, because the state of the data plane (partitions, coordinators and
+//! metadata) may be inconsistent afterwards. The Schema Registry and the console instead run in "contained sections",
+//! in which a panic is caught and fails only one request.
 //!
 //! Containment is a property of the current thread, so it does not pass to spawned tasks: use [`spawn`] and
 //! [`spawn_blocking`] from this module. Calls from a contained section into the data plane go through [`uncontained`].
@@ -15,11 +16,12 @@ use tracing::error;
 
 thread_local! {
     static IS_CONTAINED: Cell<bool> = const { Cell::new(false) };
-    /// Where the last contained panic began. The hook does not log it, since the panicking code may hold the logger's locks.
+    /// The source location of the last caught panic. The panic hook stores it instead of logging it, since the
+    /// panicking code may hold the logger's locks.
     static LOCATION: Cell<Option<String>> = const { Cell::new(None) };
 }
 
-/// A contained panic, which has been logged.
+/// A panic that was caught and has been logged.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Panicked;
 
@@ -27,8 +29,8 @@ impl Panicked {
     /// The error message for the client.
     pub(crate) const MESSAGE: &str = "internal error; see the broker's log";
 
-    /// Unwinds the enclosing contained section too, without logging the panic again. Outside a contained section, does
-    /// nothing.
+    /// Resumes unwinding up to the enclosing `contain` or `contained` call, without logging the panic again. Does
+    /// nothing outside such a call.
     pub(crate) fn propagate(self) {
         if IS_CONTAINED.get() {
             panic::resume_unwind(Box::new(self));
@@ -36,7 +38,8 @@ impl Panicked {
     }
 }
 
-/// Makes every panic outside a contained section abort the process, on whichever thread it occurs. Call it first in `main`.
+/// Makes every panic on any thread abort the process, except inside `contain` or `contained`. Call this first in
+/// `main`.
 pub fn abort_on_panic() {
     let print = panic::take_hook();
     panic::set_hook(Box::new(move |info| {
@@ -60,7 +63,8 @@ impl Drop for ContainmentGuard {
     }
 }
 
-/// Runs `work` as a contained section. The caller must discard shared state that `work` may have left half-updated.
+/// Runs `work` and catches its panic instead of aborting the process. The caller must discard shared state that `work`
+/// may have left half-updated.
 pub(crate) fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     let outcome = {
         let _guard = ContainmentGuard { was_contained: IS_CONTAINED.replace(true) };
@@ -90,7 +94,8 @@ pub(crate) async fn contained<F: Future>(work: F) -> Result<F::Output, Panicked>
     .await
 }
 
-/// Runs data-plane code, whose panics abort the process even if the caller is contained.
+/// Runs `work` so that its panic aborts the process, even inside `contained`. Use it for calls into the broker's core,
+/// whose state may be inconsistent after a panic.
 pub(crate) async fn uncontained<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     poll_fn(|context| {
@@ -100,7 +105,7 @@ pub(crate) async fn uncontained<F: Future>(work: F) -> F::Output {
     .await
 }
 
-/// Spawns a contained task.
+/// Spawns a task that returns `Panicked` instead of aborting the process if it panics.
 pub(crate) fn spawn<F>(work: F) -> JoinHandle<Result<F::Output, Panicked>>
 where
     F: Future<Output: Send + 'static> + Send + 'static,
@@ -108,9 +113,8 @@ where
     tokio::spawn(contained(work))
 }
 
-/// Runs `work` as a contained section on a blocking thread. Returns `None` if the runtime is shutting down, or if
-/// `work` panicked and the caller is not contained. If the caller is contained, the panic unwinds the caller's section
-/// too.
+/// Runs `work` on a blocking thread and catches its panic. Inside `contain` or `contained`, the panic then unwinds the
+/// caller too; elsewhere the result is `None`. Also returns `None` if the runtime is shutting down.
 pub(crate) async fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     tokio::task::spawn_blocking(|| contain(work)).await.ok()?.map_err(Panicked::propagate).ok()
 }
@@ -155,7 +159,7 @@ mod tests {
         }
     }
 
-    /// The hook is process-wide, so each scenario runs in a child process that executes only this test.
+    /// The panic hook is process-wide, so each scenario runs in a child process that executes only this test.
     #[test]
     fn only_contained_panics_leave_the_process_running() {
         if let Ok(scenario) = std::env::var(SCENARIO) {

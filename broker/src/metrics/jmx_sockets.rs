@@ -11,7 +11,8 @@ use super::view::ScrapeView;
 use crate::config::Listener;
 use crate::instruments::{AuthnCounts, Counter as Total, CounterDeltas, ListenerTraffic};
 
-/// For each naming convention: the prefix, the client software metric and its labels.
+/// For each of the two exported naming conventions: the metric name prefix, the name of the metric that counts
+/// connections by client software, and that metric's labels.
 const CONVENTIONS: [(&str, &str, [&str; 2]); 2] = [
     ("kafka_server_socket_server_metrics", "connections_software", ["clientSoftwareName", "clientSoftwareVersion"]),
     ("kafka_server_socketservermetrics", "connections", ["client_software_name", "client_software_version"]),
@@ -29,7 +30,7 @@ const METERS: [(&str, &str); 9] = [
     ("successful_reauthentication", "Successful re-authentications"),
     ("failed_reauthentication", "Failed re-authentications"),
 ];
-/// Index of the first meter that is exported only for TLS or SASL listeners.
+/// The entries of `METERS` from this index on are exported only for TLS or SASL listeners.
 const FIRST_AUTHN_METER: usize = 5;
 
 /// Kafka's label value for clients that do not report their software.
@@ -49,7 +50,7 @@ impl ListenerSnapshot {
     fn new(listener: &Listener, now_ms: u64) -> ListenerSnapshot {
         let name = &listener.name;
         let traffic = ListenerTraffic::for_listener(name);
-        // Read `closed` before `opened`, so that it never exceeds `opened`.
+        // Read `closed` before `opened`, so that the snapshot never has more closed than opened connections.
         let closed = traffic.closed.get();
         let totals = [
             traffic.opened.get(),
@@ -85,7 +86,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
         config.listeners.iter().map(|listener| ListenerSnapshot::new(listener, now_ms)).collect();
     for (prefix, software, labels) in CONVENTIONS {
         let name = format!("{prefix}_connection_count");
-        // The total over all listeners. A per-listener count can be derived as creations minus closes.
+        // Export only the total over all listeners. A listener's count is its created minus its closed connections.
         out.family(&name, Gauge, "Open client connections.");
         out.sample(&name, &[], snapshots.iter().map(ListenerSnapshot::open_connections).sum::<u64>());
         for (index, (metric, help)) in METERS.iter().enumerate() {

@@ -17,8 +17,8 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for quota_type in QUOTA_TYPES {
         let mut usage = view.broker.quotas().usage(quota_type, now_ms);
         usage.sort_by(|a, b| a.quota_key.cmp(&b.quota_key));
-        // `ottla.metrics.groups.max` also limits quota entries: like a group, each entry is a client named by an
-        // operator.
+        // Bound the number of series. `ottla.metrics.groups.max` limits quota entries too, since each stands for a
+        // named client application, as a group does.
         usage.truncate(view.broker.config().metrics_groups_max);
         let (kind, families) = families(quota_type);
         for (suffix, help, value) in families.iter().chain([&THROTTLE_TIME]) {

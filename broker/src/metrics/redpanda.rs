@@ -12,7 +12,7 @@ use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 const NAMESPACE: (&str, super::exposition::Label<'static>) = ("redpanda_namespace", Text("kafka"));
 
 const SERVER: (&str, super::exposition::Label<'static>) = ("redpanda_server", Text("kafka"));
-/// Memory is a single pool, reported as shard 0.
+/// Redpanda reports memory per shard (CPU core). Ottla has a single pool, which it reports as shard 0.
 const SHARD: (&str, super::exposition::Label<'static>) = ("shard", Number(0));
 
 type ValueAccessor = fn(&PartitionView) -> i64;

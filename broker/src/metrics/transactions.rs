@@ -49,7 +49,8 @@ async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
     Some(view)
 }
 
-/// Uses Kafka's names where they exist. Unknown values are omitted, so that alerts do not mistake them for a drop.
+/// Writes the transaction metrics, under Kafka's names where they exist. Values that could not be collected are
+/// omitted, so that alerts do not see a false drop.
 pub(super) fn write(view: Option<&TransactionView>, out: &mut Exposition<'_>) {
     write_load_times("kafka_server_transaction_coordinator_metrics", &TRANSACTION_LOAD_TIMES, out);
     // Kafka's two marker queues are always reported as empty. Failed marker writes are retried and counted in
@@ -123,7 +124,7 @@ mod tests {
     async fn unresponsive_coordinator_metrics_are_omitted_and_counted() {
         assert_eq!(with_timeout(COLLECT_TIMEOUT, ready(Some(1))).await, Some(1));
         assert_eq!(INCOMPLETE_SCRAPES.get(), 0);
-        // One coordinator is reloading and one is busy.
+        // Simulate a coordinator that is reloading, then one that never responds.
         assert_eq!(with_timeout(COLLECT_TIMEOUT, ready(None::<i32>)).await, None);
         assert_eq!(with_timeout(Duration::from_millis(1), pending::<Option<i32>>()).await, None);
         assert_eq!(INCOMPLETE_SCRAPES.get(), 2);

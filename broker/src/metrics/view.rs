@@ -58,7 +58,8 @@ pub(super) struct ScrapeView<'a> {
     pub(super) groups: &'a GroupViews,
     /// Whether this node is the active controller, which reports cluster-wide metrics.
     pub(super) is_controller: bool,
-    /// Whether the broker may act as leader of the partitions that the image assigns to it.
+    /// Whether the broker's lease from the controller is valid, so that it may lead the partitions that the metadata
+    /// image assigns to it.
     has_lease: bool,
     pub(super) leader_count: usize,
     /// The number of follower replicas on this broker.
@@ -131,7 +132,7 @@ impl<'a> ScrapeView<'a> {
         self.leader_count > self.partitions.len() || self.follower_count > self.followed.len()
     }
 
-    /// Whether this broker is the partition's leader and holds its lease.
+    /// Whether this broker is the partition's leader and its lease from the controller is valid.
     fn leads(&self, partition: &PartitionState) -> bool {
         partition.leader == self.broker.node_id() && self.has_lease
     }

@@ -11,7 +11,7 @@ use crate::dispatch::ROUTES;
 use crate::instruments::{Gauge, rotate_client_windows};
 use crate::partition::FLUSH_STATS;
 
-/// The rotation interval. A window covers one to two intervals.
+/// How often the sliding time windows of metrics advance. A window covers the last one to two intervals.
 const ROTATION_INTERVAL: Duration = Duration::from_secs(15);
 /// Rotations per minute.
 const ROTATIONS_PER_MINUTE: usize = 4;
@@ -39,13 +39,13 @@ impl BusySnapshot {
     }
 }
 
-/// Rotates the windows until `stop` changes.
+/// Advances the metrics' sliding time windows every `ROTATION_INTERVAL`, until `stop` changes.
 pub(crate) async fn rotate_windows(mut stop: watch::Receiver<bool>) {
     IDLE_PPM.iter().for_each(|idle| idle.set(1_000_000));
     let workers = Handle::current().metrics().num_workers();
     let mut ticks = interval(ROTATION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    // Oldest first.
+    // The workers' busy time at each rotation of the last minute, oldest first.
     let mut snapshots = [BusySnapshot::now(); ROTATIONS_PER_MINUTE];
     // The first tick completes immediately.
     ticks.tick().await;

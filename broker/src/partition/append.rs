@@ -21,8 +21,8 @@ type PendingAppend = (LogAppendInfo, Option<oneshot::Receiver<DurabilityResult>>
 
 type AppendResult = Result<PendingAppend, AppendRejection>;
 
-/// The most bytes that an async worker appends itself. Above this, the cost of handing off to a blocking thread is
-/// negligible.
+/// The most bytes that are appended directly on an async worker thread. For larger appends, the cost of handing off to
+/// a blocking thread is negligible.
 const INLINE_MAX_BYTES: usize = 1 << 20;
 
 /// Validating compressed records costs about as much as writing this many times their size.
@@ -39,7 +39,7 @@ pub(super) struct AckCondition {
 
 impl AckCondition {
     pub(super) const COMMITTED: AckCondition = AckCondition { acks_all: true, needs_flush: false };
-    /// For coordinator records and transaction markers.
+    /// The acknowledgement condition for coordinator records and transaction markers.
     pub(super) const COMMITTED_AND_FLUSHED: AckCondition = AckCondition { acks_all: true, needs_flush: true };
 }
 
@@ -55,8 +55,8 @@ pub(crate) struct AppendJob {
     pub(crate) partition: Arc<Partition>,
     /// Empty after the append has been attempted.
     pub(crate) batch: Bytes,
-    /// Whether the batch fills more than half of its request buffer. If so it is appended in place, which keeps the
-    /// whole buffer alive for a while; otherwise it is copied.
+    /// Whether to append the batch without copying it, which keeps the whole request buffer alive for a while. True if
+    /// the batch fills more than half of that buffer.
     pub(crate) is_in_place: bool,
     /// The verification that allows the batch to start a transaction in the partition.
     pub(crate) check: TransactionCheck,
@@ -81,8 +81,8 @@ impl AppendJob {
 /// Appends the batches in order on the current async worker, if that is quick and not expected to block on a flush.
 /// Returns whether all were attempted; pass the rest to [`append_batches`].
 pub(crate) fn try_append_inline(jobs: &mut [AppendJob], acks_all: bool) -> bool {
-    // Take the permit to write on this worker first, because `can_append_inline` takes locks that a stalled flush may
-    // hold.
+    // Acquire the permit before calling `can_append_inline`, which takes locks that a stalled flush may hold. The
+    // permit limits how many async workers can block on the disk.
     let permit = InlineWritePermit::try_acquire();
     let is_inline = permit.is_some() && can_append_inline(jobs);
     is_inline && append_all(jobs, AppendOrigin::ClientNonBlocking, acks_all)
@@ -120,7 +120,7 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
         let batch = if job.is_in_place { original } else { Bytes::copy_from_slice(&original) };
         match append_from_client(&job.partition, batch, origin, job.check, acks_all) {
             Err(AppendRejection::Log(AppendError::NeedsBlockingThread(batch))) => {
-                // The returned batch needs no further copy.
+                // The batch in the error has already been copied if necessary, so the retry must not copy it again.
                 (job.batch, job.is_in_place) = (batch, true);
                 return false;
             }
@@ -171,7 +171,8 @@ fn append(
         if condition.acks_all {
             partition.check_acks_all().map_err(|_| AppendRejection::NotEnoughReplicas)?;
         } else if partition.is_in_leadership_transfer() || partition.disk.is_image_stale.load(Ordering::Acquire) {
-            // The next leader might lack these records, and without acks=all the producer would not resend them.
+            // Leadership is moving or may have moved. The next leader might lack these records, and without acks=all
+            // the producer would not resend them.
             return Err(AppendRejection::Log(AppendError::NotLeader));
         }
     }

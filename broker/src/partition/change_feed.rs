@@ -58,14 +58,14 @@ impl ChangeFeed {
 
     /// Waits for a wake-up since the last [`ChangeFeed::take`]. Cancel-safe.
     pub(crate) async fn woken(&self) {
-        // `Notify` may hold a stale permit, so check the flag.
+        // `Notify` may hold a permit from an earlier wake-up, so wait until `should_wake` is set.
         while !lock(&self.changes).should_wake {
             self.woken.notified().await;
         }
     }
 }
 
-/// The follower feeds subscribed to a partition.
+/// The `ChangeFeed` of each follower fetch session that includes this partition.
 #[derive(Default)]
 pub(super) struct ChangeFeeds(Mutex<Vec<Weak<ChangeFeed>>>);
 

@@ -20,7 +20,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 /// A flushed log closes its files after this long without an append. Its next append then runs on a blocking thread.
 const IDLE_LOG_MS: u64 = 30_000;
 
-/// Runs until `stop` changes.
+/// Writes checkpoints and checks the files of open logs, until `stop` changes.
 pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let mut last_check = Instant::now();
     loop {

@@ -13,7 +13,7 @@ use crate::clock::{ExpiryClock, wall_ms};
 use crate::instruments::Counter;
 use crate::mutex::lock;
 
-/// The longest that a throttling pause may delay a deletion or shutdown.
+/// The longest single sleep of the I/O throttle, and so the longest that it delays a log deletion or a shutdown.
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// Pauses shorter than this are not worth a wake-up.
@@ -63,7 +63,7 @@ impl Cleaner {
         Ok(Cleaner { shared, thread })
     }
 
-    /// Stops the thread. A running pass is aborted, and its completed work is kept.
+    /// Stops the cleaner thread. A running compaction is aborted, and its completed work is kept.
     pub(crate) fn stop(self) {
         *lock(&self.shared.stopping) = true;
         self.shared.changed.notify_all();
@@ -76,7 +76,8 @@ impl CleanerState {
     fn run(&self, partitions: &Partitions) {
         // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
-        // Tombstones are kept until consumers have had time to read them. A clock jump would remove them too early.
+        // Compaction pauses after a wall clock jump, which could remove tombstones before consumers have had time to
+        // read them.
         let mut expiry_clock = ExpiryClock::new(partitions.clock());
         let throttle = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {
@@ -169,7 +170,7 @@ impl Throttler for IoThrottle<'_> {
     }
 }
 
-/// Bytes of I/O that throttling has not yet paid for.
+/// Bytes of compaction I/O that are ahead of the rate limit. The cleaner sleeps until this debt is paid off.
 struct IoDebt {
     bytes: f64,
     /// When the debt was last reduced.
@@ -227,9 +228,9 @@ mod tests {
     #[test]
     fn work_time_reduces_debt_but_idle_time_earns_no_credit() {
         let work = Duration::from_millis(10);
-        // Each batch costs 5 ms of quota and took 10 ms.
+        // The rate limit requires 5 ms per batch and the work takes 10 ms, so there is no pause.
         assert_eq!(simulate_throttling(100, 5_000, work, 1e6), 100 * work);
-        // Each batch costs 20 ms of quota, half of which the work already took.
+        // The rate limit requires 20 ms per batch and the work takes 10 ms, so each batch pauses for 10 ms.
         let took = simulate_throttling(100, 20_000, work, 1e6).as_millis();
         assert!((1_998..=2_010).contains(&took), "{took}");
 

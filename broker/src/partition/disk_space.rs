@@ -18,22 +18,23 @@ const SCARCE_BYTES: u64 = 4 << 30;
 pub(crate) struct DiskSpace {
     path: PathBuf,
     reserve_bytes: i64,
-    /// The bytes that may be appended before the next check. At most half of the space above the reserve, because
-    /// other writers share the volume.
+    /// The bytes that may be appended before free space is checked again. It is at most half of the space above the
+    /// reserve, because other writers share the volume.
     credit_bytes: AtomicI64,
     /// The size of the last rejected append; 0 while appends are accepted.
     rejected_bytes: AtomicUsize,
 }
 
 impl DiskSpace {
-    /// Tracks the volume that holds `path`. The default reserve is 64 MiB, or a sixteenth of a small volume.
+    /// Tracks the volume that holds `path`. Producers may not use its last `reserve_bytes`: by default 64 MiB, or a
+    /// sixteenth of a small volume.
     pub(crate) fn new(path: PathBuf, reserve_bytes: Option<u64>) -> DiskSpace {
         let default = || volume(&path).map_or(0, |volume| (volume.total_bytes / 16).min(64 << 20));
         let reserve_bytes = i64::try_from(reserve_bytes.unwrap_or_else(default)).unwrap_or(i64::MAX);
         DiskSpace { path, reserve_bytes, credit_bytes: AtomicI64::new(0), rejected_bytes: AtomicUsize::new(0) }
     }
 
-    /// Returns the reserve in bytes, and whether producers are being rejected.
+    /// Returns the free space that producers may not use, in bytes, and whether they are being rejected.
     pub(crate) fn reserve(&self) -> (u64, bool) {
         (u64::try_from(self.reserve_bytes).unwrap_or(0), self.rejected_bytes.load(Ordering::Acquire) > 0)
     }
@@ -75,7 +76,7 @@ impl DiskSpace {
         let admitted = above_reserve >= bytes;
         let credit = if admitted { ((above_reserve - bytes) / 2).min(CREDIT_MAX_BYTES) } else { 0 };
         self.credit_bytes.store(credit, Ordering::Release);
-        // Log only the transitions, not every rejection.
+        // Log only when the broker starts or stops rejecting writes, not on every rejection.
         let rejected_bytes = if admitted { 0 } else { wanted_bytes.max(1) };
         if (self.rejected_bytes.swap(rejected_bytes, Ordering::AcqRel) > 0) == admitted {
             let (dir, reserve) = (self.path.display(), self.reserve_bytes);

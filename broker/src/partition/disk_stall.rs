@@ -29,13 +29,13 @@ const WAKE_INTERVAL: Duration = Duration::from_millis(500);
 const WAKER_STACK_BYTES: usize = 128 << 10;
 
 impl Partitions {
-    /// Describes the disk operation that does not return, while the disk counts as stalled.
+    /// Returns a description of the hung disk operation, or `None` if the disk is not stalled.
     pub(crate) fn disk_stall(&self) -> Option<String> {
         lock(&self.disk.stall).clone()
     }
 }
 
-/// Runs until `stop` changes.
+/// Watches for the disk to stall and to recover, until `stop` changes.
 pub(crate) async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let timeout = partitions.config().disk.stall_timeout;
     let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
@@ -66,10 +66,11 @@ pub(crate) async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: wat
     }
 }
 
-/// Runs on a thread of its own until the broker stops.
+/// Periodically spawns a task to wake a tokio worker. Runs on its own thread until the broker stops.
 ///
-/// Small appends run on a worker of the runtime. If that worker was the one that polls sockets and timers, and its write hangs,
-/// tokio does not wake a sleeping worker to take over: no request, heartbeat or timer would run. Spawning any task wakes one.
+/// Small appends run on a tokio worker. If that worker was polling sockets and timers and its write hangs, tokio does
+/// not wake a sleeping worker to take over, so no request, heartbeat or timer would run. Spawning any task wakes a
+/// worker.
 fn keep_runtime_awake(runtime: &Handle, stop: &watch::Receiver<bool>) {
     while !*stop.borrow() && stop.has_changed().is_ok() {
         std::thread::sleep(WAKE_INTERVAL);
@@ -89,7 +90,7 @@ struct Watchdog {
 }
 
 impl Watchdog {
-    /// Returns the operation that exceeded the timeout.
+    /// Waits until a disk operation exceeds the timeout, and returns that operation.
     async fn until_stalled(&mut self) -> PendingOperation {
         loop {
             let delay = slowest_disk_operation().map_or(Duration::ZERO, |operation| operation.delay());
@@ -104,7 +105,8 @@ impl Watchdog {
                 }
                 continue;
             }
-            // After the whole process was paused, an operation looks overdue until its thread runs again.
+            // Check again before reporting a stall. If the whole process was paused, an operation looks overdue until
+            // its thread runs again.
             sleep(RECHECK_INTERVAL).await;
             if let Some(operation) = self.overdue_operation() {
                 return operation;

@@ -13,15 +13,15 @@ use state::cluster::Topic;
 
 use super::{Partition, Partitions};
 
-/// Without a lease, consumers at the end of a partition alternately get NOT_LEADER_OR_FOLLOWER and empty responses,
-/// each for this long.
+/// After the leadership lease has expired, consumers at the end of a partition alternately get NOT_LEADER_OR_FOLLOWER
+/// and empty responses, each for this long.
 const REDIRECT_PERIOD_MS: u64 = 2_000;
-/// The longest fetch wait without a lease. It is below `REDIRECT_PERIOD_MS`, so that a long poll cannot miss every
-/// period of errors.
+/// The longest fetch wait after the leadership lease has expired. It is below `REDIRECT_PERIOD_MS`, so that a long poll
+/// cannot skip the periods in which NOT_LEADER_OR_FOLLOWER is returned.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Partitions {
-    /// Ends the lease now.
+    /// Ends this broker's lease, its time-limited right to act as a partition leader, now.
     pub(crate) fn revoke_lease(&self) {
         self.lease_until_ms.fetch_min(self.clock().monotonic_ms(), Ordering::AcqRel);
     }
@@ -43,7 +43,8 @@ impl Partitions {
         !partition.is_replicated() || (partition.is_leader() && self.has_lease())
     }
 
-    /// For reading: the partition, if this broker leads it according to its image, with or without a lease.
+    /// Returns the partition for a read if the metadata image names this broker as its leader, even if the leadership
+    /// lease has expired.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_name`].
@@ -64,7 +65,8 @@ impl Partitions {
         if partition.is_leader() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// Whether a broker without a lease serves a fetch at `offset` of a partition that is readable up to `end`.
+    /// Checks whether a broker whose leadership lease has expired may serve a fetch at `offset`. The partition is
+    /// readable up to `end`.
     ///
     /// # Errors
     /// `NOT_LEADER_OR_FOLLOWER`, which makes the consumer refresh its metadata.
@@ -81,10 +83,12 @@ impl Partitions {
 fn should_serve(offset: i64, end: i64, expired_ms: u64) -> bool {
     match offset.cmp(&end) {
         std::cmp::Ordering::Less => true,
-        // This broker cannot tell whether a new leader exists. If one does, the consumer needs the error to find it.
-        // Otherwise it needs an empty response to learn that it has reached the end. Alternate between the two.
+        // The consumer is at the end, and this broker cannot tell whether a new leader exists. If so, the consumer
+        // needs NOT_LEADER_OR_FOLLOWER to find that leader. If not, it needs an empty response to learn that it has
+        // reached the end. Alternate between the two responses.
         std::cmp::Ordering::Equal => !(expired_ms / REDIRECT_PERIOD_MS).is_multiple_of(2),
-        // The consumer has read from a newer leader. OFFSET_OUT_OF_RANGE would make it reset its position.
+        // The consumer has read from a newer leader. Return NOT_LEADER_OR_FOLLOWER, because OFFSET_OUT_OF_RANGE would
+        // make the consumer reset its position.
         std::cmp::Ordering::Greater => false,
     }
 }

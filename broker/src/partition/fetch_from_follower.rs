@@ -10,8 +10,8 @@ use super::{Partition, Partitions, TopicKey};
 use crate::mutex::lock;
 
 impl Partitions {
-    /// Returns the partition if this broker is its leader or an in-sync follower. Other followers may lag
-    /// indefinitely.
+    /// Returns the partition if this broker is its leader or an in-sync follower. Out-of-sync followers serve no
+    /// consumers, because they may lag indefinitely.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_name`] and [`Partitions::leader_by_id`].

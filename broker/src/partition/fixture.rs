@@ -135,7 +135,7 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    /// Creates a partition with the given disk reserve.
+    /// Creates a partition that rejects appends when less than `reserve_bytes` of disk space would remain.
     pub(crate) fn new(reserve_bytes: u64) -> Fixture {
         // Disable the tail cache so that reads come from the file.
         Fixture::with_limits(reserve_bytes, SharedLimits { tail_cache_bytes: 0, ..SharedLimits::default() })

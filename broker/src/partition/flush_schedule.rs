@@ -1,14 +1,14 @@
-//! Staggers background flushes across the slots of an interval.
+//! Spreads background flushes over the flush interval, by dividing it into time slots.
 //!
 //! Flushing all partitions at once would hand the disk a whole interval's writes in one burst. That delays other I/O,
 //! and stalls a virtual machine whose host charges disk work to it.
 
 use std::time::{Duration, Instant};
 
-/// Slots per interval. More would cause extra file system journal commits for little benefit.
+/// The number of time slots per flush interval. More would cause extra file system journal commits for little benefit.
 const SLOTS: u32 = 10;
 
-/// Tasks waiting for their slot.
+/// Flush tasks that wait for their time slot within the flush interval.
 pub(super) struct FlushSchedule<T> {
     interval: Duration,
     /// The instant to which slots are aligned.

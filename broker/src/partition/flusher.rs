@@ -1,15 +1,17 @@
 //! Group commit: each log directory runs one round of flushes at a time for all waiting appends.
 //!
-//! Appends accumulate while a round runs, so a slower disk gets larger groups. If the directory has a journal, all
-//! partitions with little to write share one journal commit. Otherwise they flush their segments concurrently, so that
-//! the file system commits its own metadata once instead of once per file (16 files on ext4: 5 ms instead of 60 ms).
+//! Appends accumulate while a round runs, so a slower disk gets larger groups. If the directory has a write-ahead
+//! journal, all partitions with little to write share one journal commit. Otherwise they flush their segments
+//! concurrently, so that the file system commits its own metadata once instead of once per file (16 files on ext4: 5 ms
+//! instead of 60 ms).
 //!
 //! A round starts large flushes but does not wait for them. They gain nothing from larger groups, and would delay small
 //! ones.
 //!
-//! Unawaited appends (acks=0 and acks=1) are flushed within [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate
-//! threads write them a few megabytes at a time and yield to awaited flushes. In a shared round, commits would wait
-//! for all bulk data, which takes seconds on a slow disk.
+//! A flush is "awaited" if a request waits for it. Other appends (acks=0 and acks=1) are flushed within
+//! [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate threads write them a few megabytes at a time and
+//! yield to awaited flushes. If both kinds shared a round, awaited flushes would wait for all bulk data, which takes
+//! seconds on a slow disk.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,21 +27,23 @@ use super::flush_schedule::FlushSchedule;
 use crate::instruments::{Counter, Histogram};
 use crate::mutex::lock;
 
-/// How long unawaited data may remain unflushed.
+/// How long data may remain unflushed when no request waits for its flush.
 pub(super) const BACKGROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// How much unawaited data one partition may leave unflushed.
+/// How much data one partition may leave unflushed when no request waits for its flush.
 pub(super) const BACKGROUND_MAX_BYTES: u64 = 16 << 20;
 
-/// Larger batches bypass the journal, because writing them twice would cost more than the shared flush saves.
+/// Larger batches bypass the write-ahead journal, because writing them twice would cost more than the shared flush
+/// saves.
 ///
-/// The limit applies to a batch, not to all waiting bytes. Those grow whenever a round is slow, and bypassing the journal
-/// would then keep the rounds slow.
+/// The limit applies to one batch, not to a partition's unflushed total. The total grows whenever flushing is slow, and
+/// bypassing the journal would then keep flushing slow.
 const SMALL_BATCH_MAX_BYTES: u64 = 32 << 10;
-/// Concurrent flushes per lane. More gain little, because the file system, or else the disk, is the bottleneck.
+/// Concurrent flushes per flush queue (`Lane`). More gain little, because the file system or the disk is the
+/// bottleneck.
 const CONCURRENT_FLUSHES: usize = 16;
-/// Above this size, a partition's unawaited data is written out in pieces before the flush.
+/// A background flush of more than this many bytes first writes the data out in pieces.
 const INCREMENTAL_WRITE_BYTES: u64 = 2 << 20;
-/// The longest that a background write yields to awaited flushes after each piece.
+/// The longest that a background flush pauses after each piece, to give way to flushes that requests wait for.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// Flush threads need very little stack.
 const STACK_BYTES: usize = 256 * 1024;
@@ -48,7 +52,7 @@ const STACK_BYTES: usize = 256 * 1024;
 pub(crate) struct FlushStats {
     /// The time to flush one partition, or to commit to the journal.
     pub(crate) latency: Histogram,
-    /// Partitions per round.
+    /// The number of partitions flushed together in each group commit.
     pub(crate) batch: Histogram,
     pub(crate) failures: Counter,
 }
@@ -71,7 +75,8 @@ pub(super) enum FlushReason {
 #[derive(Debug, Default)]
 pub(super) struct QueuedFlushes {
     is_queued: [AtomicBool; 3],
-    /// Held during an awaited flush. The next one stays queued meanwhile, so a partition occupies at most two threads.
+    /// Held while the partition is flushed for a waiting request. Its next such flush stays queued meanwhile, so a
+    /// partition occupies at most two threads.
     awaited_flush: Mutex<()>,
 }
 
@@ -90,7 +95,8 @@ impl QueuedFlushes {
 #[derive(Clone)]
 pub(crate) struct Flusher {
     awaited: Arc<Lane>,
-    /// Background flushes have their own lane, because they can be large and would delay awaited ones.
+    /// Background flushes have their own queue and threads, because they can be large and would delay flushes that
+    /// requests wait for.
     background: Arc<Lane>,
 }
 
@@ -98,14 +104,14 @@ pub(crate) struct Flusher {
 struct Lane {
     queue: Mutex<Queue>,
     changed: Condvar,
-    /// Signaled when a round ends.
+    /// Signaled when a round of flushes (one group commit) ends.
     round_finished: Condvar,
 }
 
 struct Queue {
     immediate: Vec<Task>,
     scheduled: FlushSchedule<Task>,
-    /// Whether a round is under way.
+    /// Whether a round of flushes (one group commit) is running.
     is_busy: bool,
     stopping: bool,
 }
@@ -159,7 +165,7 @@ impl Flusher {
             should_wake = queue.immediate.is_empty();
             queue.immediate.extend(tasks);
         }
-        // A running round picks up new tasks when it finishes.
+        // If tasks were already queued, the flush thread has been woken or takes them after its current group commit.
         if should_wake {
             lane.changed.notify_one();
         }
@@ -174,7 +180,8 @@ impl Flusher {
     }
 }
 
-/// A topic's partitions get consecutive slots, starting at a slot derived from the topic id.
+/// Selects the partition's time slot in the `FlushSchedule`. A topic's partitions get consecutive slots, starting at a
+/// slot derived from the topic id.
 fn slot_number(partition: &Partition) -> u32 {
     let (topic_id, index) = partition.key();
     index.unsigned_abs() + u32::from(topic_id.0[15])
@@ -185,8 +192,8 @@ fn spawn_flush_thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<Jo
 }
 
 impl Lane {
-    /// Runs rounds until stopped. With `priority_lane`, large flushes are written in pieces and yield to that lane after
-    /// each piece.
+    /// Flushes the queued partitions, one group at a time, until stopped. With `priority_lane`, large flushes are
+    /// written in pieces, and give way to that queue's flushes after each piece.
     fn run(&self, priority_lane: Option<Arc<Lane>>) {
         let mut pool = FlushPool::new(priority_lane);
         loop {
@@ -203,7 +210,7 @@ impl Lane {
         }
     }
 
-    /// Waits for the next round's tasks. Also returns whether it is the final round.
+    /// Waits for the next group of partitions to flush. Also returns whether it is the last group before shutdown.
     fn next_round(&self) -> (Vec<Task>, bool) {
         let mut queue = lock(&self.queue);
         queue.is_busy = false;
@@ -227,14 +234,14 @@ impl Lane {
         }
     }
 
-    /// Waits until this lane is idle, for at most `PAUSE_MAX`.
+    /// Waits until this queue has no flushes pending or running, for at most `PAUSE_MAX`.
     fn wait_until_idle(&self) {
         let is_busy = |queue: &mut Queue| queue.is_busy || !queue.immediate.is_empty();
         drop(self.round_finished.wait_timeout_while(lock(&self.queue), PAUSE_MAX, is_busy));
     }
 }
 
-/// The thread pool that shares a round's flushes. Threads are spawned on demand.
+/// The thread pool that runs the flushes of one group commit in parallel. Threads are spawned on demand.
 struct FlushPool {
     state: Arc<PoolState>,
     threads: Vec<JoinHandle<()>>,
@@ -242,7 +249,7 @@ struct FlushPool {
 
 #[derive(Default)]
 struct PoolState {
-    /// The higher-priority lane, if any.
+    /// The flush queue to which this pool's large writes give way, if any.
     priority_lane: Option<Arc<Lane>>,
     /// Serializes large writes to keep the disk queue short.
     large_write_lock: Mutex<()>,
@@ -289,7 +296,8 @@ impl FlushPool {
         drop(self.state.done.wait_while(round, |round| round.busy > 0).unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Adds tasks to the round, and wakes a thread for all but the `kept` that the caller will take.
+    /// Queues `tasks` for the pool and wakes one thread per task, except for the `kept` tasks that the caller will run
+    /// itself.
     fn share(&mut self, tasks: Vec<Task>, kept: usize) {
         if tasks.is_empty() {
             return;
@@ -371,7 +379,8 @@ fn is_large_and_awaited((partition, reason): &Task) -> bool {
         && (log.last_batch_bytes() > SMALL_BATCH_MAX_BYTES || log.undurable_bytes() > Journal::ENTRY_MAX_BYTES)
 }
 
-/// Whether a small flush should go to the journal. If it could but there is none, this counts as demand for one.
+/// Whether this small flush should go through the write-ahead journal. If no journal exists yet, counts the flush
+/// towards the threshold for creating a journal.
 fn route_to_journal((partition, reason): &Task) -> bool {
     if *reason != FlushReason::Awaited {
         return false;

@@ -60,7 +60,7 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
     applied.await.unwrap_or_default()
 }
 
-/// Flushes the logs in one round and returns each result.
+/// Flushes the logs in one group commit and returns each result.
 pub(crate) async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<DurabilityResult> {
     let mut waits = Vec::with_capacity(partitions.len());
     for partition in partitions {
@@ -89,7 +89,7 @@ impl Partition {
     pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerIncarnation) -> Option<FetchPosition> {
         let role = lock(&self.role);
         let Role::Follower { leader: followed, follower } = &*role else { return None };
-        // The contents of a failed disk are unknown.
+        // Do not fetch while the log directory is offline, because the contents of a failed disk are unknown.
         if *followed != leader || self.is_offline() {
             return None;
         }
@@ -124,7 +124,8 @@ impl Partition {
         match follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
-            // As with producers, the disk reserve is kept for the cluster's internal writes.
+            // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved
+            // for internal topics and metadata.
             FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.disk.space.admit(size_bytes) => {
                 self.disk.total_retention.request_check();
                 let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
@@ -183,8 +184,8 @@ impl Partition {
         }
     }
 
-    /// Summarizes the log for an election, once the partition has stopped writing in `leader_epoch`. Ignores records
-    /// from `implausible_from` onward.
+    /// Summarizes the log for a leader election. Returns `None` until this replica is a follower in `leader_epoch`, and
+    /// so has stopped writing. Ignores the records from offset `implausible_from` onward, which cannot be trusted.
     pub(crate) fn log_summary(&self, leader_epoch: i32, implausible_from: Option<i64>) -> Option<LogSummary> {
         let role = lock(&self.role);
         let has_stopped_writing =
@@ -197,9 +198,9 @@ impl Partition {
         has_stopped_writing.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
     }
 
-    /// Appends the next batches from the damaged log that this replica set aside, when the leader cannot provide them.
-    /// The leader checks their epoch and offset with the next fetch. Returns whether there were any batches. Blocks on
-    /// the disk.
+    /// Recovers records that the leader cannot provide: appends the next batches from this replica's old, damaged log,
+    /// which was moved aside during repair. The leader checks their epoch and offset with the next fetch. Returns
+    /// whether there were any batches. Blocks on the disk.
     pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
         let batches = self.log.salvage_next_batches()?;
         let mut role = lock(&self.role);

@@ -16,7 +16,7 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum interval between checks of the total size limit, regardless of the append rate.
 const TOTAL_RETENTION_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until `stop` changes.
+/// Runs periodic log maintenance until `stop` changes.
 pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let start = Instant::now();
     let (mut next_checkpoint, mut next_retention) =

@@ -1,8 +1,9 @@
 //! Decides when the log directory has a write-ahead journal, which makes appends to many partitions durable with one
 //! flush, and runs the journal's checkpoints.
 //!
-//! An idle or lightly used broker has no journal. The journal is created once small flushes that requests wait for have
-//! cost about as much as writing the journal file, and is kept until shutdown or until disk space runs low.
+//! An idle or lightly used broker has no journal. The broker counts the small flushes that requests wait for, and
+//! creates the journal once they have cost about as much as writing the journal file. The journal is kept until
+//! shutdown or until disk space runs low.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,7 +19,7 @@ use super::flusher::BACKGROUND_INTERVAL;
 
 /// One flush costs about as much as writing this many bytes.
 const BYTES_PER_FLUSH: u64 = 32 << 10;
-/// The flushes that justify a journal must happen within this time.
+/// A journal is created only if enough small flushes happen within this time.
 const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// How long to wait before trying again to create a journal.
 const CREATE_BACKOFF: Duration = Duration::from_secs(60);
@@ -29,9 +30,9 @@ const SIZE_MIN_BYTES: u64 = 1 << 20;
 
 /// How the flusher wakes the journal task.
 pub(super) struct JournalSignals {
-    /// Awaited flushes that a journal could have replaced, since the task last looked.
+    /// The number of flushes that a journal could have replaced, since the journal task last read this counter.
     small_flushes: AtomicU64,
-    /// The number of such flushes that justifies a journal.
+    /// The value of `small_flushes` at which creating a journal pays off.
     demand_flushes: u64,
     wake: Notify,
 }
@@ -62,7 +63,7 @@ fn is_half_full(journal: &Journal) -> bool {
     journal.used_bytes() > journal.capacity_bytes() / 2
 }
 
-/// Runs until `stop` changes.
+/// Creates the journal on demand and runs its checkpoints, until `stop` changes.
 pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let (journal, signals) = (partitions.log_dir().journal(), &partitions.disk.journal_signals);
     let mut window_start = Instant::now();
@@ -76,9 +77,9 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
         };
         let worker = Arc::clone(&partitions);
         if journal.is_active() {
-            // A wake-up may date from before the last checkpoint.
+            // The wake-up may date from before the last checkpoint, so check that the journal is still half full.
             if !is_woken || is_half_full(journal) {
-                // A failure has taken the log directory offline, and was logged.
+                // Ignore the result: a failure has already been logged and has taken the log directory offline.
                 drop(tokio::task::spawn_blocking(move || worker.maintain_journal()).await);
             }
         } else if window_start.elapsed() <= DEMAND_WINDOW {
@@ -95,7 +96,8 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
 }
 
 impl Partitions {
-    /// Creates the journal if the volume suits it, and returns whether it did. Blocks on the disk.
+    /// Creates the journal if the volume supports it and has enough free space. Returns whether it was created. Blocks
+    /// on the disk.
     fn create_journal(&self) -> bool {
         let journal = self.log_dir().journal();
         let limit_bytes = self.volume_space().map_or(0, |(free_bytes, _)| free_bytes / FREE_SPACE_DIVISOR);

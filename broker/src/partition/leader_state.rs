@@ -44,14 +44,15 @@ pub(super) enum NewlyReadable {
 pub(super) struct LeaderState {
     pub(super) leader: PartitionLeader,
     log: LogRange,
-    /// Whether all replicas are in the ISR. If so, only a lag timeout can change it.
+    /// Whether all replicas are in the ISR. If so, only a lag timeout can change the ISR.
     is_isr_full: bool,
     /// Whether a periodic ISR check is due.
     is_isr_check_due: bool,
     waiters: Vec<CommitWaiter>,
     /// Bytes appended in this epoch that consumers have not been notified of.
     unnotified_bytes: usize,
-    /// Commits below this offset make an unknown amount readable, so they wake all consumers.
+    /// While the high watermark is below this offset, each advance makes an unknown number of bytes readable, and so
+    /// wakes all waiting consumers.
     wake_all_below: i64,
     /// The log start offset that each follower last reported.
     follower_log_starts: BTreeMap<i32, i64>,
@@ -135,8 +136,9 @@ impl LeaderState {
         std::mem::take(&mut self.waiters).into_iter().map(|waiter| waiter.fail(error)).collect()
     }
 
-    /// Computes the consumer notification for a high watermark advance. The unnotified bytes are spread evenly over the
-    /// offsets, so all are reported by the time the high watermark reaches the log end.
+    /// Estimates how many bytes a high watermark advance makes readable, for waiting fetches. `unnotified_bytes` is
+    /// spread evenly over the uncommitted offsets, so all of it is reported by the time the high watermark reaches the
+    /// log end.
     pub(super) fn newly_readable(&mut self, before: i64, high_watermark: i64) -> NewlyReadable {
         if high_watermark <= before {
             return NewlyReadable::Nothing;

@@ -1,8 +1,9 @@
-//! Replicas whose logs are damaged, and the local steps of their repair. `replication/repair.rs` decides when each step is
-//! safe.
+//! Replicas whose logs are damaged, and the local steps of their repair. `replication/repair.rs` decides when each step
+//! is safe.
 //!
-//! A damaged log is offline and untouched until the controller knows of the loss. It is then reopened if only its
-//! tail was lost. Otherwise it is set aside and fetched again, as soon as another replica leads the partition.
+//! A damaged log is offline and untouched until the controller knows of the loss. The log is then reopened if only its
+//! tail was lost. Otherwise, as soon as another replica leads the partition, the log's files are moved aside and its
+//! records are fetched again.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -19,7 +20,7 @@ use crate::disk_pool::{self, WriterClass};
 use crate::instruments::REPAIRED_REPLICAS;
 use crate::mutex::lock;
 
-/// Logs whose files are checked in one round.
+/// The most logs whose files one call of `check_files` checks.
 const FILE_CHECKS_MAX: usize = 1_000;
 
 /// Whether an error means that the log's files are damaged, as opposed to a lack of space, permissions or file
@@ -129,7 +130,8 @@ impl Partitions {
         let (image, log_dir) = (self.image(), self.log_dir());
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
         let Some(name) = image.topic_by_id(key.0).map(|topic| topic_partition(topic, key.1)) else { return };
-        // Reading the last segment takes long, and must not hold up changes of leadership.
+        // Trim the log before `reopen` takes the lock that leadership changes need, because reading the last segment is
+        // slow.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
         match self.reopen(key, stage) {
             Ok(true) => {
@@ -152,17 +154,20 @@ impl Partitions {
         }
     }
 
-    /// Opens an offline log again, or an empty one in its place. Returns false if it has to wait for a leader.
+    /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
+    /// replica leads the partition.
     fn reopen(&self, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
         let _image_lock = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
             return Ok(false);
         };
-        // A leader has every committed record, unless an operator has accepted the loss.
+        // The log may be replaced only if another broker leads. A leader has every committed record, unless an operator
+        // has accepted their loss.
         let leader = topic.partition(key.1).map_or(NO_LEADER, |state| state.leader);
         let is_corrupt = lock(&self.repairs.corrupt).contains(&key);
-        // After a restart of the whole cluster, the image names dead leaders until their sessions have expired.
+        // After a restart of the whole cluster, the metadata image names dead leaders until their sessions expire. So
+        // trust the named leader only after two session timeouts of uptime.
         let is_leader_alive = is_corrupt || self.clock().monotonic_ms() >= 2 * self.config().session_timeout_ms;
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
@@ -229,7 +234,8 @@ impl Partitions {
         }
     }
 
-    /// When space is short, removes the damaged copies of partitions that other replicas hold. Blocks on the disk.
+    /// When disk space is low, removes damaged logs that were moved aside during repair, if enough other replicas are
+    /// in sync. Blocks on the disk.
     pub(super) fn reclaim_damaged_copies(&self) {
         if !self.disk.space.is_scarce() {
             return;

@@ -39,7 +39,8 @@ impl Partitions {
         }
         let mut any_deleted = false;
         if last_applied.is_none() {
-            // Logs opened from an image that predates this broker's registration may belong to deleted topics.
+            // The logs were opened using an image from before this broker registered, so some may belong to topics that
+            // have since been deleted.
             let is_deleted = |partition: &Arc<Partition>| image.topic_by_id(partition.key().0).is_none();
             for partition in self.all().iter().filter(|partition| is_deleted(partition)) {
                 self.delete(partition);
@@ -101,7 +102,8 @@ impl Partitions {
                     self.delete(&partition);
                     any_deleted = true;
                 }
-                // Replication needs the log before any client request would open it.
+                // Open a replicated log now. Logs are otherwise opened by the first client request, but replication
+                // cannot wait for that.
                 None if is_local_replica && state.replicas.len() > 1 && !self.offline.contains_key(&key) => {
                     // `open_log` logs and records any error.
                     let _ = self.open_log(topic, index);
@@ -128,7 +130,8 @@ impl Partitions {
             || image.broker(self.node_id).is_some_and(|broker| broker.epoch == broker_epoch)
     }
 
-    /// Records this broker's registration. Images without it describe an earlier incarnation and assign no roles.
+    /// Records the epoch of this broker's registration. Metadata images without that registration describe an earlier
+    /// run of the broker, so no roles are assigned from them.
     pub(crate) fn set_broker_epoch(&self, broker_epoch: i64) {
         self.broker_epoch.store(broker_epoch, Ordering::Release);
     }
@@ -138,9 +141,9 @@ impl Partitions {
         self.broker_epoch.load(Ordering::Acquire)
     }
 
-    /// Extends the lease to `until_ms` on [`Partitions::clock`]. After that the controller may have moved leadership,
-    /// so a paused or partitioned broker goes out of service. If never called, as on a single node, the lease is
-    /// unlimited.
+    /// Extends the lease, this broker's time-limited right to act as a partition leader, to `until_ms` on
+    /// [`Partitions::clock`]. After that the controller may have moved leadership, so a paused or partitioned broker
+    /// stops acting as leader. If this is never called, as on a single node, the lease is unlimited.
     pub(crate) fn renew_lease(&self, until_ms: u64) {
         self.lease_until_ms.store(until_ms, Ordering::Release);
     }
@@ -159,7 +162,7 @@ impl Partitions {
         }
     }
 
-    /// Whether this broker holds a valid lease.
+    /// Whether this broker's lease, its time-limited right to act as a partition leader, is valid.
     pub(crate) fn has_lease(&self) -> bool {
         let until_ms = self.lease_until_ms.load(Ordering::Acquire);
         until_ms == u64::MAX || self.clock().monotonic_ms() < until_ms

@@ -155,7 +155,7 @@ impl fmt::Display for Partition {
 }
 
 impl Partition {
-    /// The partition serves no requests until it is assigned a role.
+    /// Creates a partition. It serves no requests until it is assigned a role.
     fn new(topic: Arc<str>, index: i32, topic_id: Uuid, log: PartitionLog, disk: Arc<SharedDisk>) -> Self {
         Partition {
             topic,

@@ -41,8 +41,8 @@ pub(crate) struct ReadLimits {
     pub(crate) allow_zstd: bool,
     /// Whether to read only up to the last stable offset.
     pub(crate) read_committed: bool,
-    /// Whether a follower is fetching. Followers also read uncommitted records, and their divergence check ran when the
-    /// request arrived.
+    /// Whether a follower is fetching. A follower also reads above the high watermark, and its log was already checked
+    /// for divergence when the request arrived.
     pub(crate) is_follower: bool,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct LogSlice {
 }
 
 impl LogSlice {
-    /// The values reported with an error.
+    /// An empty slice with unknown offsets, which is returned with an error.
     pub(crate) const UNKNOWN: LogSlice = LogSlice {
         records: Records::EMPTY,
         held_bytes: 0,
@@ -145,7 +145,8 @@ pub(crate) fn charge_until_sent(found: &mut [PartitionRead], budget: &Arc<ByteBu
     let held_bytes = found.iter().map(|found| found.slice.held_bytes).sum();
     let mut permit = BytePermit::empty(Arc::clone(budget));
     let is_charged = permit.try_grow_to(held_bytes);
-    // The response encoder copies small chunks and drops them at once, so attach the permit to the last large chunk.
+    // Attach the permit to the last large chunk, which lives until it is sent. The response encoder copies small chunks
+    // and drops them at once, which would release the permit too early.
     let last_large =
         |found: &PartitionRead| found.slice.records.chunks().iter().rposition(|chunk| chunk.len() >= SHARED_MIN_BYTES);
     let mut charged_reads = found.iter_mut().rev().filter(|found| is_charged && found.slice.held_bytes > 0);

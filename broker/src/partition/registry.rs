@@ -45,14 +45,15 @@ pub(crate) struct Partitions {
     pub(super) disk: Arc<SharedDisk>,
     /// The epoch of this broker's registration; [`ANY_BROKER_EPOCH`] until it is known.
     pub(super) broker_epoch: AtomicI64,
-    /// The lease expiry on [`Partitions::clock`].
+    /// When this broker's right to act as a partition leader expires, on [`Partitions::clock`].
     pub(super) lease_until_ms: AtomicU64,
     /// The image from which the current roles were assigned. Locked while the set of open partitions changes, so that
     /// opening and deletion cannot race.
     pub(super) last_applied: Mutex<Option<Arc<Image>>>,
 }
 
-/// The broker epoch before this broker's registration is known. With it, any metadata image may assign roles.
+/// The broker epoch until this broker's registration is known. While it is set, roles are assigned from any metadata
+/// image.
 pub(super) const ANY_BROKER_EPOCH: i64 = -1;
 
 impl Partitions {
@@ -203,7 +204,7 @@ impl Partitions {
         self.offline.contains_key(&(id, index))
     }
 
-    /// Returns the disk reserve in bytes, and whether producers are being rejected.
+    /// Returns the free disk space that producers may not use, in bytes, and whether they are being rejected.
     pub(crate) fn disk_reserve(&self) -> (u64, bool) {
         self.disk.space.reserve()
     }
@@ -279,8 +280,8 @@ impl Partitions {
         } else {
             open()
         };
-        // A replicated partition's log may be opened without its lost records only in `repair`, after the loss was
-        // reported to the controller.
+        // Opening a corrupt log drops its lost records. For a replicated partition, allow that only from `repair`,
+        // which runs after the loss was reported to the controller.
         let may_accept = || {
             self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
         };

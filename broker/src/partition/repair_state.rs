@@ -14,7 +14,7 @@ pub(crate) enum RepairStage {
     Unreadable {
         /// The offset after the log's last intact record.
         end_offset: i64,
-        /// Whether the files are at fault, so that opening them again cannot help.
+        /// Whether the files themselves are damaged, so that opening them again cannot help.
         is_damaged: bool,
     },
 }
@@ -26,6 +26,6 @@ pub(super) struct Repairs {
     pub(super) corrupt: Mutex<BTreeSet<PartitionKey>>,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
-    /// Where the next round of file checks begins.
+    /// The position in the list of open logs at which the next `check_files` call begins.
     pub(super) next_file_check: Mutex<usize>,
 }

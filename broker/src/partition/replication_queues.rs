@@ -28,7 +28,8 @@ pub(crate) struct ReplicationQueues {
     leaders_changed: watch::Sender<()>,
     /// Whether a controlled shutdown is in progress.
     is_shutting_down: AtomicBool,
-    /// Disputes: partitions whose leader lacks records that the local replica has, with that leader's epoch.
+    /// Partitions whose leader lacks records that the local replica has, with that leader's epoch. They are reported to
+    /// the controller as disputes.
     disputes: Mutex<BTreeMap<PartitionKey, i32>>,
     repair_requested: Notify,
 }
@@ -112,7 +113,7 @@ impl ReplicationQueues {
         self.repair_requested.notify_one();
     }
 
-    /// Returns when a replica needs a repair or disputes its leader. Cancel-safe.
+    /// Waits until a local replica needs a repair, or has records that its leader lacks. Cancel-safe.
     pub(crate) async fn repair_requested(&self) {
         self.repair_requested.notified().await;
     }
@@ -123,7 +124,7 @@ impl ReplicationQueues {
         self.request_repair();
     }
 
-    /// The disputes to report to the controller.
+    /// Takes the partitions whose leader lacks records of the local replica, to report them to the controller.
     pub(crate) fn take_disputes(&self) -> BTreeMap<PartitionKey, i32> {
         std::mem::take(&mut lock(&self.disputes))
     }
