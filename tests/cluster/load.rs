@@ -21,7 +21,7 @@ const BATCH_RECORDS: u64 = 3;
 /// A producer's final result.
 #[derive(Debug)]
 pub(crate) struct ProducerOutcome {
-    /// Records `0..acknowledged` were acknowledged. The next three may also have been written.
+    /// Records `0..acknowledged` were acknowledged. One more batch may also have been written.
     pub(crate) acknowledged: u64,
     /// The longest time between two acknowledgements.
     pub(crate) longest_gap: Duration,
@@ -71,7 +71,7 @@ impl Load {
         Load { topic, control, writers, acknowledged }
     }
 
-    /// Paused writers send no new batch, but keep retrying the one in flight.
+    /// Pauses or resumes the producers. A paused producer sends no new batch, but keeps retrying its batch in flight.
     pub(crate) fn set_paused(&self, is_paused: bool) {
         self.control.is_paused.store(is_paused, Ordering::Release);
     }
@@ -91,7 +91,7 @@ impl Load {
     /// Waits until each partition has acknowledged a batch sent after this call.
     pub(crate) async fn await_progress(&mut self) {
         for (partition, receiver) in self.acknowledged.iter_mut().enumerate() {
-            // The next batch may already be in flight.
+            // Wait for two batches, because the next batch may have been sent before this call.
             let wanted = *receiver.borrow() + 2 * BATCH_RECORDS;
             let more = timeout(DEADLINE, receiver.wait_for(|acknowledged| *acknowledged >= wanted)).await;
             more.unwrap_or_else(|_| panic!("[timeout] partition {partition}: no write was acknowledged")).unwrap();

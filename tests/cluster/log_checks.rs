@@ -18,7 +18,8 @@ pub(crate) async fn check_acknowledged(cluster: &Cluster, topic: &str, outcomes:
     }
 }
 
-/// The records of a partition are numbered from 0 without a gap or a duplicate, and include all acknowledged ones.
+/// Checks that a partition's records are numbered from 0 without a gap or a duplicate, and include all acknowledged
+/// records.
 pub(crate) fn check_contents(partition: &str, contents: &PartitionContents, acknowledged: u64) {
     let values = contents.records.iter().map(|record| std::str::from_utf8(record.value.as_ref().unwrap()).unwrap());
     let wrong = values.zip(0u64..).find(|(value, expected)| value.parse() != Ok(*expected));

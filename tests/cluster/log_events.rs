@@ -1,4 +1,5 @@
-//! The log reports leader changes, ISR changes and rebalances, in summary and without Rust debug output.
+//! The broker's log output reports leader changes, ISR changes and rebalances, in summary and without Rust debug
+//! output.
 
 use std::time::Duration;
 

@@ -10,7 +10,8 @@ use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
 use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
-/// Set inside the test's network namespace, to a file that the inner process creates when the test starts.
+/// The environment variable that is set when the test re-runs inside its network namespace. It names a file that the
+/// re-run creates to show that the test started.
 const IN_NAMESPACE_VAR: &str = "OTTLA_TEST_NETWORK";
 const SUBNET: &str = "10.77.0";
 
@@ -46,7 +47,7 @@ fn enter_namespace(test: &str) -> bool {
     let mut rerun = Command::new("unshare");
     rerun.args(["--user", "--map-root-user", "--net", "--mount"]).arg(std::env::current_exe().unwrap());
     run(rerun.args([test, "--exact", "--nocapture"]).env(IN_NAMESPACE_VAR, &marker));
-    // The test harness also succeeds if the name matches nothing.
+    // Check that the test really ran, because the test harness also succeeds if the name matches no test.
     assert!(marker.exists(), "no test is named {test}");
     false
 }
@@ -104,8 +105,8 @@ async fn isolated_broker_loses_nothing_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// Clients can reach the broker, but its peers receive nothing from it. Producers that wait for replication must be
-/// redirected.
+/// Clients can reach the broker, but its peers receive nothing from it. Producers that wait for replication on that
+/// broker must be redirected to a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_way_partition_does_not_stall_producers() {
     if !enter_namespace("network_partition::one_way_partition_does_not_stall_producers") {

@@ -41,7 +41,8 @@ fn doctor(node: &Node) -> (bool, String) {
     (!output.status.success(), String::from_utf8(output.stdout).unwrap())
 }
 
-/// A node on other addresses that has the settings of `member`, and so its list of voters.
+/// Starts a node that is not in the cluster. It has its own addresses but the settings of `member`, including the voter
+/// list.
 fn start_unknown_node(member: &Node, settings: &[&str]) -> Supervisor {
     let mut unknown_node = Supervisor::new(1, Path::new(ottla_path()), &[]);
     let all_settings = member.settings.iter().map(String::as_str).chain(settings.iter().copied());
@@ -50,8 +51,8 @@ fn start_unknown_node(member: &Node, settings: &[&str]) -> Supervisor {
     unknown_node
 }
 
-/// Restarts each node with this build and the secret. Writes must continue during and after each restart.
-/// The nodes are stopped at the end.
+/// Restarts each node with this build and with `ottla.cluster.secret` set. Writes must continue during and after each
+/// restart. The nodes are stopped at the end.
 pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
     nodes.start_all();
     let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
@@ -64,7 +65,7 @@ pub(crate) async fn add_secret_under_load(mut nodes: Supervisor) -> Supervisor {
         nodes.wait_until_healthy().await;
         workload.await_progress(&mut nodes).await;
         if id == 2 {
-            // The rollout survives a restart in the middle of it.
+            // Restart node 3, which has no secret yet, to check that a restart does not break a partial rollout.
             nodes.node(3).kill();
             nodes.node(3).start();
             nodes.wait_until_healthy().await;
@@ -129,7 +130,8 @@ async fn existing_broker_stays_admitted_when_security_is_enabled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_secret_is_added_by_a_rolling_restart_and_then_required() {
     let mut nodes = add_secret_under_load(Supervisor::new(3, Path::new(ottla_path()), &SETTINGS)).await;
-    // After a restart the others still know that node 3 has had the secret.
+    // Restart all nodes, node 3 without the secret. Nodes 1 and 2 must remember that node 3 had the secret, and reject
+    // it.
     nodes.node(3).settings.pop();
     nodes.start_all();
     for id in [1, 2] {

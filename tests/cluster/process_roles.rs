@@ -171,7 +171,7 @@ async fn nodes_join_a_combined_node_that_is_the_only_voter() {
     let quorum = bootstrap_servers(&nodes, &[1]);
     let nodes = Layout { combined: &[1], ..Layout::default() }.start(nodes, &[&quorum]);
     create_topic(&nodes.client().await, "before", 1, 1).await;
-    // Node 3 has both roles, but its list names only another node.
+    // Node 3 has both roles, but its list of controllers names only node 1.
     let mut nodes = Layout { brokers: &[2], combined: &[3], ..Layout::default() }.start(nodes, &[&quorum]);
     assert_one_cluster(&nodes, &[1, 2, 3]).await;
     nodes.until_partitions(3, "before", |partitions| partitions[0].leader == 1).await;

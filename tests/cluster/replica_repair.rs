@@ -19,7 +19,7 @@ use crate::log_checks::check_replicas;
 use crate::test_cluster::TestCluster;
 
 const TOPIC: &str = "kept";
-/// Three of these fill a segment.
+/// The record size, chosen so that three records fill a segment.
 const RECORD_BYTES: usize = 300_000;
 const RECORDS: usize = 8;
 
@@ -41,7 +41,8 @@ async fn start_with_partition(replicas: &[i32]) -> TestCluster {
     nodes
 }
 
-/// Returns the number of records in the partition afterwards; a retry may add one.
+/// Produces `count` records and returns the number of records in the partition afterwards. A retry may add an extra
+/// record.
 async fn produce(nodes: &TestCluster, count: usize) -> usize {
     let cluster = nodes.client().await;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
@@ -74,7 +75,8 @@ fn snapshot(nodes: &TestCluster, id: i32, to: &Path) {
     assert!(copied.success());
 }
 
-/// Restores the snapshot, and removes every file that would contradict it.
+/// Restores the partition directory from the copy at `from`, and removes the checkpoints and the partition inventory,
+/// which would reveal the rollback.
 fn roll_back(nodes: &TestCluster, id: i32, from: &Path) {
     fs::remove_dir_all(partition_dir(nodes, id)).unwrap();
     assert!(Command::new("cp").arg("-a").args([from, &partition_dir(nodes, id)]).status().unwrap().success());
@@ -108,7 +110,7 @@ async fn damaged_replicas_are_fetched_again() {
     let records = produce(&nodes, RECORDS).await;
     nodes.until_in_sync(1, TOPIC).await;
     [3, 2, 1].into_iter().for_each(|id| nodes.stop(id));
-    // Only broker 3 is intact, and it was the first to leave the ISR.
+    // Damage the logs of brokers 1 and 2. Only broker 3 stays intact, and it was the first to leave the ISR.
     fs::remove_file(&segments(&nodes, 1)[0]).unwrap();
     fs::remove_file(&segments(&nodes, 2)[1]).unwrap();
     nodes.restart_all();

@@ -16,8 +16,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success(), "failed to copy {}: {copied}", from.display());
 }
 
-/// After a full shutdown, broker 2 starts with older partition data. It keeps its current metadata log: if it lost
-/// entries that a majority had accepted, the other brokers would have to start first.
+/// After a full shutdown, broker 2 starts with older partition data. Its metadata log is not rolled back, because the
+/// other brokers would have to start first if broker 2 had lost committed metadata entries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);

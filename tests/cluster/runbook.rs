@@ -242,7 +242,7 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     original.wait_until_healthy().await;
     let log_mentions = |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
 
-    // With the original's voter list, the copy is rejected.
+    // A copy of a node that starts with the original cluster's voter list is rejected.
     let mut drill = Supervisor::new(3, Path::new(ottla_path()), &[]);
     (1..=3).for_each(|id| copy(&backups[id as usize - 1], &drill.node(id).data_dir));
     let list: Vec<String> = original.nodes.values().map(Node::controller_address).collect();
@@ -261,7 +261,7 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
     drill.stop_all();
 
-    // One copy serves after a recovery, without a voter list.
+    // A single copy serves clients after `ottla cluster recover`, without a voter list.
     copy(&backups[0], &drill.node(1).data_dir);
     recover(drill.node(1), &["--execute"]);
     drill.node(1).settings.clear();

@@ -37,7 +37,7 @@ async fn fill(leader: &ReplicaClient) {
 
 #[tokio::test]
 async fn the_only_replica_reports_corruption_and_serves_the_rest() {
-    // The tail cache would serve its intact copy of the batch.
+    // Disable the in-memory cache of recent batches, which would serve its intact copy of the corrupted batch.
     let broker = BrokerProcess::start(&[FREQUENT_PASSES, "ottla.tail.cache.bytes=0"]);
     topics::create_topic(&client::Cluster::connect(&broker.address, "test").await.unwrap(), TOPIC, 1, &[]).await;
     let replica = ReplicaClient::connect(&broker, TOPIC, 0).await;
@@ -58,7 +58,7 @@ async fn the_only_replica_reports_corruption_and_serves_the_rest() {
     assert_eq!(replica.offsets_from(3).await, Ok(vec![3, 4, 5]));
 }
 
-/// Three nodes, and the id of the topic's leader.
+/// Starts three nodes with a replicated topic. Also returns the ID of the topic's leader.
 async fn start_replicated(settings: &[&str]) -> (TestCluster, i32) {
     let nodes = TestCluster::start(3, settings);
     let cluster = nodes.client().await;

@@ -291,7 +291,8 @@ impl TestCluster {
         }
     }
 
-    /// Waits until every running node lists all of them. A broker can be ready before the others have learned so.
+    /// Waits until every running node lists all running brokers in its metadata. A broker can be ready before the other
+    /// brokers know about it.
     pub(crate) async fn until_all_brokers_are_listed(&self) {
         for id in self.up.keys() {
             let connection = self.connection(*id).await;

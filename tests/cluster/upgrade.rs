@@ -65,7 +65,8 @@ async fn upgrade(order: Order) {
         nodes.node(id).start();
         nodes.run_for(MIXED_VERSION_DURATION).await;
         workload.verify(&mut nodes).await;
-        // A failover in this mix of releases, which also restarts the nodes that are not upgraded yet.
+        // Test a controller failover in this mix of releases. This also covers restarting a node that is not upgraded
+        // yet.
         let controller = nodes.controller().await;
         if order == Order::ControllerFirst || remaining.is_empty() {
             nodes.node(controller).kill();

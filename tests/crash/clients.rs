@@ -167,7 +167,8 @@ impl Member {
 }
 
 impl Member {
-    /// In a new generation the member resumes from the committed offsets and must not commit earlier positions.
+    /// Discards the tracked positions when the group generation changes. The member then resumes from the committed
+    /// offsets and must not commit positions from the earlier generation.
     fn track_generation(&mut self) {
         let generation = self.consumer.generation_id();
         if generation != self.generation {

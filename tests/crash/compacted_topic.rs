@@ -14,7 +14,7 @@ use crate::record_value::random_bytes;
 pub(crate) const COMPACTED_TOPIC: &str = "compacted";
 const KEYS: u32 = 8;
 const RECORDS_MAX: u32 = 6;
-/// Every Nth record is a tombstone.
+/// One in this many records is a tombstone.
 const TOMBSTONE_INTERVAL: u32 = 5;
 /// Header with the record's sequence number, because a tombstone has no value to carry it.
 const SEQUENCE_HEADER: &str = "number";
@@ -38,7 +38,7 @@ pub(crate) async fn create_compacted(cluster: &Cluster, tombstones_expire: bool)
 /// The producer's state for one key.
 #[derive(Debug, Default)]
 struct KeyState {
-    /// Sequence numbers start at 1; 0 means none.
+    /// The sequence number of the key's last acknowledged record. Sequence numbers start at 1; 0 means none.
     acknowledged: u32,
     sent: u32,
 }
@@ -51,7 +51,7 @@ pub(crate) struct KeyedWriter {
     tombstones_expire: bool,
     random: fastrand::Rng,
     keys: BTreeMap<u32, KeyState>,
-    /// The record at each offset, as acknowledged or read. It must never change.
+    /// The key and sequence number at each offset, as acknowledged or read. An entry must never change.
     records_by_offset: BTreeMap<i64, (u32, u32)>,
     next_sequence: u32,
     pub(crate) acknowledged: u64,
@@ -110,8 +110,8 @@ impl KeyedWriter {
         self
     }
 
-    /// A non-idempotent producer never repeats a key within a batch, because a duplicated batch would put an older
-    /// value after a newer one.
+    /// Picks the key for record `index` of a batch. A non-idempotent producer never repeats a key within a batch,
+    /// because a duplicated batch would then put an older value after a newer value.
     fn key(&mut self, first: u32, index: u32) -> u32 {
         if self.idempotent { self.random.u32(..KEYS) } else { (first + index) % KEYS }
     }

@@ -12,8 +12,8 @@ use test_support::topics::{create_topic, send_once};
 
 const INITIAL_RECORDS: i64 = 3;
 
-/// Starts a broker with records in a partition that will fail and in one that will not. Also returns the first one's
-/// segment file.
+/// Starts a broker with records in two partitions, one that will fail and one that will not. Also returns the failing
+/// partition's segment file.
 async fn start_with_records() -> (BrokerProcess, Cluster, PathBuf) {
     let broker = BrokerProcess::start(&[]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
@@ -73,7 +73,8 @@ async fn writes_are_rejected_until_io_errors_stop() {
     assert_recovers_from_write_errors("EIO", "Input/output error").await;
 }
 
-/// After a failed fsync, the kernel may drop the dirty pages and report success the next time.
+/// The broker must not trust a retried fsync: after a failed fsync, the kernel may drop the dirty pages and report
+/// success the next time.
 #[tokio::test]
 async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
     let (mut broker, cluster, file) = start_with_records().await;
@@ -96,7 +97,7 @@ async fn after_a_failed_flush_nothing_is_acknowledged_until_a_restart() {
         let line = metrics.lines().find(|line| line.starts_with(prefix)).unwrap_or_else(|| panic!("no {prefix}"));
         assert!(!line.ends_with(" 0"), "{line}");
     }
-    // All partitions share the failed disk.
+    // Writes to the other topic are rejected too, because all partitions share the failed disk.
     let rejected = send_once(&cluster, "well", b"meanwhile").await.unwrap_err();
     assert_eq!(rejected.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{rejected}");
     assert_eq!(values(&cluster, "sick").await[..INITIAL_RECORDS as usize], expected("")[..INITIAL_RECORDS as usize]);

@@ -32,7 +32,7 @@ struct SentBatch {
     outcome: SendOutcome,
 }
 
-/// The ledger of one partition.
+/// What was sent to, acknowledged by and read from one partition.
 #[derive(Debug, Default)]
 pub(crate) struct PartitionLedger {
     sent: BTreeMap<BatchId, SentBatch>,
@@ -46,15 +46,15 @@ pub(crate) struct PartitionLedger {
     commit_bounds: (i64, i64),
 }
 
-/// The ledger of one seeded run.
+/// What the clients sent and what the broker acknowledged in one seeded run.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) partitions: BTreeMap<i32, PartitionLedger>,
     pub(crate) acknowledged: u64,
     pub(crate) commits: u64,
     pub(crate) deletions: u64,
-    /// The log start checkpoint was removed after the pending DeleteRecords request was sent, so its response
-    /// guarantees nothing.
+    /// Whether the log start checkpoint was removed after the pending DeleteRecords request was sent. The response to
+    /// that request then guarantees nothing.
     pub(crate) is_deletion_unreliable: bool,
     /// Records read and compared.
     pub(crate) records_read: u64,
@@ -147,7 +147,8 @@ impl Ledger {
         check_order(partition, &copies);
         let lost = ledger.seen.range(start..).find(|(offset, _)| **offset >= end);
         assert!(lost.is_none(), "{partition}: {lost:?} was lost, the log ends at {end}");
-        // A member that has consumed nothing from a partition commits its log start offset.
+        // Allow commits up to the highest attempted DeleteRecords offset, because a group member that has consumed
+        // nothing from a partition commits the log start offset.
         let (acknowledged_commit, attempted_commit) = (ledger.commit_bounds.0, ledger.commit_bounds.1.max(attempted));
         let committed = committed.unwrap_or(0);
         assert!(
@@ -192,7 +193,7 @@ impl PartitionLedger {
     }
 }
 
-/// The first copies of a producer's batches must be in send order.
+/// Checks that each producer's batches are in send order. For a duplicated batch, only its first copy counts.
 fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     let mut last: Option<(BatchId, i64)> = None;
     for (id, offsets) in copies {
@@ -203,8 +204,8 @@ fn check_order(partition: i32, copies: &BTreeMap<BatchId, Vec<i64>>) {
     }
 }
 
-/// Retention may delete only data beyond `retention.bytes`. Values are incompressible and make up nearly all of the
-/// log.
+/// Checks that retention deleted only data beyond `retention.bytes`. Record values are incompressible and make up
+/// nearly all of the log, so their size approximates the log's size.
 fn check_retained(partition: i32, contents: &PartitionContents, retention_bytes: usize) {
     let bytes: usize = contents.records.iter().map(|record| record.value.as_ref().map_or(0, |value| value.len())).sum();
     assert!(

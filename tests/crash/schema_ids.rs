@@ -25,7 +25,7 @@ const SEEDS: u64 = 4;
 const KILLS_PER_SEED: u64 = 5;
 const PARALLEL_SEEDS: usize = 4;
 const WRITERS: u32 = 4;
-/// The broker is killed at most 3 ms after this many responses.
+/// The range of the number of responses to wait for before a kill. The kill follows within 3 ms.
 const RESPONSES_BEFORE_KILL: Range<usize> = 5..40;
 /// Number of subjects that the clients share, in addition to their private ones.
 const SHARED_SUBJECTS: u32 = 3;
@@ -110,7 +110,7 @@ impl SeedRun {
                     while !is_stopped.load(Ordering::Acquire) {
                         number += 1;
                         write(address, ledger, &mut random, [writer, incarnation, number]);
-                        // The receiver is dropped just before the kill.
+                        // Ignore a send error, because the receiver is dropped just before the kill.
                         let _ = response_sender.send(());
                     }
                 });

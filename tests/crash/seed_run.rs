@@ -26,7 +26,7 @@ const RETRY_MODES: [RetryMode; 5] =
 
 /// The load topic's segment size, which is the broker's minimum. Some seeds also use it as the retention size.
 const SEGMENT_BYTES: usize = 1 << 20;
-/// Exclusive upper bound on the file damages between a kill and a restart.
+/// The exclusive upper bound on how many times files are damaged between a kill and a restart.
 const DAMAGES_LIMIT: u32 = 5;
 
 /// Event counts of a run.

@@ -25,7 +25,7 @@ const BATCHES_MAX: usize = DISK_BYTES as usize / BATCH_BYTES;
 const MOUNT_EXT4: &str = "mkfs.ext4 -q -m 0 \"$0\" && mount -o loop \"$0\" \"$1\"";
 const MOUNT_TMPFS: &str = "mount -t tmpfs -o size=\"$2\" small \"$1\"";
 
-/// A mount in a private namespace, which lasts as long as the holder process.
+/// A small file system, mounted in a private mount namespace. It exists as long as the `holder` process runs.
 struct SmallDisk {
     holder: Child,
     directory: Arc<TempDir>,
@@ -128,7 +128,7 @@ async fn fill_kill_and_recover(mount: &str, reserve: &str) {
     loop {
         match send_once(&cluster, "kept", b"after").await {
             Ok(written) => break assert_eq!(written.base_offset, 1),
-            // The broker checks for free space only periodically.
+            // Writes may still fail for a while, because the broker checks for free space only periodically.
             Err(error) => assert_eq!(error.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{error}"),
         }
         assert!(started.elapsed() < DEADLINE, "writes still fail after space was freed:\n{}", broker.log());

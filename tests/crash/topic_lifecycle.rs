@@ -33,9 +33,9 @@ enum FillState {
 #[derive(Debug)]
 struct TrackedTopic {
     name: &'static str,
-    /// `None` while a request for the topic has no response.
+    /// Whether the topic exists, or `None` while a request for the topic has no response.
     exists: Option<bool>,
-    /// Counts the incarnations of this topic name.
+    /// Distinguishes successive topics with this name.
     generation: u32,
     /// The values that `retention.ms` may have. There are several if an alter request got no response.
     retention_ms: Vec<i64>,

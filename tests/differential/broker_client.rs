@@ -1,4 +1,5 @@
-//! One of the two brokers: its connections and the IDs that it generated.
+//! A client for one of the two compared brokers (Apache Kafka or Ottla): its connections, and the IDs that the broker
+//! generated.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -35,7 +36,7 @@ pub(crate) struct BrokerClient {
     connections: BTreeMap<u8, TcpStream>,
     correlation_id: i32,
     topic_ids: BTreeMap<String, Uuid>,
-    /// Broker-generated names, by alias.
+    /// Names that this broker generated, such as member IDs, by the alias that the scenarios use for both brokers.
     names: BTreeMap<String, String>,
     numbers: BTreeMap<String, i64>,
 }
@@ -103,7 +104,7 @@ impl BrokerClient {
             stream
         });
         if stream.write_all(frame).is_err() {
-            // The next read detects a closed connection.
+            // Ignore the error: the next read detects the closed connection.
         }
     }
 

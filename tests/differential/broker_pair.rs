@@ -31,7 +31,7 @@ pub(crate) struct ResponsePair<R> {
 /// A difference: location, API, field path, Kafka's value and Ottla's value.
 type Difference = (String, &'static str, String, String, String);
 
-/// The two brokers.
+/// The two compared brokers, Apache Kafka and Ottla.
 pub(crate) struct BrokerPair {
     pub(crate) kafka: BrokerClient,
     pub(crate) ottla: BrokerClient,
@@ -184,7 +184,7 @@ impl BrokerPair {
         self.ottla.send(connection, version, &ottla);
     }
 
-    /// The receive half, which also compares the responses.
+    /// The receive half of `compare`: reads both brokers' responses on the given connection and compares them.
     pub(crate) fn receive<R>(&mut self, label: &str, connection: u8, version: i16) -> ResponsePair<R::Response>
     where
         R: Request,

@@ -9,7 +9,7 @@ use crate::known_security_differences::SECURITY;
 /// An intentional difference.
 #[derive(Debug)]
 pub(crate) struct KnownDifference {
-    /// Prefix of "scenario: request"; empty matches all.
+    /// A prefix of the difference's label, which has the form "scenario: request". An empty prefix matches all labels.
     pub(crate) scenario: &'static str,
     /// The API name; empty matches all.
     pub(crate) api: &'static str,
@@ -24,7 +24,7 @@ pub(crate) struct KnownDifference {
     pub(crate) reason: &'static str,
 }
 
-/// The scenario in which a difference may or may not occur, depending on the seed.
+/// The name of the random-request scenario. Its differences may or may not occur, depending on the seed.
 pub(crate) const RANDOM: &str = "random";
 pub(crate) const ALL_VERSIONS: RangeInclusive<i16> = 0..=i16::MAX;
 

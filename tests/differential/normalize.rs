@@ -40,7 +40,7 @@ struct NormalizeContext<'a> {
     side: &'a BrokerClient,
     /// Whether offsets refer to the metadata log, which differs between the brokers.
     is_quorum: bool,
-    /// Generated member IDs without an alias, in order of appearance.
+    /// Broker-generated member IDs for which the scenario stored no alias, in order of appearance.
     generated: &'a mut Vec<String>,
 }
 
@@ -88,7 +88,8 @@ fn normalize_leaf(tree: &mut Tree, name: &str, context: &mut NormalizeContext<'_
         | "last_caught_up_timestamp"
         | "last_timestamp"
         | "transaction_start_time_ms" => mask_by_sign(&text),
-        // A slow start causes extra elections in Kafka's quorum, each of which bumps the epoch.
+        // Mask the metadata log's offsets and epoch. The epoch varies too, because a slow start causes extra elections
+        // in Kafka's quorum.
         "high_watermark" | "log_end_offset" | "leader_epoch" if context.is_quorum => mask_by_sign(&text),
         "producer_id" if text != "-1" => Tree::atom("<id>"),
         "error_message" | "batch_index_error_message" | "documentation" if !matches!(&*text, "None" | "NONE" | "") => {

@@ -214,7 +214,7 @@ pub(crate) fn key_of(item: &Tree) -> Option<(&'static str, String)> {
         value => value.text().to_string(),
     };
     let keys = KEYS.iter().filter_map(|key| item.field(key).map(|value| (*key, text(value))));
-    // A topic identified by ID has an empty or null name.
+    // Prefer the first non-empty key field, because a topic that is identified by ID has an empty or null name.
     let mut found: Vec<_> = keys.collect();
     let index = found.iter().position(|(_, key)| !key.is_empty()).unwrap_or(0);
     (!found.is_empty()).then(|| found.swap_remove(index))

@@ -25,7 +25,7 @@ use tokio::sync::Mutex;
 use super::BUSY_TOPIC;
 
 const INTERVAL: Duration = Duration::from_millis(100);
-/// With more topics and ACLs than this, the oldest is deleted.
+/// The maximum number of topics and ACLs that the workload keeps. Beyond it, the oldest topic or ACL is deleted.
 const DELETABLE_MAX: usize = 10;
 const TIMEOUT_MS: i32 = 4000;
 pub(super) const TOPIC_RESOURCE: i8 = 2;
@@ -138,7 +138,7 @@ async fn delete(address: &str, item: &MetadataItem) -> Result<ErrorCode, String>
                 ..Default::default()
             };
             let result = request(address, &DeleteAclsRequest { filters: vec![filter] }).await?.filter_results.remove(0);
-            // A node that lags behind does not know the ACL yet, and deletes nothing.
+            // A node with stale metadata does not know the ACL yet and deletes nothing. Treat that as a failed request.
             let error = result.matching_acls.first().ok_or("no ACL matched")?.error_code;
             Ok(if result.error_code.is_error() { result.error_code } else { error })
         }

@@ -1,4 +1,5 @@
-//! Each node's metadata image as clients see it, compared with the other nodes' and with the ledger.
+//! Compares each node's metadata, as clients see it, with that of the other nodes and with the record of acknowledged
+//! changes.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use test_support::supervisor::{Supervisor, request};
 use super::metadata_changes::{Ledger, MetadataItem, SETTING, TOPIC_RESOURCE};
 
 const ANY: i8 = 1;
-/// The source of a setting that was set on the topic.
+/// The DescribeConfigs `config_source` of a setting that was set on the topic.
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 
 #[derive(Default)]
@@ -25,7 +26,7 @@ pub(crate) async fn metadata(address: &str) -> Result<MetadataResponse, String> 
     request(address, &MetadataRequest { topics: None, ..Default::default() }).await
 }
 
-/// Checks that all nodes have the same image, and that it holds the effect of every acknowledged change.
+/// Checks that all nodes report the same metadata, and that it includes every acknowledged change.
 pub(super) async fn check(nodes: &Supervisor, ledger: &Ledger) -> Result<(), String> {
     let mut images = Vec::new();
     let mut items = BTreeSet::new();

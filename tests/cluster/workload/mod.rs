@@ -111,9 +111,10 @@ impl Workload {
         self.idle.set_paused(true);
     }
 
-    /// Waits for the cluster to heal, and checks every invariant. The clients stay paused.
+    /// Waits for the cluster to heal, and checks every invariant. The clients are paused on return.
     ///
-    /// Healing must not depend on new writes, so this neither resumes the clients nor pauses them before the ISRs are full.
+    /// Until the ISRs are full, the clients are left as they are, running or paused. In particular, paused clients are
+    /// not resumed, because healing must not depend on new writes.
     pub(crate) async fn verify(&mut self, nodes: &mut Supervisor) {
         nodes.wait_until_healthy().await;
         self.pause().await;

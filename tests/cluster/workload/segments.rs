@@ -40,7 +40,7 @@ pub(crate) fn segment_paths(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// All segments as one sequence, because each replica rolls them at other offsets.
+/// Returns the concatenated bytes of all segments, because each replica rolls its segments at different offsets.
 fn read(directory: &Path) -> io::Result<Vec<u8>> {
     Ok(segment_paths(directory).iter().map(fs::read).collect::<io::Result<Vec<_>>>()?.concat())
 }

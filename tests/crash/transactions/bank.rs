@@ -47,7 +47,7 @@ pub(crate) struct Balances {
 }
 
 impl Balances {
-    /// Replays the statements, which may be interleaved across partitions in any order.
+    /// Computes the balances from the statements, which may be interleaved across partitions in any order.
     ///
     /// # Errors
     /// A partial, duplicate or missing transfer, or a change in the total balance.

@@ -29,7 +29,8 @@ pub(crate) enum Anomaly {
     InconsistentOffset,
     /// A producer's writes are reordered.
     OutOfOrder,
-    /// A write of an aborted transaction, or of one that never requested a commit, is visible (G1a).
+    /// A write of an aborted transaction, or of one that never requested a commit, is visible (anomaly G1a in Jepsen's
+    /// terms).
     AbortedRead,
     /// A write was visible before its commit was requested.
     EarlyRead,
@@ -145,7 +146,8 @@ impl Checker<'_> {
             let value = RecordId { transaction: number, write };
             match visible.contains(&value) {
                 true => visible_writes.push((value, sent.partition)),
-                // An unacknowledged write may never have reached the log.
+                // Only an acknowledged write counts as missing, because an unacknowledged write may never have reached
+                // the log.
                 false if sent.responded_at.is_some() => missing.push((value, sent.partition)),
                 false => {}
             }
@@ -161,7 +163,8 @@ impl Checker<'_> {
         }
     }
 
-    /// Checks that no request succeeded that was sent after the next instance was initialized.
+    /// Checks that a producer's requests failed if they were sent after the next producer instance with its
+    /// transactional ID was initialized.
     fn check_fencing(&mut self, number: usize) {
         let transaction = &self.history.transactions[number];
         let Some(since) = self.fenced_since(transaction) else { return };
@@ -178,7 +181,8 @@ impl Checker<'_> {
         }
     }
 
-    /// The time at which the next instance received its InitProducerId response.
+    /// Returns when the transaction's producer was fenced: the time at which the next producer instance received its
+    /// InitProducerId response.
     fn fenced_since(&self, transaction: &Transaction) -> Option<Time> {
         self.successors.get(&transaction.instance).and_then(|next| self.history.instances[*next].responded_at)
     }
@@ -208,7 +212,8 @@ impl Checker<'_> {
     }
 
     /// Checks that one transactional ID's values are in send order within each partition. This also detects an
-    /// unacknowledged late write from a fenced instance, because it follows its successor's writes.
+    /// unacknowledged late write from a fenced producer instance, because such a write appears after the next
+    /// instance's writes.
     fn check_order(&mut self, locations: &ValueLocations) {
         let mut last: BTreeMap<(&str, PartitionKey), (usize, RecordId, i64)> = BTreeMap::new();
         let mut values: Vec<(usize, RecordId, PartitionKey, i64)> = locations

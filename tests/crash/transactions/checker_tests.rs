@@ -19,9 +19,9 @@ fn value(transaction: usize, write: usize) -> Option<RecordId> {
 }
 
 impl Case {
-    /// A valid history. Transaction 0 commits to both partitions, 1 aborts, 2 requests a commit with unknown outcome,
-    /// and 3 is left open when a new instance takes over and commits 4. A consumer and a last-stable-offset prober
-    /// observe the first partition.
+    /// Builds a valid history. Transaction 0 commits to both partitions, transaction 1 aborts, and transaction 2
+    /// requests a commit with unknown outcome. Transaction 3 is left open when a new producer instance takes over and
+    /// commits transaction 4. A consumer and a client that polls the last stable offset observe the first partition.
     fn valid() -> Case {
         let mut history = History::default();
         let first = history.record_init_request("p");
@@ -195,7 +195,7 @@ fn requests_of_fenced_producer_are_detected() {
         case.log_mut(B).committed.push((6, value(3, 1)));
     });
     assert_eq!(late_commit, [Anomaly::AbortedRead, Anomaly::FencedProducerSucceeded]);
-    // The write is unacknowledged, but follows the successor's writes.
+    // The fenced producer's write is unacknowledged, but appears in the log after the next producer instance's writes.
     let unacknowledged = anomalies_after(|case| {
         let value = case.history.record_write_request(3, A);
         case.log_mut(A).all.push((9, Some(value)));

@@ -1,4 +1,5 @@
-//! State shared by the test's clients: broker connections, the history and the phase signals that time the kills.
+//! State shared by the test's clients: broker connections, the history of requests, and signals for each transaction
+//! phase, which the test uses to time its kills.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -117,7 +118,8 @@ impl ClientContext {
 /// Polls for the next record for up to `wait`, retrying on connection loss. The consumer's own ten attempts are not
 /// enough, because each may coincide with a kill.
 pub(crate) async fn poll_with_retries(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
-    /// No restart takes this long, so a longer outage means that the broker itself is closing connections.
+    /// The maximum time to retry. No restart takes this long, so a longer outage means that the broker itself is
+    /// closing connections.
     const OUTAGE_MAX: Duration = Duration::from_secs(30);
     let started = Instant::now();
     loop {

@@ -77,7 +77,7 @@ pub(crate) struct Read {
     pub(crate) at: Time,
 }
 
-/// A last stable offset observed by the prober, which has one request in flight at a time.
+/// A last stable offset, as observed by a polling client that has one request in flight at a time.
 #[derive(Clone, Debug)]
 pub(crate) struct LsoProbe {
     pub(crate) partition: PartitionKey,

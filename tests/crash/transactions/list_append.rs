@@ -22,13 +22,13 @@ const ABANDONED_TIMEOUT_MS: i32 = 150;
 enum Ending {
     Commit,
     Abort,
-    /// The instance stops mid-transaction, and a new one takes over.
+    /// The producer instance stops mid-transaction, and a new instance takes over.
     Abandon,
-    /// A new instance takes over, and the zombie keeps writing.
+    /// A new producer instance takes over, and the old instance (the zombie) keeps writing.
     ZombieWrite,
-    /// A new instance takes over, and the zombie then tries to commit.
+    /// A new producer instance takes over, and the old instance then tries to commit.
     ZombieCommit,
-    /// The zombie tries to commit while a new instance takes over.
+    /// The old producer instance tries to commit while a new instance takes over.
     ConcurrentCommit,
 }
 
@@ -134,8 +134,8 @@ fn is_fenced(stop_reason: StopReason) -> bool {
         stop_reason,
         StopReason::Rejected(
             _,
-            // With the new protocol, the stale epoch looks like a retried EndTxn of the aborted transaction, which
-            // gives INVALID_TXN_STATE.
+            // With transaction version 2 (KIP-890), a commit with the stale epoch looks like a retried EndTxn of the
+            // aborted transaction, which gives INVALID_TXN_STATE.
             ErrorCode::PRODUCER_FENCED | ErrorCode::INVALID_PRODUCER_EPOCH | ErrorCode::INVALID_TXN_STATE
         )
     )

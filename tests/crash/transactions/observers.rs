@@ -1,4 +1,4 @@
-//! Observers: `read_committed` consumers and a prober of the last stable offset.
+//! Clients that observe the transactions: `read_committed` consumers, and a client that polls the last stable offset.
 
 use std::time::Duration;
 

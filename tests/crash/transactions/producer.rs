@@ -111,7 +111,8 @@ impl Producer {
         *self.transaction.get_or_insert_with(begin)
     }
 
-    /// Writes one batch per partition in a single request. With the old protocol, adds the partitions first.
+    /// Writes one batch per partition in a single request. Without transaction version 2 (KIP-890), first sends
+    /// AddPartitionsToTxn.
     pub(crate) async fn write(&mut self, payloads: &BTreeMap<PartitionKey, Vec<String>>) -> Result<(), StopReason> {
         let transaction = self.transaction();
         if !self.is_v2() {
@@ -292,7 +293,7 @@ fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::CONCURRENT_TRANSACTIONS
-            // Returned instead of CONCURRENT_TRANSACTIONS before Produce v12.
+            // Before Produce v12, the broker returns NOT_ENOUGH_REPLICAS instead of CONCURRENT_TRANSACTIONS.
             | ErrorCode::NOT_ENOUGH_REPLICAS
             | ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
             | ErrorCode::COORDINATOR_NOT_AVAILABLE

@@ -28,7 +28,7 @@ const APPENDERS: u32 = 3;
 const READERS: u32 = 2;
 /// Timeout for a producer to reach the phase in which the broker is to be killed.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Exclusive upper bound on the file damages between a kill and a restart.
+/// The exclusive upper bound on how many times files are damaged between a kill and a restart.
 const DAMAGES_LIMIT: u32 = 3;
 const INTERNAL_PARTITIONS: [&str; 3] = ["__transaction_state-0", "__transaction_state-1", "__consumer_offsets-0"];
 
@@ -48,7 +48,7 @@ pub(crate) struct SeedRun {
     context: ClientContext,
     clients: JoinSet<()>,
     feeder: JoinHandle<u64>,
-    /// Set when the feeder has finished.
+    /// Set when the client that writes the pipeline's input topic has finished.
     input_finished: Arc<AtomicBool>,
     stats: RunStats,
     /// Event log for diagnosing failures.

@@ -53,7 +53,8 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     let all = AclCreation { principal: "User:*".into(), operation: ALL, ..acl(CLUSTER, CLUSTER_NAME) };
     let mut creations = vec![AclCreation { permission_type: ALLOW, ..all }];
     creations.extend(denied.map(|(kind, name)| deny_acl(kind, name, ALL)));
-    // Create or Delete on the cluster would permit the operation on every topic, including denied ones.
+    // Deny Create and Delete on the cluster, because they would permit the operation on every topic, including denied
+    // topics.
     creations.extend([CREATE, DELETE].map(|operation| deny_acl(CLUSTER, CLUSTER_NAME, operation)));
     apply_to_both(pair, &CreateAclsRequest { creations }, 3);
     await_acl_result(pair, ErrorCode::TOPIC_AUTHORIZATION_FAILED);

@@ -179,7 +179,7 @@ fn single_member_lifecycle(pair: &mut BrokerPair, version: i16) {
     pair.compare("single member: join after leaving", version, |side| join(side, &group, &member_alias));
 }
 
-/// Joins that a stable group rejects without a rebalance.
+/// Sends JoinGroup requests that a stable group rejects without a rebalance.
 fn invalid_joins(pair: &mut BrokerPair, version: i16, group: &str) {
     pair.compare("single member: join of another type", version, |side| JoinGroupRequest {
         protocol_type: "connect".into(),

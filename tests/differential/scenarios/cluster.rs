@@ -51,7 +51,7 @@ fn quorum(pair: &mut BrokerPair) {
     }
 }
 
-/// Uses only unknown broker IDs, because Kafka would unregister a live broker.
+/// Compares UnregisterBroker. Uses only unknown broker IDs, because Kafka would unregister a live broker.
 fn unregister(pair: &mut BrokerPair) {
     for broker_id in [7, -1, i32::MAX] {
         pair.compare_all_versions(&format!("unregister broker {broker_id}"), |_| UnregisterBrokerRequest { broker_id });

@@ -1,4 +1,4 @@
-//! A simulated group member that, like a real one, reports the last epoch and assignment it received.
+//! A simulated group member that, like a real consumer, reports the last epoch and assignment that it received.
 
 use protocol::messages::consumer_group_heartbeat::RequestedTopicPartitions;
 use protocol::messages::*;
