@@ -24,7 +24,7 @@ const METADATA_AND_RULES_MAX_BYTES: usize = 2 << 20;
 /// A parsed request body.
 #[derive(Clone, Debug)]
 pub(crate) struct Submission {
-    /// 0 lets the registry choose, and -1 means the latest.
+    /// The requested version number. 0 lets the registry choose, and -1 means the latest.
     pub(crate) version: i32,
     pub(crate) id: Option<u32>,
     pub(crate) schema_type: SchemaType,
@@ -77,7 +77,8 @@ impl Submission {
         let rules = fields.object("ruleSet")?.map(RuleSet::read).transpose()?.filter(|rules| !rules.is_empty());
         rules.as_ref().map_or(Ok(()), RuleSet::check)?;
         let submission = Submission {
-            // With tag changes, the default of -1 makes the registry record `confluent:version` in the metadata.
+            // If the request changes tags, the version defaults to -1, which makes the registry record
+            // `confluent:version` in the metadata.
             version: fields.number("version")?.unwrap_or(if tags.is_empty() { 0 } else { -1 }),
             id: fields.number("id")?.and_then(|id| u32::try_from(id).ok()),
             schema_type: match fields.text("schemaType")?.as_deref() {
@@ -159,7 +160,8 @@ impl Registry {
         if text.trim().is_empty() {
             return Err(Error::invalid_schema("Empty schema"));
         }
-        // The stored text must also be within the parser's size limit.
+        // Check the size again: the stored text can be longer than the submitted one, and must also be within the
+        // parser's limit.
         check_size(&text, &imports).map_err(|error| schema_type.invalid_schema_error(&error))?;
         if self.effective_config(subject).validate_fields == Some(true) && has_reserved_prefix(schema_type, &text) {
             return Err(Error::invalid_schema("Invalid schema, details: #: Field names cannot start with $$ prefix"));
@@ -188,7 +190,8 @@ impl Registry {
     }
 }
 
-/// Field names starting with `$$` are reserved for Confluent's tools. Only JSON Schema allows such names.
+/// Whether a field name starts with `$$`, a prefix that is reserved for Confluent's tools. Only JSON Schema allows such
+/// names.
 fn has_reserved_prefix(schema_type: &SchemaType, text: &str) -> bool {
     let document = (*schema_type == SchemaType::Supported(SchemaKind::Json)).then(|| Value::parse(text).ok()).flatten();
     let properties = document.as_ref().and_then(|document| document.get("properties"));

@@ -86,7 +86,8 @@ impl Registry {
         let definition = &earlier.definition;
         let metadata = fields.object("metadata")?.map(Metadata::read).transpose()?;
         let mut metadata = metadata.or_else(|| definition.metadata.as_deref().cloned()).unwrap_or_default();
-        // A placeholder: registration replaces it with the assigned version number.
+        // This value of `confluent:version` is a placeholder: registration replaces it with the assigned version
+        // number.
         metadata.properties.insert(CONFLUENT_VERSION.to_owned(), new_version.unwrap_or(0).to_string());
         let mut submission = Submission {
             version: new_version.unwrap_or(0),

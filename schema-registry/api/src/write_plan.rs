@@ -13,7 +13,7 @@ pub(crate) struct WritePlan {
     records: Vec<Record>,
     /// The versions that the plan removes or overwrites.
     removed_versions: Vec<(String, u32)>,
-    /// The scope whose ID record is already in `records`.
+    /// The context for which `records` already has an `IdRecord`, the record that preserves the highest schema ID.
     ids_scope: Option<String>,
 }
 
@@ -27,7 +27,7 @@ impl WritePlan {
         self.ids_scope = Some(scope);
     }
 
-    /// Adds tombstones for every byte form of a key.
+    /// Adds a tombstone for each serialization of `key` in the topic. Other registries serialize keys differently.
     pub(crate) fn delete(&mut self, store: &Store, key: &Key) {
         self.records.extend(store.tombstones(key));
     }
@@ -42,8 +42,8 @@ impl WritePlan {
         self.removed_versions.push((subject.to_owned(), version));
     }
 
-    /// Finishes the plan. Adds an ID record wherever compaction would lose the highest ID, which could then be reused
-    /// for another schema.
+    /// Finishes the plan. Where compaction would lose a context's highest schema ID, adds a record that stores that ID,
+    /// so that it is never reused for another schema.
     pub(crate) fn into_outcome(mut self, store: &Store, response: Response) -> Outcome {
         if self.records.is_empty() {
             return Outcome::Respond(response);

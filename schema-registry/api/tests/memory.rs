@@ -152,7 +152,7 @@ fn full_registry_still_serves_lookups_updates_and_deletes() {
     assert_eq!(registry.retained_bytes(), before);
 }
 
-/// Ordinary schemas of about `count` times 50 bytes.
+/// Builds ordinary schemas of about 50 × `count` bytes each.
 fn large_schemas(count: usize) -> [(&'static str, String); 5] {
     let avro = joined(count, ",", |at| format!(r#"{{"name":"field_{at}","type":["null","string"]}}"#));
     let properties = joined(count, ",", |at| format!(r#""property_{at}":{{"type":"string","maxLength":10}}"#));

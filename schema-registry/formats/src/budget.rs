@@ -10,7 +10,7 @@ use crate::SchemaError;
 
 /// The minimum budget, regardless of input size.
 const BASE_BYTES: usize = 4 << 20;
-/// Ordinary schemas and records need 2 to 6 bytes for each byte of text.
+/// The memory allowed per byte of input. Ordinary schemas and records need 2 to 6 bytes.
 const BYTES_PER_INPUT_BYTE: usize = 8;
 
 /// An upper bound on the memory of one structure that is built from untrusted input.
@@ -26,7 +26,7 @@ impl Budget {
         Budget { limit_bytes, spent_bytes: Cell::new(0) }
     }
 
-    /// The budget for input of this length in a broker.
+    /// The budget for parsing an input of this length in a broker.
     pub fn for_input(input_bytes: usize) -> Budget {
         Budget::new(input_bytes.saturating_mul(BYTES_PER_INPUT_BYTE).saturating_add(BASE_BYTES))
     }
@@ -57,7 +57,7 @@ impl Budget {
     }
 }
 
-/// The memory that the allocator reserves for a request of this size, at most.
+/// An upper bound on the memory that the allocator reserves for an allocation of this size.
 pub fn allocation_bytes(bytes: usize) -> usize {
     match bytes {
         0 => 0,

@@ -1,7 +1,7 @@
 //! A JSON parser that preserves member order and the original digits of numbers.
 //!
-//! `serde_json` can do both, but only through features that apply to the whole program and would change how numbers in
-//! the metadata log are parsed.
+//! `serde_json` can do both, but only through Cargo features that apply to the whole program and would change how
+//! numbers in the metadata log are parsed.
 
 use std::collections::{HashMap, HashSet};
 use std::fmt::{self, Write as _};
@@ -10,7 +10,7 @@ use crate::budget::{Budget, allocation_bytes};
 
 /// The maximum nesting depth, which bounds the stack use of recursive traversals.
 pub const DEPTH_MAX: usize = 256;
-/// Larger objects use a hash table to find duplicate names.
+/// Objects with more members than this use a hash table to find duplicate names.
 const LINEAR_SEARCH_MAX: usize = 16;
 
 /// A JSON value.
@@ -33,9 +33,9 @@ pub enum Value {
 /// A JSON syntax error and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyntaxError {
-    /// 1-based.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// 1-based, in characters.
+    /// The column in characters, starting at 1.
     pub column: usize,
     /// A description of the error.
     pub reason: String,
@@ -421,7 +421,7 @@ impl Parser<'_> {
 /// Removes duplicate names as an insertion-ordered map would: the last value takes the first position.
 fn dedup_members(mut members: Vec<(String, Value)>) -> Vec<(String, Value)> {
     if members.len() > LINEAR_SEARCH_MAX {
-        // Avoid the copy in the common case of a large object without duplicates.
+        // Return early in the common case of a large object without duplicates, to avoid copying its members.
         let names: HashSet<&str> = members.iter().map(|(name, _)| name.as_str()).collect();
         if names.len() == members.len() {
             members.shrink_to_fit();

@@ -118,7 +118,7 @@ pub fn encode_message(
     bytes.extend(id.to_be_bytes());
     if schema.kind() == SchemaKind::Protobuf {
         for number in std::iter::once(&indexes.len()).chain(indexes) {
-            // A zigzag varint.
+            // Write a zigzag varint. For a non-negative number, zigzag encoding is a left shift.
             put_varint(&mut bytes, (*number as u64) << 1);
         }
     }
@@ -129,7 +129,7 @@ pub fn encode_message(
 /// Reads the Protobuf message indexes. A single 0 means the first message.
 fn message_indexes(bytes: &mut &[u8]) -> Option<Vec<usize>> {
     let count = usize::try_from(zigzag(bytes)?).ok()?;
-    // Each index takes at least one byte.
+    // Each index takes at least one byte, so a count above the remaining length is malformed.
     if count > bytes.len() {
         return None;
     }

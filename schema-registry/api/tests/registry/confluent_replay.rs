@@ -15,7 +15,7 @@ const CODE_ONLY_PREFIXES: [&str; 3] = [
 ];
 
 fn is_same(confluent: &str, ottla: &str) -> bool {
-    // Ottla appends advice after Confluent's messages.
+    // Remove the advice that Ottla appends to Confluent's messages.
     let advice = ottla.find(", {advice: '").or_else(|| ottla.find(",\"{advice: '"));
     let end = advice.and_then(|at| Some((at, at + ottla[at..].find("'}")? + 2)));
     let ottla = end.map_or(ottla.to_owned(), |(start, end)| {
@@ -53,7 +53,7 @@ fn responses_and_records_match_confluent() {
     assert_eq!(ottla.join("\n"), confluent_records_without_redundant_tombstones().join("\n"));
 }
 
-/// Confluent Schema Registry also writes tombstones for keys that do not exist.
+/// Returns the recorded topic without the tombstones that Confluent Schema Registry writes for keys that do not exist.
 fn confluent_records_without_redundant_tombstones() -> Vec<&'static str> {
     let mut present = BTreeSet::new();
     let mut needed = Vec::new();

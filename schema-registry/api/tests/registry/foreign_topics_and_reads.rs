@@ -39,7 +39,8 @@ fn karapace_topic_is_read_and_all_key_encodings_are_tombstoned() {
     // The same schema in Java's formatting does not create a new version.
     let (status, body) = node.send("POST", "/subjects/s/versions", r#"{"schema":"\"string\""}"#);
     assert_eq!((status, body.starts_with(r#"{"id":1,"version":1,"#)), (200, true), "{body}");
-    // Deletion must tombstone every form of the key, or the version would reappear after compaction.
+    // Deletion must write a tombstone for every serialization of the key, or the version would reappear after
+    // compaction.
     node.send("DELETE", "/subjects/s", "");
     node.send("DELETE", "/subjects/s?permanent=true", "");
     let tombstones: Vec<String> =
@@ -198,7 +199,8 @@ fn ambiguous_paths_are_rejected() {
     }
 }
 
-/// Each new version is compared with all earlier ones regardless of attribute order, without parsing them again.
+/// Registers thousands of versions within a time limit. Each is compared with all earlier ones regardless of attribute
+/// order, which must not parse the earlier ones again.
 #[test]
 fn registration_scales_to_thousands_of_versions() {
     let mut node = TestRegistry::new();

@@ -27,7 +27,8 @@ fn restarted(node: &TestRegistry) -> TestRegistry {
     TestRegistry { registry: replayed(&topic), topic }
 }
 
-/// Builds a node whose topic has these version 1 records, as written by an earlier release.
+/// Builds a registry whose topic has these SCHEMA record values, each as version 1 of its subject, as an earlier
+/// release wrote them.
 fn upgraded(values: &[(&str, String)]) -> TestRegistry {
     let record = |(subject, value): &(&str, String)| Record {
         key: format!(r#"{{"keytype":"SCHEMA","subject":"{subject}","version":1,"magic":1}}"#).into_bytes(),
@@ -61,7 +62,8 @@ fn schema_that_cannot_be_read_back_is_rejected() {
     }
     assert_eq!(node.send("POST", "/compatibility/subjects/s/versions", &protobuf(&nested_groups)).0, 422);
     assert_eq!(node.topic.len(), 1);
-    // Normalization drops the `syntax` statement, which is all that this schema has.
+    // Normalization drops the `syntax` statement, which is all that this schema has. The schema must still be readable
+    // after a restart.
     let id = id_of(&mut node, "/subjects/s/versions?normalize=true", &protobuf("syntax = \"proto2\";"));
     assert_eq!(restarted(&node).send("GET", &format!("/schemas/ids/{id}"), "").0, 200);
 }
@@ -149,7 +151,7 @@ fn legacy_protobuf_text_keeps_its_id() {
             assert_eq!(id_of(&mut node, url, &source("bytes", "\"abc\"")), 1);
         }
         assert_eq!(id_of(&mut node, "/subjects/d/versions?normalize=true", &source("double", "0.0001")), 2);
-        // Schemas first registered by this release are compared exactly.
+        // Schemas first registered by this release are compared exactly, so 0 and 0.0001 get different IDs.
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0")), 3);
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0.0001")), 4);
         node = restarted(&node);

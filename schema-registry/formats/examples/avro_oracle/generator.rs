@@ -119,7 +119,7 @@ impl Generator {
         Value::Array(branches)
     }
 
-    /// Returns the initial members of a named type, and the namespace inside it.
+    /// Starts a named type. Returns its first JSON members, and the namespace that applies to the types nested in it.
     fn named(&mut self, kind: &str, enclosing_namespace: Option<&str>) -> (Vec<(String, Value)>, Option<String>) {
         if !self.rng.one_in(40) {
             self.count += 1;

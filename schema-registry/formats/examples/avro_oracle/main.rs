@@ -34,7 +34,7 @@ impl Oracle {
         Oracle { process, requests, responses }
     }
 
-    /// Returns the fields of the response, or the library's error.
+    /// Sends a query to Avro's Java library. Returns the fields of the response, or the library's error.
     fn query(&mut self, fields: &[&str]) -> Result<Vec<String>, String> {
         writeln!(self.requests, "{}", fields.join("\t")).expect("the library reads the request");
         let mut line = String::new();
@@ -108,7 +108,8 @@ fn compare_texts(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, sc
             let mut request = vec![query_kind, text.as_str()];
             request.extend(imports.iter().map(|import| import.text.as_str()));
             let java = oracle.query(&request);
-            // After a self-referencing import, the library fails on defaults that it accepted earlier.
+            // Skip a known failure: after a self-referencing import, the Java library fails on defaults that it
+            // accepted earlier.
             if java.as_ref().is_err_and(|error| !imports.is_empty() && error.contains("Schema fields not set yet")) {
                 continue;
             }
@@ -135,7 +136,7 @@ fn compare_compatibility(oracle: &mut Oracle, stats: &mut ComparisonStats, seed:
     let request = ["compare", reader.as_str(), writer.as_str()];
     let ottla = reader_schema.differences(&writer_schema);
     let java = oracle.query(&request);
-    // The library throws if a field matches several writer fields.
+    // If a reader field matches several writer fields, the Java library throws, whereas Ottla reports a difference.
     let is_ambiguous = ottla.iter().any(|difference| difference.error_type == "AMBIGUOUS_FIELD");
     let java = match java {
         Err(error) if is_ambiguous && error.contains("matches multiple fields") => return,
@@ -153,7 +154,8 @@ fn compare_compatibility(oracle: &mut Oracle, stats: &mut ComparisonStats, seed:
 
 fn compare_payloads(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64, schema: &Value) {
     let Some((text, schema)) = parsed(schema) else { return };
-    // Confluent's serializers write top-level bytes without a length prefix, unlike the library.
+    // Skip top-level `bytes`: Confluent's serializers and Ottla write it without a length prefix, unlike the Java
+    // library.
     if schema.text().starts_with("\"bytes\"") || schema.text().starts_with("{\"type\":\"bytes\"") {
         return;
     }
@@ -161,7 +163,7 @@ fn compare_payloads(oracle: &mut Oracle, stats: &mut ComparisonStats, seed: u64,
     let request = ["value", text.as_str(), &seed_text];
     let Ok(fields) = oracle.query(&request) else { return };
     let [hex, json] = fields.as_slice() else { panic!("expected two fields: {fields:?}") };
-    // The library prints nothing for a record without fields.
+    // Skip a record without fields, for which the Java library prints nothing.
     if json.is_empty() {
         return;
     }

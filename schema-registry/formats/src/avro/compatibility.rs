@@ -11,16 +11,17 @@ use std::collections::{HashMap, HashSet};
 
 /// The maximum number of type pairs compared. This many pairs take 12 MB.
 const PAIRS_MAX: usize = 114_000;
-/// The maximum total number of comparison steps held by the type pairs on the stack. Each pair counts as
-/// [`FRAME_STEPS`] extra steps.
+/// Bounds the memory of the comparison stack: the maximum total number of comparison steps in its frames. Each frame
+/// also counts as [`FRAME_STEPS`] steps.
 const OPEN_STEPS_MAX: usize = 120_000;
 const FRAME_STEPS: usize = 4;
 /// Reporting stops once the mismatch paths reach this total length.
 const PATHS_MAX_BYTES: usize = 256 * 1024;
 /// The maximum number of fields, symbols and union branches examined.
 const STEPS_MAX: usize = 4_000_000;
-/// In larger reader unions, only the branches whose name could match the writer type are compared. Java compares all
-/// branches, and the path that it reports for some mismatches depends on where it first met the pair.
+/// In reader unions with more branches than this, only the branches whose name could match the writer type are
+/// compared. Smaller unions are compared in full, as in Java, because the path that Java reports for some mismatches
+/// depends on where it first met the pair of types.
 const SMALL_UNION_MAX: usize = 32;
 /// The maximum number of mismatches reported. Java repeats a mismatch for each path that leads to it.
 const MISMATCHES_MAX: usize = 1000;
@@ -79,7 +80,7 @@ pub(super) fn mismatches(reader: (&Types, TypeId), writer: (&Types, TypeId)) -> 
 /// An index into the checker's pairs. Pair 0 is the two root types.
 type PairId = usize;
 
-/// A reader's type and a writer's.
+/// A reader's type and the writer's type that it is compared with.
 #[derive(Clone, Copy)]
 struct Pair {
     reader: TypeId,
@@ -87,13 +88,13 @@ struct Pair {
     /// The enclosing pair in which this pair was first met.
     parent: PairId,
     segment: PathSegment,
-    /// The pair's position in completion order. `None` while it is being compared, during which it counts as
-    /// compatible.
+    /// The pair's position in the order in which comparisons finished. `None` while the pair is being compared; until
+    /// then a recursive use of it counts as compatible.
     completion_order: Option<usize>,
     is_incompatible: bool,
 }
 
-/// A location within a pair.
+/// One segment of the path to a mismatch, within a pair of types.
 #[derive(Clone, Copy)]
 enum PathSegment {
     /// Starts a new path: comparisons made for a union are reported as if they were at the root.
@@ -105,14 +106,14 @@ enum PathSegment {
     FieldType(usize),
 }
 
-/// How the results of the steps combine into the pair's result.
+/// How the results of the nested comparisons combine into the result for a pair of types.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Combinator {
     /// Every step must be compatible.
     All,
     /// The reader is a union, so one compatible branch is enough.
     AnyBranch,
-    /// Both are unions, so the reader's union must accept each writer branch.
+    /// Both types are unions, so the reader's union must accept each writer branch.
     EachBranch,
 }
 
@@ -127,7 +128,7 @@ struct Frame {
     pair: PairId,
     combinator: Combinator,
     steps: std::vec::IntoIter<Step>,
-    /// The frame's contribution to `open_steps`.
+    /// What this frame adds to `open_steps`, the size of the stack in comparison steps.
     weight: usize,
 }
 
@@ -171,7 +172,8 @@ impl<'a> Checker<'a> {
                 },
                 None => {
                     let pair = &mut self.pairs[frame.pair];
-                    // A compatible branch would have changed the combinator to `All`.
+                    // If the combinator is still `AnyBranch`, no branch of the reader's union matched: a match would
+                    // have changed it to `All`.
                     pair.is_incompatible |= frame.combinator == Combinator::AnyBranch;
                     pair.completion_order = Some(self.completed);
                     self.completed += 1;
@@ -214,7 +216,7 @@ impl<'a> Checker<'a> {
         Ok(Frame { pair, combinator, steps: steps.into_iter(), weight })
     }
 
-    /// Folds the result of a step into its frame.
+    /// Folds the result of a nested comparison into the stack frame of the enclosing pair of types.
     fn apply_result(&mut self, frame: &mut Frame, is_incompatible: bool) {
         match frame.combinator {
             Combinator::All | Combinator::EachBranch => self.pairs[frame.pair].is_incompatible |= is_incompatible,
@@ -261,8 +263,8 @@ impl<'a> Checker<'a> {
                 Some(Step::Mismatch { kind, segment }) => mismatches.push(self.mismatch(pair, kind, segment)),
                 Some(Step::Compare { reader, writer, .. }) => {
                     let pair_id = self.pair_ids.get(&(reader, writer)).copied();
-                    // A nested pair that finished after `pair` was still in progress at this step, so it counted as
-                    // compatible.
+                    // Report a nested pair only if its comparison finished before that of `pair`. Otherwise it was
+                    // still in progress at this step, and counted as compatible.
                     let incompatible = pair_id.filter(|&id| {
                         self.pairs[id].is_incompatible
                             && self.pairs[id].completion_order < self.pairs[pair].completion_order
@@ -393,7 +395,8 @@ impl<'a> Checker<'a> {
                 Some(found) if self.can_read_primitive(field.type_id, found.type_id) => continue,
                 Some(found) => found.type_id,
                 None if field.default.is_some() => continue,
-                // If the field's enum type has its own default, Java compares that enum with the writer's record.
+                // The writer lacks the field. If the field's enum type has its own default, Java compares that enum
+                // with the writer's record, so do the same.
                 None if matches!(&self.reader[field.type_id].kind, TypeKind::Enum(type_id) if type_id.default.is_some()) => {
                     writer
                 }

@@ -1,13 +1,14 @@
 //! Converts between Avro's `decimal` (a big-endian two's complement integer and a scale) and exact decimal text.
 
-/// The longest decimal that is converted to text. Longer ones are left as bytes, because base conversion takes
-/// quadratic time. The limit allows 153 digits; databases allow at most 38 to 76.
+/// The size of the largest decimal that is converted to text. Larger ones are left as bytes, because base conversion
+/// takes quadratic time. The limit allows 153 digits, whereas the limits of databases range from 38 to 76 digits.
 pub(super) const SIZE_MAX_BYTES: usize = 64;
 /// The maximum number of digits in a decimal's text. It also limits the scale, which would otherwise let one byte stand
 /// for any number of zeros.
 const DIGITS_MAX: usize = 160;
 
-/// A JSON number with exactly `scale` fraction digits; `None` if the value is empty or exceeds the limits.
+/// Converts a decimal to a JSON number with exactly `scale` fraction digits. Returns `None` if `bytes` is empty or
+/// exceeds the limits.
 pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
     if bytes.len() > SIZE_MAX_BYTES || scale > DIGITS_MAX {
         return None;
@@ -17,7 +18,7 @@ pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
     if is_negative {
         negate(&mut magnitude);
     }
-    // Least significant digit first.
+    // Collect the decimal digits, least significant first.
     let mut digits = Vec::new();
     while magnitude.iter().any(|byte| *byte != 0) {
         let mut remainder = 0_u16;
@@ -35,7 +36,8 @@ pub(super) fn to_text(bytes: &[u8], scale: usize) -> Option<String> {
     Some(digits.into_iter().rev().map(char::from).collect())
 }
 
-/// The shortest encoding of a JSON number; `None` if it does not fit the precision and scale without rounding.
+/// Converts a JSON number to its shortest two's complement encoding. Returns `None` if the number does not fit the
+/// precision and scale without rounding.
 pub(super) fn from_text(number: &str, precision: usize, scale: usize) -> Option<Vec<u8>> {
     let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let unsigned = mantissa.trim_start_matches('-');
@@ -51,7 +53,7 @@ pub(super) fn from_text(number: &str, precision: usize, scale: usize) -> Option<
     if significant.len().saturating_add(zeros) > precision.min(DIGITS_MAX) {
         return None;
     }
-    // Two digits need less than a byte, which leaves room for the sign bit.
+    // Allocate one byte per two digits. Two digits need only seven bits, which leaves room for the sign bit.
     let mut bytes = vec![0_u8; (significant.len() + zeros) / 2 + 1];
     for digit in significant.chars().chain(std::iter::repeat_n('0', zeros)) {
         let mut carry = digit.to_digit(10)?;

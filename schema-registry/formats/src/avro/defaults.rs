@@ -19,7 +19,8 @@ pub(super) struct DefaultValidator {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DefaultValidity {
-    /// The value is valid. `is_final` is false if the check met an unresolved type, which accepts any object.
+    /// The value is valid. `is_final` is false if the check met a forward reference that is not resolved yet; such a
+    /// reference accepts any object.
     Valid {
         is_final: bool,
     },
@@ -28,8 +29,8 @@ pub(super) enum DefaultValidity {
 }
 
 impl DefaultValidator {
-    /// Checks a default value. As in Java, it may not contain a value of a record that is still being defined at the
-    /// field: the record `enclosing_record`, or one that encloses it.
+    /// Checks a field's default value. As in Java, the default may not contain a value of a record type that is still
+    /// being defined where the field is declared: `enclosing_record`, or a record that encloses it.
     pub(super) fn validate(
         &mut self,
         types: &Types,
@@ -75,7 +76,8 @@ impl DefaultValidator {
         }
     }
 
-    /// Missing fields take their own defaults, which are validated where they are declared.
+    /// Whether `members` is a valid value of the record. Missing fields take their own defaults, which are validated
+    /// where those fields are declared.
     fn is_valid_record(&mut self, types: &Types, record: &Record, members: &[(String, Value)]) -> bool {
         let mut required = record.required;
         for (name, value) in members {

@@ -40,10 +40,10 @@ struct Encoder<'a> {
     /// Cached indexes of enum symbols and union branches, by name.
     positions: HashMap<TypeId, HashMap<&'a str, usize>>,
     logical: LogicalTypes,
-    /// The number of values written. It can far exceed the input, because aliases let several fields consume the same
-    /// JSON member at every nesting level.
+    /// The number of values written. It can far exceed the number of values in the input, because aliases let several
+    /// fields consume the same JSON member at every nesting level.
     value_count: usize,
-    /// The limit on the payload, in which each value counts as at least one byte.
+    /// The size limit of the payload. Every value counts as at least one byte, even if its encoding is empty.
     max_bytes: usize,
 }
 

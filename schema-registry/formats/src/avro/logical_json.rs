@@ -1,7 +1,7 @@
 //! Readable JSON for values of logical types: exact numbers for decimals, ISO 8601 for dates and times.
 //!
-//! No readable form can be mistaken for Avro's own JSON encoding of the same type, so the encoder accepts both. A value that has
-//! no readable form, such as a date after the year 9999, keeps Avro's.
+//! No readable form can be mistaken for Avro's own JSON encoding of the same type, so the encoder accepts both. A value
+//! that has no readable form, such as a date after the year 9999, keeps Avro's JSON encoding.
 
 use std::collections::HashMap;
 
@@ -42,7 +42,7 @@ pub(super) enum Logical {
 pub enum LogicalScope {
     #[default]
     All,
-    /// For output that scripts parse, in which dates and times must stay numbers.
+    /// Only decimals. This suits output that scripts parse, in which dates and times must stay numbers.
     Decimals,
 }
 
@@ -162,7 +162,8 @@ impl Binary {
         }
     }
 
-    /// The bytes of a readable form, or a description of what was expected. `None` if the value is not in that form.
+    /// Parses a value in readable form into its bytes. The error describes the expected format. Returns `None` if the
+    /// value is not in readable form.
     pub(super) fn parse(self, value: &Value) -> Option<Result<Vec<u8>, String>> {
         Some(match (self, value) {
             (Binary::Decimal { precision, scale, fixed_bytes }, Value::Number(number)) => {

@@ -73,13 +73,14 @@ impl Schema {
     /// Returns the normalized text, or the canonical text for a schema that Java fails to normalize.
     pub(crate) fn normalized_text(&self) -> String {
         let normalized = normalize::text(&self.types, self.root, &full_names(&self.types, &self.imported));
-        // Full names make the normalized text longer, so cap the length that the memory budget is computed from.
+        // The memory budget grows with the text's length, and full names can make the normalized text much longer than
+        // the input. Cap the length that the budget is computed from.
         let budget = Budget::for_input(input_bytes(&normalized, &self.imports).min(crate::TEXT_MAX_BYTES * 3 / 2));
         Schema::read(&normalized, &self.imports, self.strictness, budget)
             .map_or_else(|_| self.text(), |schema| schema.text)
     }
 
-    /// The only format is `resolved`, which inlines referenced types.
+    /// Returns the text in the named format. The only format is `resolved`, which inlines referenced types.
     pub(crate) fn formatted_text(&self, format: &str) -> Option<String> {
         if format == "resolved" { print::text(&self.types, self.root, &[]).ok() } else { None }
     }

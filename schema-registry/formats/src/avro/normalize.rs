@@ -9,7 +9,8 @@ use crate::document::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 
-/// Returns the intermediate text to parse again. Types named in `defined` are referenced, not defined.
+/// Returns the intermediate text of normalization, which the caller parses and prints again. Types named in `defined`
+/// are written only as names.
 pub(super) fn text<'a>(types: &'a Types, root: TypeId, defined: &[&'a str]) -> String {
     let mut normalizer = Normalizer { types, defined: defined.iter().copied().collect(), out: String::new() };
     normalizer.write_type(root);
@@ -147,8 +148,8 @@ impl<'a> Normalizer<'a> {
         self.out.push('}');
     }
 
-    /// Writes the logical type before the other properties. It is repeated among them, but parsing keeps this first
-    /// position.
+    /// Writes the logical type before the other properties. The logical type is written again among those properties,
+    /// but the parser keeps a duplicate member at its first position.
     fn logical_type(&mut self, id: TypeId) {
         let Some(name) = logical::logical_type_name(self.types, id) else { return };
         self.push(format_args!(",\"{}\":{}", logical::PROPERTY, Quoted(name)));

@@ -71,8 +71,8 @@ fn non_finite(value: f64) -> String {
     format!("\"{word}\"")
 }
 
-/// Returns the number of fraction digits, at least 1. Java prints the nearest decimal of the shortest length, with
-/// ties to even and at least two digits.
+/// Returns the number of fraction digits in Rust's shortest exponential form, but at least 1. Java prints the nearest
+/// decimal of the shortest length, rounds ties to even, and prints at least two significant digits.
 fn fraction_digits(shortest: &str) -> usize {
     let mantissa = shortest.split('e').next().unwrap_or_default();
     mantissa.split('.').nth(1).map_or(1, str::len)

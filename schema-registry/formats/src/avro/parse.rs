@@ -14,8 +14,8 @@ use std::collections::{HashMap, HashSet};
 /// Java's maximum array length. Java rejects larger `fixed` types.
 const FIXED_MAX_BYTES: usize = 2_147_483_639;
 
-/// Names in a location description are truncated to this length, because a description is built for every field and
-/// symbol.
+/// In the location that an error message gives, names are truncated to this length, because a location is built for
+/// every field and symbol.
 const LOCATION_NAME_MAX_BYTES: usize = 200;
 
 /// The attributes that Avro defines for types. All others are custom properties.
@@ -31,7 +31,8 @@ pub(super) struct Parser {
     strictness: Strictness,
     /// The enclosing fields, for error messages.
     location: Vec<String>,
-    /// Unions and field defaults that involve forward references, to be checked again after linking.
+    /// Unions and field defaults that involve forward references. They are checked again once those references are
+    /// resolved.
     deferred_unions: Vec<TypeId>,
     deferred_defaults: Vec<(TypeId, usize)>,
     default_validator: DefaultValidator,
@@ -272,7 +273,7 @@ impl Parser {
         self.define(id)
     }
 
-    /// Parses a field. Also returns whether its default must be checked again after linking.
+    /// Parses a field. Also returns whether its default must be checked again once forward references are resolved.
     fn field(&mut self, name: &str, json: &Value, namespace: Option<&str>) -> Result<(Field, bool), SchemaError> {
         self.check_name(name, "name")?;
         let type_id = json.get("type").ok_or_else(|| self.error("it has no \"type\""))?;

@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 /// use.
 const DEPTH_MAX: usize = 1000;
 
-/// Prints a type. Types named in `defined` are referenced, not defined.
+/// Prints a type. Types named in `defined` are printed only as names.
 pub(super) fn text<'a>(types: &'a Types, root: TypeId, defined: &[&'a str]) -> Result<String, SchemaError> {
     let mut printer = Printer { types, defined: defined.iter().copied().collect(), out: String::new() };
     printer.write_type(root, None, 1)?;
@@ -121,7 +121,8 @@ impl<'a> Printer<'a> {
         for (at, field) in record.fields.iter().enumerate() {
             let comma = if at > 0 { "," } else { "" };
             self.push(format_args!("{comma}{{\"name\":{},\"type\":", Quoted(&field.name)));
-            // Three JSON levels: the record, its field list and the field.
+            // A field's type is three JSON levels deeper than its record: the record object, the field list and the
+            // field object.
             self.write_type(field.type_id, record.named.name.namespace(), depth + 3)?;
             self.field_attributes(field);
         }

@@ -223,7 +223,8 @@ fn invalid_payloads_are_rejected() {
     ] {
         assert_eq!(record.encode(&[], json).expect_err(json).0, expected);
     }
-    // A length of 2^62 allocates nothing, and that many zero-size items stop at the output limit.
+    // These bytes encode a length of about 2^62. A string of that length must not be allocated, and that many zero-size
+    // array items must stop at the output limit.
     let long = [0xfe, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f];
     assert!(schema(r#""string""#).decode(&[], &long).unwrap_err().0.contains("more bytes, found"));
     assert!(schema(r#"{"type":"array","items":"null"}"#).decode(&[], &long).unwrap_err().0.contains("longer than"));
@@ -231,7 +232,8 @@ fn invalid_payloads_are_rejected() {
     assert!(list.decode(&[], &[2; 100_000]).unwrap_err().0.contains("levels deep"));
 }
 
-/// Cycles of coprime lengths nest as deeply as their product, which must not overflow the stack.
+/// Compares two recursive schemas whose cycles have coprime lengths. The comparison nests as deeply as the product of
+/// the lengths, and must not overflow the stack.
 #[test]
 fn comparison_of_cyclic_schemas_terminates() {
     let cycle = |length: usize| {
@@ -272,7 +274,8 @@ fn deeply_inlined_definitions_are_rejected() {
     assert!(parse_error(&format!("[{}]", records.join(","))).contains("levels deep"));
 }
 
-/// Union branches are looked up by simple name. If all share one name, the comparison is quadratic.
+/// Union branches are looked up by simple name, so large unions compare quickly. If all branches share one simple name,
+/// the comparison is quadratic and must stop with `TOO_LARGE`.
 #[test]
 fn large_unions_are_compared_unless_all_types_have_one_name() {
     let union = |length: usize, name: fn(usize) -> String| {
@@ -324,7 +327,7 @@ fn normalized_texts_match_confluent() {
             // A union's default is kept only if it matches the first branch.
             r#"{"type":"record","name":"T1","namespace":"x.y","fields":[{"name":"f1","type":"double","default":1.0,"eq":{"p0":{},"p1":null},"zeta":1.5},{"name":"f2","type":["null","string"]}],"aliases":["Old","Older"]}"#,
         ),
-        // An error becomes a record, and its nested types take its namespace.
+        // An `error` type becomes a `record`, and its nested types take its namespace.
         (
             r#"{"type":"error","name":"x.E","fields":[{"name":"a","type":{"type":"enum","name":"Inner","namespace":"","symbols":["B","A"],"default":"A"}},{"name":"d","type":{"type":"bytes","scale":0,"precision":4,"logicalType":"decimal","a":1}}]}"#,
             r#"{"type":"record","name":"E","namespace":"x","fields":[{"name":"a","type":{"type":"enum","name":"Inner","symbols":["B","A"],"default":"A"}},{"name":"d","type":{"type":"bytes","logicalType":"decimal","precision":4,"a":1,"scale":0}}]}"#,

@@ -29,7 +29,7 @@ pub(super) enum TypeKind {
     Record(Box<Record>),
     Enum(Box<Enum>),
     Fixed(Box<Fixed>),
-    /// A forward reference. None is reachable once parsing has finished.
+    /// A forward reference to a named type. No such reference is reachable once parsing has finished.
     Reference(Box<Reference>),
 }
 
@@ -59,7 +59,8 @@ pub(super) struct Record {
     /// Whether the record is declared as `error`, as in Avro protocols.
     pub(super) is_error: bool,
     pub(super) fields: Vec<Field>,
-    /// The types from this index up to the record's own are defined inside the record.
+    /// The id of the first type that is defined inside the record. The nested types have the ids from here up to the
+    /// record's own id.
     pub(super) first_nested: TypeId,
     /// How many fields have no default.
     pub(super) required: usize,

@@ -11,7 +11,7 @@ use crate::document::Value;
 struct SortKey {
     kind: Kind,
     annotations: [Option<String>; 3],
-    /// Shorter lists sort first.
+    /// Lists of names, each preceded by its length so that shorter lists sort first.
     names: Vec<(usize, Vec<String>)>,
     schemas: (usize, Vec<Rc<SortKey>>),
 }

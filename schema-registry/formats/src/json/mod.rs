@@ -1,7 +1,7 @@
 //! JSON Schema as Confluent Schema Registry interprets it: drafts 4, 6, 7 (the default), 2019-09 and 2020-12.
 //!
-//! The canonical text is the document without whitespace. The model is built lazily, when more than the text is
-//! needed.
+//! The canonical text is the document without whitespace. The parsed form (`model.rs`) is built only when a caller
+//! needs more than the text.
 
 mod branch_order;
 mod canonical;
@@ -51,9 +51,11 @@ impl Schema {
         Ok(schema)
     }
 
-    /// The schema's heap memory. This builds the model, because the model's size cannot be predicted from the text.
+    /// The schema's heap memory. This builds the parsed model, because the model's size cannot be predicted from the
+    /// text.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // `error` is a copy of the cached message, which may have a capacity of twice its length.
+        // If the model is invalid, count its cached error message. `error` is only a copy, and the cached string may
+        // have a capacity of twice its length.
         let model = self.model().map_or_else(|error| allocation_bytes(2 * error.0.len()), Model::heap_bytes);
         model + allocation_bytes(self.text.capacity()) + imports_heap_bytes(&self.imports)
     }

@@ -11,8 +11,8 @@ use crate::{Budget, allocation_bytes};
 
 /// The maximum number of nodes, because a short text can expand to many.
 const NODES_MAX: usize = 250_000;
-/// The maximum node depth, not counting references. One JSON level creates up to three; only `$dynamicRef` can create
-/// more.
+/// The maximum node depth, not counting references. One level of JSON nesting creates up to three levels of nodes; only
+/// `$dynamicRef` can create more.
 const DEPTH_MAX: u16 = 800;
 /// The error message for a model that exceeds a limit.
 pub(super) const TOO_LARGE_MESSAGE: &str = "the schema has more than 250000 subschemas, or they are too large or nested too deeply; a subschema counts \
@@ -36,7 +36,8 @@ impl Model {
         &self.nodes[id.0 as usize]
     }
 
-    /// The memory of a node's own rule, which is also a measure of the work of comparing it.
+    /// The memory of a node's own constraint, without its subschemas. This is also a measure of the work of comparing
+    /// the node.
     pub(super) fn rule_bytes(&self, id: NodeId) -> usize {
         self.sizes[id.0 as usize].rule_bytes as usize
     }
@@ -69,7 +70,7 @@ impl ModelBuilder {
         ModelBuilder { nodes: Vec::new(), sizes: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
     }
 
-    /// Returns `None` if the model exceeds a limit.
+    /// Adds a node. Returns `None` if the model exceeds a limit.
     pub(super) fn add(&mut self, node: Node) -> Option<NodeId> {
         let id = NodeId(u32::try_from(self.nodes.len()).ok().filter(|_| self.nodes.len() < NODES_MAX)?);
         let size = self.charge_node(&node)?;
@@ -164,13 +165,13 @@ impl Node {
         self.annotations.as_ref().is_some_and(|annotations| annotations.default.is_some())
     }
 
-    /// Returns a keyword that Confluent's library keeps unprocessed.
+    /// Returns the value of a keyword that Confluent's library stores without interpreting it.
     pub(super) fn unprocessed(&self, name: &str) -> Option<&UnprocessedKeyword> {
         let unprocessed = self.annotations.as_ref()?.unprocessed.iter().find(|(other, _)| other == name);
         unprocessed.map(|(_, value)| value)
     }
 
-    /// Returns the schema held by an unprocessed keyword.
+    /// Returns the schema held by a keyword that Confluent's library stores without interpreting it.
     pub(super) fn unprocessed_schema(&self, name: &str) -> Option<NodeId> {
         if let Some(UnprocessedKeyword::Schema(id)) = self.unprocessed(name) { Some(*id) } else { None }
     }
@@ -207,7 +208,8 @@ impl Annotations {
 pub(super) enum UnprocessedKeyword {
     /// Anything but an object.
     Value(Value),
-    /// An object as JSON text, which is several times smaller: `definitions` may be most of a document, and is rarely needed.
+    /// An object, stored as JSON text because that is several times smaller than a parsed value. `definitions` may be
+    /// most of a document, and is rarely needed.
     Object(Box<str>),
     Schema(NodeId),
 }
@@ -372,7 +374,8 @@ impl Criterion {
 pub(super) struct Combined {
     pub(super) criterion: Criterion,
     pub(super) schemas: Vec<NodeId>,
-    /// Whether the combination is synthetic, grouping constraints that Confluent's library models separately.
+    /// Whether this combination is not written in the schema, but only groups constraints that Confluent's library
+    /// models separately.
     pub(super) is_implicit: bool,
 }
 
@@ -386,7 +389,7 @@ pub(super) struct Reference {
 /// A map with fast lookup by name that also remembers source order.
 #[derive(Clone, Debug)]
 pub(super) struct NameMap<T> {
-    /// Sorted by name. The number is the position in the source.
+    /// The entries, sorted by name. The `u32` is the entry's position in the source.
     entries: Vec<(String, u32, T)>,
 }
 

@@ -9,7 +9,7 @@ const DIVISOR_DIGITS_MAX: usize = 18;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Decimal {
     is_negative: bool,
-    /// No leading zeros, except for zero itself.
+    /// The decimal digits, without leading zeros unless the number is zero.
     digits: String,
     scale: i32,
 }

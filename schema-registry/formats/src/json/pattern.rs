@@ -18,7 +18,7 @@ impl Pattern {
         Ok(Pattern { text: text.to_owned() })
     }
 
-    /// Prepares a search in a text. This compiles the pattern unless it is cached.
+    /// Prepares to search `text` for this pattern. Compiles the pattern unless it is cached.
     pub(super) fn search<'a>(&self, text: &'a str) -> Search<'a> {
         pattern_cache::search(&self.text, text)
     }

@@ -1,4 +1,5 @@
-//! Compares array schemas. Like objects, tuples have a content model that may allow additional items.
+//! Compares array schemas. Like an object, a tuple has a content model: a rule that says which additional items it
+//! allows.
 
 use super::findings::FindingSink;
 use super::kinds::IncompatibilityKind;
@@ -145,7 +146,7 @@ enum AdditionalItems {
     Nothing,
 }
 
-/// Reads `minContains` or `maxContains`, which Confluent's library keeps as unprocessed keywords.
+/// Reads `minContains` or `maxContains`. Confluent's library stores these keywords without interpreting them.
 fn unprocessed_number(node: &Node, keyword: &str) -> Option<i32> {
     let Some(UnprocessedKeyword::Value(Value::Number(digits))) = node.unprocessed(keyword) else { return None };
     digits.parse::<f64>().ok().map(|number| number as i32)

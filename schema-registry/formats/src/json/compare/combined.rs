@@ -34,7 +34,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Returns the branches, deduplicated by fingerprint.
+    /// Returns the branches of an `allOf`, `anyOf` or `oneOf`, without duplicates (branches with equal fingerprints).
     fn branches(&mut self, node_ref: NodeRef, combined: &Combined) -> Rc<[Branch]> {
         if let Some(branches) = self.branches.get(&node_ref) {
             return Rc::clone(branches);
@@ -123,14 +123,14 @@ impl Comparison<'_> {
     }
 }
 
-/// A branch of a combination.
+/// A branch of an `allOf`, `anyOf` or `oneOf`.
 pub(super) struct Branch {
     node: NodeRef,
     /// The hash of the branch's fingerprint.
     fingerprint_hash: u64,
 }
 
-/// The current matching, by branch index.
+/// The current bipartite matching between old and new branches, by branch index.
 struct Matching {
     old_to_new: Vec<Option<usize>>,
     new_to_old: Vec<Option<usize>>,

@@ -4,10 +4,11 @@ use super::kinds::{IncompatibilityKind, Policy};
 use crate::Difference;
 use crate::budget::truncate_display;
 
-/// The maximum number of findings per schema. A shared subschema is reported once for each path to it.
+/// The maximum number of incompatibilities reported per schema. A shared subschema is reported once for each path to
+/// it.
 const FINDINGS_MAX: usize = 1000;
-/// The memory limit for the findings of the outermost pair of schemas. Nested pairs get less, because the lists of all
-/// nesting levels are in memory at once.
+/// The memory limit for the incompatibilities found in the outermost pair of schemas. Nested pairs get less, because
+/// the lists of all nesting levels are in memory at once.
 const FINDINGS_MAX_BYTES: usize = 256 << 10;
 /// Longer paths are truncated.
 const PATH_MAX_BYTES: usize = 2048;
@@ -15,7 +16,7 @@ const PATH_MAX_BYTES: usize = 2048;
 #[derive(Clone, Debug)]
 pub(super) struct Finding {
     pub(super) kind: IncompatibilityKind,
-    /// Relative to the compared schema, without `#/`.
+    /// The location of the incompatibility, relative to the compared schema and without `#/`.
     pub(super) path: String,
 }
 

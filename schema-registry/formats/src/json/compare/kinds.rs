@@ -87,7 +87,7 @@ pub(super) struct KindInfo {
 
 impl IncompatibilityKind {
     pub(super) fn info(self) -> &'static KindInfo {
-        // A test checks that every kind has a row.
+        // The fallback is never used: a test checks that every kind has a row in `KIND_INFO`.
         KIND_INFO.iter().find(|info| info.kind == self).unwrap_or(&KIND_INFO[0])
     }
 

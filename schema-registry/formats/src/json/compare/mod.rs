@@ -23,25 +23,27 @@ use findings::{Finding, FindingList, FindingSink};
 use kinds::IncompatibilityKind;
 pub(super) use kinds::Policy;
 
-/// The step limit. A step takes one to a few microseconds; each pair of schemas costs one, and large objects cost
-/// more. Comparing two lists of 500 branches pairwise reaches the limit.
+/// The work limit of one comparison, in steps. A step takes one to a few microseconds; each pair of schemas costs one
+/// step, and large objects cost more. Comparing two lists of 500 branches pairwise reaches the limit.
 const STEPS_MAX: usize = 250_000;
 /// The maximum depth of nested schemas, including references. Bounds stack use.
 const DEPTH_MAX: usize = 200;
-/// Comparing rules of this size counts as one more step.
+/// A pair of schemas costs one extra step for each this many bytes of their rules (constraints).
 const RULE_BYTES_PER_STEP: usize = 2048;
-/// Limits the total size of the rules on the stack, because the comparison holds lists of their property names.
+/// Limits the total size of the rules (constraints) of the nested schemas that are being compared at once, because the
+/// comparison holds lists of their property names.
 const STACK_RULES_MAX_BYTES: usize = 12 << 20;
-/// Above this size, the memo stores only results that were expensive, or that may depend on the assumption that a
-/// recursive pair is compatible.
+/// Once the memoized results exceed this size, a new result is memoized only if it was expensive, or may depend on the
+/// assumption that a recursive pair is compatible.
 const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
 const MEMO_MAX_BYTES: usize = 6 << 20;
-/// The size of a memo entry, excluding its findings.
+/// The memory of one memoized result, excluding its list of incompatibilities.
 const MEMO_ENTRY_BYTES: usize = 96;
 /// A result that took no more steps than this is cheap to compute again.
 const CHEAP_STEPS: usize = 16;
 
-/// A node in the reader's or the writer's model. The side is explicit because the two swap roles below `not`.
+/// A node in the reader's or the writer's schema. The node records which of the two it is in, because they swap roles
+/// below `not`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct NodeRef {
     in_reader: bool,
@@ -55,14 +57,14 @@ struct Comparison<'a> {
     reader: &'a Model,
     writer: &'a Model,
     policy: Policy,
-    /// Memoized findings, with paths relative to the pair.
+    /// The memoized incompatibilities of each pair of schemas, with paths relative to that pair.
     memo: HashMap<Pair, Rc<[Finding]>>,
     in_progress: HashSet<Pair>,
-    /// The deduplicated branches of each combination.
+    /// The deduplicated branches of each `allOf`, `anyOf` or `oneOf`.
     branches: HashMap<NodeRef, Rc<[Branch]>>,
     /// The pairs found incompatible in earlier passes.
     known_incompatible: HashMap<Pair, Rc<[Finding]>>,
-    /// Whether this pass assumed a self-dependent pair to be compatible.
+    /// Whether this pass assumed that a recursive pair of schemas is compatible while it was still comparing that pair.
     has_assumed: bool,
     steps: usize,
     depth: usize,
@@ -100,7 +102,8 @@ pub(super) fn differences(reader: &Model, writer: &Model, policy: Policy) -> Vec
         if !comparison.has_assumed || is_nothing_new {
             return found.iter().map(Finding::difference).collect();
         }
-        // Accumulate, because not every pass visits every pair, and an incompatible pair stays incompatible.
+        // Add to the earlier passes' results instead of replacing them: not every pass visits every pair, and an
+        // incompatible pair stays incompatible.
         comparison.known_incompatible.extend(incompatible);
         comparison.memo_bytes = comparison.known_incompatible.len() * MEMO_ENTRY_BYTES;
         comparison.has_assumed = false;
@@ -149,7 +152,7 @@ impl<'a> Comparison<'a> {
             return Rc::clone(found);
         }
         let (old, new) = (self.node(pair.0), self.node(pair.1));
-        // Rules of different kinds are not examined, so they cost no extra steps.
+        // If the two schemas are of different kinds, their constraints are not examined and cost no extra steps.
         let is_same_kind = discriminant(&old.rule) == discriminant(&new.rule);
         let rule_bytes = if is_same_kind { self.rule_bytes(pair.0) + self.rule_bytes(pair.1) } else { 0 };
         let steps_before = self.steps;
@@ -222,7 +225,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Whether a plain schema and an `allOf`, `anyOf` or `oneOf` are compatible because of a single branch.
+    /// Compares a plain schema with an `allOf`, `anyOf` or `oneOf`. Returns whether a single branch makes them
+    /// compatible.
     fn is_compatible_via_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
         match (&old.rule, &new.rule) {
             (Rule::Combined(_), Rule::Combined(_)) => false,
@@ -243,7 +247,7 @@ impl<'a> Comparison<'a> {
     }
 }
 
-/// A rule and the model that it belongs to.
+/// A schema's constraint, and whether it belongs to the reader's or the writer's schema.
 struct SidedRule<'a, T> {
     rule: &'a T,
     in_reader: bool,

@@ -31,7 +31,8 @@ pub(super) fn join(nodes: &mut ModelBuilder, before: Node, next: Node) -> Option
     Some(Rule::Combined(Combined { criterion: Criterion::All, schemas, is_implicit: true }).into())
 }
 
-/// Whether the node is an implicit combination, created by joining or by a list of types.
+/// Whether the node is an `allOf`, `anyOf` or `oneOf` that is not written in the schema, but was created by joining
+/// keywords or from a list in `type`.
 pub(super) fn is_implicit_combination(node: &Node, criterion: Criterion) -> bool {
     matches!(&node.rule, Rule::Combined(combined) if combined.is_implicit && combined.criterion == criterion)
 }

@@ -69,7 +69,7 @@ const KNOWN_KEYWORDS: [&str; 48] = [
     "format",
 ];
 
-/// Whether Confluent's library interprets a keyword. It keeps other keywords unprocessed.
+/// Whether Confluent's library interprets a keyword. The library stores other keywords without processing them.
 pub(super) fn is_known(keyword: &str) -> bool {
     KNOWN_KEYWORDS.contains(&keyword) || CONTAINER_KEYWORDS.contains(&keyword)
 }
@@ -105,7 +105,7 @@ pub(super) fn read<'a>(
     if dynamic.is_some() { keywords.join(dynamic, node) } else { Ok(node) }
 }
 
-/// An empty implicit `allOf`.
+/// An `allOf` without branches that is not written in the schema.
 fn empty_all_of() -> Node {
     Rule::Combined(Combined { criterion: Criterion::All, schemas: Vec::new(), is_implicit: true }).into()
 }
@@ -387,8 +387,8 @@ impl<'a> KeywordParser<'a, '_> {
         Ok(())
     }
 
-    /// Stores the keywords that Confluent's library does not interpret. As in that library, they replace any stored
-    /// earlier, including `minContains` and `maxContains`.
+    /// Stores the keywords that Confluent's library does not interpret. As in that library, they replace the
+    /// uninterpreted keywords that the node already has, including `minContains` and `maxContains`.
     fn keep_unprocessed(&mut self, node: &mut Node) -> Result<(), SchemaError> {
         let unknown = self.members.iter().filter(|(name, _)| !is_known(name));
         let mut unprocessed: Vec<_> =

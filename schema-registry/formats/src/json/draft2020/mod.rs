@@ -1,8 +1,8 @@
 //! Parses drafts 2019-09 and 2020-12 as Confluent does, applying the rules of 2020-12 to both.
 //!
-//! A reference target is parsed once, when the definitions around the reference are closed. An earlier reference gets
-//! a copy of the target in its state at that time. This matters because Confluent's comparison distinguishes identical
-//! schemas from merely equal ones.
+//! A reference target is parsed once, when the parser reaches the end of the definitions that enclose the reference. An
+//! earlier reference gets a copy of the target as parsed so far. This matters because Confluent's comparison
+//! distinguishes two uses of the same schema from two schemas that are merely equal.
 
 mod join;
 mod keywords;
@@ -18,15 +18,16 @@ use crate::SchemaError;
 use crate::document::Value;
 use resolver::{RefResolver, Target};
 
-/// Nested definitions resolve their references individually up to this depth. Deeper ones leave them to the enclosing
-/// level.
+/// How deeply calls of `resolve_references` may nest. Definitions that are nested more deeply leave their references
+/// for an outer call to resolve.
 const RESOLVE_DEPTH_MAX: usize = 3;
 
 /// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
 const INLINED_DEPTH_MAX: usize = 64;
 
-/// Once a model is this large, references to one schema share a node. Until then each reference gets a copy, as in
-/// Confluent's library. The only visible difference is how often an incompatibility within a cycle is reported.
+/// Once the parsed schema takes this much memory, all references to one target share a node. Until then each reference
+/// gets a copy, as in Confluent's library. The only visible difference is how often an incompatibility within a cycle
+/// is reported.
 const COPIES_MAX_BYTES: usize = 1 << 20;
 
 /// The context in which a schema's references are resolved.
@@ -63,7 +64,7 @@ struct Parser<'a> {
 /// A schema whose references are being resolved.
 #[derive(Default)]
 struct ResolveFrame {
-    /// Within this step, all references to a URI share one node.
+    /// The node of each URI. While this schema's references are resolved, all references to a URI share that node.
     shared: HashMap<Rc<str>, NodeId>,
     /// The reference that led to this schema, and the schema.
     pending_target: Option<(NodeId, Node)>,

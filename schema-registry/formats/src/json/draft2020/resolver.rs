@@ -31,7 +31,7 @@ pub(super) struct RefResolver<'a> {
 }
 
 impl<'a> RefResolver<'a> {
-    /// Also returns the scope that encloses the root document.
+    /// Creates a resolver for the documents. Also returns the scope that encloses the root document.
     pub(super) fn new(documents: &'a Documents) -> Result<(RefResolver<'a>, Scope), SchemaError> {
         let mut document_numbers = HashMap::new();
         for ((name, _), number) in documents.imports.iter().zip(1..) {

@@ -23,7 +23,8 @@ const OBJECT_KEYWORDS: &[&str] = &[
 ];
 const NUMBER_KEYWORDS: &[&str] = &["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf"];
 const STRING_KEYWORDS: &[&str] = &["minLength", "maxLength", "pattern", "format"];
-/// The formats that Confluent's library knows, with the draft that introduced each. It drops all others.
+/// The values of `format` that Confluent's library knows, with the draft that introduced each. The library drops all
+/// others.
 const FORMATS: [(&str, Draft); 13] = [
     ("date-time", Draft::Four),
     ("uri", Draft::Four),
@@ -76,7 +77,8 @@ pub(super) fn read<'a>(
     let is_reference = matches!(node.rule, Rule::Reference(_));
     let mut annotations = object.annotations()?;
     if is_reference {
-        // Confluent's library builds the reference before it reads the default, so the default is lost.
+        // Drop the default of a `$ref`, as Confluent's library does: it builds the reference before it reads the
+        // default.
         annotations.default = None;
     }
     node.annotations = annotations.has_any().then(|| Box::new(annotations));
