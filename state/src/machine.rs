@@ -1,8 +1,8 @@
-//! The interface of the coordinator state machines.
+//! The interface of the group and transaction coordinators' state machines.
 //!
-//! A machine receives the time, requests and logged records, and returns records to append and replies to send. It
-//! does no I/O and reads no clock, so races can be reproduced in unit tests and runs can be replayed from a seed. One
-//! async driver in the broker runs all machines.
+//! A state machine receives the time, requests and logged records, and returns records to append and replies to send.
+//! It does no I/O and reads no clock, so races can be reproduced in unit tests and runs can be replayed from a seed.
+//! One async driver in the broker runs all of these state machines.
 
 /// The current time, supplied by the caller.
 ///
@@ -31,22 +31,22 @@ pub enum SendWhen {
 /// A response and the condition for sending it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply<R> {
-    /// The request that it responds to.
+    /// The request that this reply belongs to.
     pub to: ReplyTo,
     /// The response.
     pub response: R,
-    /// When it may be sent.
+    /// When the reply may be sent.
     pub when: SendWhen,
 }
 
-/// The output of one call. The caller appends and applies `records`, sends each reply according to its [`SendWhen`], and
-/// starts each effect once everything logged so far is committed.
+/// The output of one call to a state machine. The caller appends and applies `records`, sends each reply according to
+/// its [`SendWhen`], and starts each side effect once all records appended so far are committed.
 pub struct Output<M: Machine + ?Sized> {
-    /// To be appended in this order, as one atomic batch.
+    /// The records to append, in this order and as one atomic batch.
     pub records: Vec<M::Record>,
     /// The replies to send.
     pub replies: Vec<Reply<M::Response>>,
-    /// To be started in this order, after everything logged so far is committed.
+    /// The side effects to start, in this order, once all records appended so far are committed.
     pub effects: Vec<M::Effect>,
 }
 
@@ -58,9 +58,9 @@ impl<M: Machine + ?Sized> Default for Output<M> {
 
 /// A replicated state machine.
 ///
-/// `handle` and `expire` may change only soft state, such as parked requests and deadlines. Durable state changes only
-/// in `apply`, which also loads the log. If an append fails or leadership moves, the caller drops the machine and
-/// loads a new one.
+/// `handle` and `expire` may change only in-memory state that is safe to lose, such as waiting requests and deadlines.
+/// Durable state changes only in `apply`, which is also used to load the log. If an append fails or leadership moves,
+/// the caller drops the machine and loads a new one.
 pub trait Machine {
     /// The request type.
     type Request;
@@ -89,7 +89,8 @@ pub trait Machine {
         Footprint::default()
     }
 
-    /// Limits how much the next request may add to the state. Records from the log are always applied.
+    /// Limits how much memory the next request may add to the state. The limit does not affect records from the log,
+    /// which are always applied.
     fn set_headroom(&mut self, _headroom: Headroom) {}
 
     /// Whether a request was rejected for exceeding the memory limits (`Headroom`) since the last call.
@@ -112,8 +113,8 @@ pub struct Footprint {
 pub struct Headroom {
     /// The limit for a request that adds a group, member or transactional ID.
     pub new_bytes: usize,
-    /// The limit for an existing group, member or transactional ID. It exceeds `new_bytes`, so that running
-    /// applications continue when new ones are rejected.
+    /// The limit for a request that grows an existing group, member or transactional ID. It exceeds `new_bytes`, so
+    /// that running applications continue while new applications are rejected.
     pub existing_bytes: usize,
     /// The size that a single group may reach.
     pub group_max_bytes: usize,

@@ -3,7 +3,7 @@
 /// An immutable hash table whose entries are sorted by bucket, with about one bucket per entry.
 #[derive(Debug)]
 pub(crate) struct StringTable<V> {
-    /// The start index of each bucket, followed by the end of the last. Empty if there are no entries.
+    /// The index of each bucket's first entry, followed by the end of the last bucket. Empty if there are no entries.
     bucket_starts: Box<[u32]>,
     entries: Box<[Entry<V>]>,
 }

@@ -13,7 +13,8 @@ use state::cluster::{
     ScramAlteration, StoredScramCredential,
 };
 
-/// ACL names use only `a` and `b`, so no ACL names a resource that contains `c`.
+/// The letters of the resource names that the tests authorize. ACLs use only `a` and `b`, so no ACL names a resource
+/// that contains `c`.
 const LETTERS: [&str; 3] = ["a", "b", "c"];
 const PRINCIPALS: [&str; 4] = ["User:a", "User:b", "Group:a", "User:*"];
 const HOSTS: [&str; 5] = ["*", "10.0.0.1", "0:0:0:0:0:0:0:1", "::ffff:10.0.0.2", "localhost"];
@@ -81,7 +82,7 @@ fn implies(allowed: Operation, requested: Operation) -> bool {
     }
 }
 
-/// Every name of up to four letters, plus two names for ACLs whose names start with `*`.
+/// Every name of one to four letters, plus `*` and `*c`, which exercise ACLs whose names start with `*`.
 fn names() -> Vec<String> {
     let mut names = vec![String::new()];
     for start in 0.. {
@@ -200,7 +201,7 @@ fn invalid_acls_are_rejected() {
     }
 }
 
-/// A deletion above the limit removes nothing.
+/// Checks that a deletion that matches more ACLs than the limit removes nothing.
 #[test]
 fn acl_deletion_has_a_limit() {
     let mut image = Image::default();
@@ -286,7 +287,7 @@ fn token_renewal_is_capped_at_its_max_lifetime() {
     assert!(!token().is_expired(10) && token().is_expired(11));
 }
 
-/// Every later release must be able to read today's logs and snapshots.
+/// Pins the serialized form, because every later release must be able to read today's metadata logs and snapshots.
 #[test]
 fn serialized_security_commands_and_records_are_stable() {
     let mut image = Image::default();

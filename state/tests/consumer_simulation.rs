@@ -146,7 +146,7 @@ impl World {
         while let Some(out) = self.broker.expire_next(until_ms) {
             self.apply_output(&out, false);
         }
-        // A client whose session has expired notices that itself.
+        // Simulate clients noticing on their own that their session has expired.
         let members = self.members();
         for client in &mut self.clients {
             if client.epoch > 0 && !members.contains(&client.member_id) {
@@ -226,7 +226,7 @@ impl World {
         }
     }
 
-    /// Runs without faults, with every client heartbeating on time.
+    /// Runs the simulation without faults, with every client heartbeating on time.
     fn run_without_faults(&mut self) {
         for _ in 0..60 {
             for client in 0..self.clients.len() {

@@ -176,8 +176,8 @@ fn replica_on_a_new_disk_leads_only_after_an_unclean_election() {
     assert_eq!(cluster.elect(ElectionKind::Unclean), ErrorCode::ELECTION_NOT_NEEDED);
 }
 
-/// Most deployments have a single node. However it restarts, it must lead the partitions of which it is the only
-/// replica.
+/// Checks that after any kind of restart, a broker leads the partitions of which it is the only replica. This matters
+/// because most deployments have a single node.
 #[test]
 fn sole_replica_always_leads_after_a_restart() {
     let mut cluster = Cluster::new(&[0], "1");
@@ -444,14 +444,14 @@ fn unregistering_a_fenced_broker_removes_it_from_the_elr() {
     assert!(cluster.image.broker(1).is_none());
     assert_eq!(cluster.partition().replicas, [0, 1, 2], "replicas stay until reassigned");
     assert_eq!(unregister(&mut cluster, 1), ErrorCode::BROKER_ID_NOT_REGISTERED);
-    // The broker returns after all and has to catch up like a new replica.
+    // The unregistered broker returns and has to catch up like a new replica.
     cluster.register(1, |_| {});
     cluster.unfence(1);
     assert_eq!(cluster.state(), (0, &[0, 2][..], &[][..]));
     assert_eq!(cluster.alter_isr(&[0, 1, 2]), ErrorCode::NONE);
 }
 
-/// Metadata written by an existing cluster must keep its meaning.
+/// Pins the serialized form, because metadata written by an existing cluster must keep its meaning.
 #[test]
 fn serialized_replication_metadata_is_stable() {
     let mut cluster = Cluster::new(&[0, 1, 2], "3");

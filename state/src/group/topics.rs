@@ -25,7 +25,7 @@ impl Topics {
         Topics { image, visibility: None }
     }
 
-    /// Restricts pattern matching to the topics that `visibility` allows.
+    /// Restricts regular expression subscriptions to the topics that `visibility` allows.
     #[must_use]
     pub fn with_visibility(self, visibility: TopicVisibility) -> Topics {
         Topics { visibility: Some(visibility), ..self }

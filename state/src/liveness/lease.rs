@@ -2,7 +2,7 @@
 
 use super::LivenessConfig;
 
-/// The period for which a broker may trust the leaderships in its latest metadata image.
+/// The period for which a broker may act as leader of the partitions that its latest metadata image assigns to it.
 ///
 /// A paused or partitioned broker does not know that it has been replaced as leader. Without a valid lease it neither
 /// accepts nor serves records as a leader. acks=all would be safe without the lease, but acks=1 writes would be lost.

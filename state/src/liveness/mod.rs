@@ -1,7 +1,8 @@
-//! Broker liveness: the controller's heartbeat sessions and each broker's lease.
+//! Broker liveness: the controller's heartbeat sessions and each broker's leadership lease.
 //!
-//! This state is not logged. [`Sessions`] lives on the active controller and starts afresh after a failover. It
-//! proposes commands and observes their outcome in the metadata image. Times are milliseconds on a monotonic clock.
+//! This state is not stored in the metadata log. [`Sessions`] lives on the active controller and starts afresh after a
+//! failover. It proposes commands and observes their outcome in the metadata image. Times are milliseconds on a
+//! monotonic clock.
 
 mod lease;
 mod sessions;
@@ -16,6 +17,6 @@ pub struct LivenessConfig {
     pub heartbeat_interval_ms: u64,
     /// `broker.session.timeout.ms`: a broker that sends no heartbeat for this long is fenced.
     pub session_timeout_ms: u64,
-    /// The timeout after which a broker whose connection has broken is fenced.
+    /// How long after its connection to the controller breaks a broker is fenced, unless a heartbeat arrives.
     pub suspicion_timeout_ms: u64,
 }

@@ -16,7 +16,7 @@ pub struct Heartbeat {
     pub incarnation: BrokerIncarnation,
     /// The last metadata log entry that the broker has applied.
     pub applied_index: u64,
-    /// The broker's target state.
+    /// The state that the broker asks the controller for.
     #[serde(rename = "wish")]
     pub target_state: TargetState,
 }
@@ -38,7 +38,8 @@ pub enum TargetState {
 /// The controller's response to a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BrokerHeartbeatResponse {
-    /// Whether the broker has applied its own registration and every change that took a leadership from it.
+    /// Whether the broker has applied the metadata log up to its own registration and every change that revoked one of
+    /// its leaderships.
     pub is_caught_up: bool,
     /// Whether the broker is fenced.
     pub is_fenced: bool,
@@ -58,27 +59,27 @@ impl BrokerHeartbeatResponse {
 #[derive(Clone, Copy, Debug)]
 struct Session {
     broker_epoch: i64,
-    /// The metadata log index that the broker must apply to be caught up: that of its registration or its latest loss
-    /// of a leadership.
+    /// The metadata log index that the broker must apply to count as caught up: the index of its registration, or of
+    /// the latest entry that revoked one of its leaderships.
     required_index: u64,
     applied_index: u64,
     target_state: TargetState,
     last_heartbeat_ms: u64,
-    /// When a connection to the broker broke, unless a heartbeat has arrived since.
+    /// When a connection to the broker broke. `None` if a heartbeat has arrived since.
     disconnected_ms: Option<u64>,
     /// Whether a connection to the broker was refused.
     is_connection_refused: bool,
     /// The log index at which the broker's controlled shutdown took effect.
     shutdown_index: Option<u64>,
-    /// When a command for this broker was last proposed, unless its registration has changed since.
+    /// When a command for this broker was last proposed. `None` if its registration has changed since.
     proposed_ms: Option<u64>,
 }
 
 /// The sessions of all brokers, held in memory by the active controller.
 ///
-/// Report heartbeats as they arrive, not when the controller later processes them, and report each new image
-/// before anything else. At most one heartbeat interval is counted between two calls, so that a paused controller does
-/// not fence brokers for heartbeats that it could not receive.
+/// The caller must report heartbeats as they arrive, not when the controller later processes them, and must report each
+/// new metadata image before any other event. The session clock advances by at most one heartbeat interval between two
+/// calls, so that a paused controller does not fence brokers for heartbeats that it could not receive.
 #[derive(Clone, Debug)]
 pub struct Sessions {
     config: LivenessConfig,
@@ -91,9 +92,9 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    /// Starts tracking on a new controller. Every broker gets a full session, because its heartbeats went to the
-    /// previous controller. The previous controller (`replaced`) has probably failed, so its own session starts as
-    /// disconnected.
+    /// Starts tracking sessions on a new controller. Every broker gets a full session timeout, because its heartbeats
+    /// went to the previous controller. The previous controller (`replaced`) has probably failed, so its own session
+    /// starts as disconnected.
     pub fn new(now_ms: u64, config: LivenessConfig, index: u64, image: &Image, replaced: Option<i32>) -> Sessions {
         let image = image.clone();
         let sessions = BTreeMap::new();
@@ -117,8 +118,9 @@ impl Sessions {
             }
             let Some(session) = self.sessions.get_mut(&broker.broker_id) else { continue };
             if broker.in_controlled_shutdown {
-                // Keep the index at which the shutdown was first seen. If the index advanced with every later entry,
-                // the broker could never stop.
+                // Keep the metadata log index at which the shutdown was first seen. The broker may stop once the other
+                // brokers have applied this index, so advancing it with every new entry could delay the shutdown
+                // forever.
                 session.shutdown_index.get_or_insert(index);
             }
             if self.image.broker(broker.broker_id) != Some(broker) {
@@ -129,7 +131,8 @@ impl Sessions {
         self.image = image.clone();
     }
 
-    /// A broker whose leader epoch has ended in `image` must apply entry `index` before it gets another lease.
+    /// Finds the brokers for which `image` ends a leader epoch, and requires them to apply metadata log entry `index`
+    /// before their leases are renewed.
     fn record_lost_leaderships(&mut self, index: u64, image: &Image) {
         for change in changes(&self.image, image) {
             let Change::TopicChanged { old, new } = change else { continue };
@@ -186,8 +189,9 @@ impl Sessions {
         }
     }
 
-    /// Returns the commands to propose. Call it after every liveness event, and otherwise once per heartbeat interval.
-    /// Brokers that failed together are fenced by separate commands, each applied to the result of the previous one.
+    /// Returns the metadata commands to propose. Call it after every heartbeat or connection event, and otherwise once
+    /// per heartbeat interval. Brokers that failed together are fenced by separate commands, each applied to the result
+    /// of the previous command.
     pub fn poll_commands(&mut self, now_ms: u64) -> Vec<Command> {
         let running_ms = self.advance_clock(now_ms);
         let (config, image) = (self.config, &self.image);
@@ -214,8 +218,8 @@ impl Sessions {
         known.map(|(id, session)| (*id, self.running_ms.saturating_sub(session.last_heartbeat_ms))).collect()
     }
 
-    /// Returns the highest log index that all active brokers have applied. Unresponsive brokers are ignored, because
-    /// they would block the others until they are fenced.
+    /// Returns the highest metadata log index that all active brokers have applied. Unresponsive brokers are ignored,
+    /// because they would hold this index back until they are fenced.
     pub fn min_applied_index(&self) -> u64 {
         let is_responsive = |(id, session): &(&i32, &Session)| {
             let age_ms = self.running_ms.saturating_sub(session.last_heartbeat_ms);
@@ -260,8 +264,8 @@ impl Session {
         }
     }
 
-    /// Whether the broker has applied the metadata entries that concern it. Requiring the end of the metadata log would
-    /// not work, because the end keeps advancing.
+    /// Whether the broker has applied the metadata entries that concern it. Waiting for the end of the metadata log
+    /// would not work, because the end keeps advancing.
     fn is_caught_up(&self) -> bool {
         self.applied_index >= self.required_index
     }

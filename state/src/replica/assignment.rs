@@ -2,8 +2,8 @@
 
 use crate::cluster::{BrokerIncarnation, Image, PartitionState, Topic};
 
-/// A partition's metadata from one image. Replica eligibility and broker epochs are looked up together, so they are
-/// consistent.
+/// A partition's metadata, taken from a single metadata image so that replica eligibility and broker epochs are
+/// consistent with each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
     /// The leader epoch.
@@ -16,7 +16,7 @@ pub struct Assignment {
     pub isr: Vec<i32>,
     /// The effective minimum ISR size.
     pub min_isr: usize,
-    /// Whether the leader may lack committed records and has not acknowledged that with an ISR change yet.
+    /// Whether the leader was elected although it may lack committed records, and has not proposed an ISR change since.
     pub is_recovering: bool,
     /// Whether the leader must confirm its ISR with the controller before it commits records.
     pub awaits_confirmation: bool,

@@ -14,7 +14,7 @@ pub enum LeaderResponse {
         /// The leader's high watermark.
         high_watermark: i64,
     },
-    /// The logs diverge at or before this epoch's end offset.
+    /// The follower's log diverges from the leader's at or before this epoch's end offset.
     Diverging(EpochEnd),
     /// The fetch offset is outside the leader's log. The bounds come from ListOffsets.
     OutOfRange {
@@ -30,12 +30,12 @@ pub enum LeaderResponse {
 pub enum FollowerStep {
     /// No action: the log has changed since the fetch, or the response has no new information.
     Nothing,
-    /// Append the records, except batches with an epoch above `max_epoch`. A leader whose log is truncated during the
-    /// read can return such batches.
+    /// Append the records, except batches with a leader epoch above `max_epoch`. A leader can return such batches if
+    /// its log is truncated during the read.
     ///
-    /// The local log's epoch cache may hold a later epoch that started at the log end and has no records. The caller
-    /// must remove that entry. Otherwise, if this replica became leader, it would report that the appended records'
-    /// epoch ended before those records, and followers would truncate them.
+    /// The local log's leader epoch cache may hold a later epoch that started at the log end and has no records. The
+    /// caller must remove that cache entry. Otherwise the cache would say that the appended records' epoch ended before
+    /// those records, and if this replica became leader, its followers would truncate them.
     Append {
         /// The leader epoch of the fetch.
         max_epoch: i32,
@@ -44,8 +44,8 @@ pub enum FollowerStep {
     TruncateTo(i64),
     /// Discard the whole log and restart it at this offset.
     ResetTo(i64),
-    /// Keep the log and report to the controller that the leader lacks the records from this offset on, which are or
-    /// may be committed.
+    /// Do not truncate. Instead, report to the controller that the leader lacks the records from this offset on, which
+    /// are or may be committed.
     Dispute(i64),
 }
 
@@ -55,18 +55,19 @@ pub enum TruncationGuard {
     /// No records are protected: metadata version 1 does not record unclean elections, and a follower cannot report
     /// that its leader lacks records.
     Off,
-    /// Records below the high watermark, unless an unclean election followed the log's last record.
+    /// Records below the high watermark are protected, unless an unclean election took place after the log's last
+    /// record was written.
     Committed {
         /// The leader epoch of the last unclean election.
         unclean_epoch: Option<i32>,
     },
-    /// All records are protected: the leader was elected by a log comparison that this replica missed, and this
-    /// replica's checkpointed high watermark may be below its committed records.
+    /// All records are protected. The controller elected the leader by comparing replica logs without this replica's
+    /// log, and this replica's checkpointed high watermark may be below its committed records.
     All,
 }
 
 impl TruncationGuard {
-    /// The guard for the replica of `partition` on `broker_id`.
+    /// Returns which records the replica of `partition` on `broker_id` must not truncate.
     pub fn new(image: &Image, partition: &PartitionState, broker_id: i32) -> TruncationGuard {
         if image.metadata_version() < MetadataVersion::V2 {
             TruncationGuard::Off
@@ -97,13 +98,13 @@ impl PartitionFollower {
         PartitionFollower { leader_epoch, leader_high_watermark: high_watermark, leader_log_start: 0, guard }
     }
 
-    /// Sets the truncation guard from new metadata. The guard can change within a leader epoch.
+    /// Sets which records must not be truncated, from new metadata. This can change within a leader epoch.
     pub fn set_guard(&mut self, guard: TruncationGuard) {
         self.guard = guard;
     }
 
-    /// Caps the high watermark at `log_end`. Call it before appending records that did not come from the leader: they
-    /// count as committed only after the leader has accepted a fetch that follows them.
+    /// Caps the high watermark at `log_end`. Call it before appending records that did not come from the leader. Such
+    /// records count as committed only after the leader has accepted a fetch at an offset beyond them.
     pub fn limit_high_watermark(&mut self, log_end: i64) {
         self.leader_high_watermark = self.leader_high_watermark.min(log_end);
     }
@@ -142,13 +143,13 @@ impl PartitionFollower {
         match response {
             LeaderResponse::Records { log_start, high_watermark } => {
                 self.leader_log_start = log_start;
-                // A new leader's high watermark may lag, but committed records stay committed.
+                // Do not lower the high watermark: a new leader's may lag behind, but committed records stay committed.
                 self.leader_high_watermark = self.leader_high_watermark.min(log.end).max(high_watermark);
                 FollowerStep::Append { max_epoch: self.leader_epoch }
             }
-            // If the local log contains the epoch that the leader returned, the logs match up to the smaller of its two
-            // end offsets. Otherwise everything after the preceding local epoch has diverged, and the next fetch shows
-            // whether earlier records have too.
+            // If the local log contains the epoch that the leader returned, the two logs match up to the smaller of
+            // their end offsets for that epoch. Otherwise everything after the preceding local epoch has diverged, and
+            // the next fetch shows whether earlier records have diverged too.
             LeaderResponse::Diverging(leader_epoch_end) => {
                 self.truncate(leader_epoch_end.end.min(end_of_epoch(leader_epoch_end.epoch).end), log)
             }
@@ -158,9 +159,11 @@ impl PartitionFollower {
         }
     }
 
-    /// Handles a leader that lacks the records from `offset` on: truncates, unless the guard protects them.
+    /// Decides what to do when the leader lacks the records from `offset` on: truncate them, or report to the
+    /// controller if the `TruncationGuard` protects them.
     fn truncate(&mut self, offset: i64, log: LogRange) -> FollowerStep {
-        // An epoch above the leader's is corrupt, so it does not prove that the log postdates the unclean election.
+        // Tests whether the log's last record was written in or after `epoch`. A last epoch above the current leader
+        // epoch can only come from corruption, so it does not count.
         let is_after = |epoch: i32| (epoch..=self.leader_epoch).contains(&log.last_epoch);
         let protected_end = match self.guard {
             TruncationGuard::Off => 0,

@@ -4,10 +4,10 @@ use protocol::ErrorCode;
 
 use crate::cluster::IsrChange;
 
-/// The backoff after an inconclusive response.
+/// The backoff before resending an ISR proposal after a response that does not settle its outcome.
 const RETRY_BACKOFF_MS: u64 = 50;
-/// The time to wait for a metadata update that resolves the proposal. It normally arrives much sooner, and a resend is
-/// harmless.
+/// How long to wait for the metadata update that resolves an ISR proposal before resending the proposal. The update
+/// normally arrives much sooner, and a resend is harmless.
 const METADATA_WAIT_MS: u64 = 2_000;
 
 /// A leader's proposed ISR change. At most one proposal is in flight. It is resent unchanged until it is resolved,
@@ -15,10 +15,12 @@ const METADATA_WAIT_MS: u64 = 2_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct IsrRequest {
     change: Option<IsrChange>,
-    /// The brokers that are in the ISR if any attempt has been or will be accepted.
+    /// The proposed ISR: the brokers that are in the ISR if the controller has accepted, or will accept, any attempt to
+    /// send the proposal.
     maximal_isr: Vec<i32>,
     is_in_flight: bool,
-    /// Whether an earlier attempt has an unknown outcome. That attempt may still reach the controller after later ones.
+    /// Whether an earlier attempt to send the proposal has an unknown outcome. That attempt may still reach the
+    /// controller after later attempts.
     has_unknown_outcome: bool,
     next_try_ms: u64,
 }
@@ -29,7 +31,7 @@ impl IsrRequest {
         self.change.is_some()
     }
 
-    /// Whether the broker may already be in the ISR without the leader knowing.
+    /// Whether the controller may already have added the broker to the ISR without the leader knowing.
     pub(super) fn may_include(&self, broker_id: i32) -> bool {
         self.maximal_isr.contains(&broker_id)
     }
@@ -48,7 +50,8 @@ impl IsrRequest {
         self.change.clone()
     }
 
-    /// Handles the response to the last attempt. `unchanged` builds a proposal for the current ISR.
+    /// Updates the proposal's state from the controller's response to the last attempt. `unchanged` builds a proposal
+    /// for the current ISR.
     pub(super) fn on_response(
         &mut self,
         now_ms: u64,
@@ -72,8 +75,8 @@ impl IsrRequest {
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ) => self.next_try_ms = now_ms + METADATA_WAIT_MS,
-            // A delayed attempt could still be accepted once the replica is eligible again. Fence it with a proposal
-            // that only bumps the partition epoch.
+            // An earlier, delayed attempt could still be accepted once the replica is eligible again. Fence that
+            // attempt by proposing the current ISR, which only bumps the partition epoch.
             Err(ErrorCode::INELIGIBLE_REPLICA) if self.has_unknown_outcome => self.change = Some(unchanged()),
             Err(ErrorCode::INELIGIBLE_REPLICA) => {
                 self.change = None;

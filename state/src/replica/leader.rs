@@ -42,9 +42,9 @@ pub enum FetchDecision {
 
 /// A leader's state for one leader epoch.
 ///
-/// To become leader, the caller stops fetching, then reads the log end offset and records the epoch's start in the
-/// log. Records below [`PartitionLeader::high_watermark`] are committed and may be served and acknowledged. Every
-/// method that takes the time may advance the high watermark.
+/// To become leader, the caller stops fetching, then reads the log end offset and records the epoch's start in the log.
+/// Records below [`PartitionLeader::high_watermark`] are committed and may be served and acknowledged. Every method
+/// with a `now_ms` parameter may advance the high watermark.
 #[derive(Clone, Debug)]
 pub struct PartitionLeader {
     config: LeaderConfig,
@@ -64,7 +64,8 @@ struct FollowerProgress {
     last_fetch: Option<LastFetch>,
     /// When the follower was last caught up with the leader's log end.
     caught_up_ms: Option<u64>,
-    /// When the follower left the ISR while alive and without this leader proposing it. Its disk may have failed.
+    /// When the follower left the ISR although its broker was alive and this leader had not proposed the removal. Its
+    /// disk may have failed.
     left_isr_ms: Option<u64>,
 }
 
@@ -83,8 +84,9 @@ impl FollowerProgress {
     }
 
     /// Whether the follower may join the ISR: it is active and has fetched with its registered broker epoch. A follower
-    /// that left the ISR on its own, as after a disk failure, must first catch up again, or wait out the lag time if it
-    /// has nothing to fetch. A fetch alone proves nothing, because a follower with a full disk keeps fetching.
+    /// that left the ISR on its own, as after a disk failure, must first catch up again, or wait for
+    /// `replica.lag.time.max.ms` if it has nothing to fetch. Fetching alone does not show that it has recovered,
+    /// because a follower with a full disk keeps fetching.
     fn is_eligible(&self, since_ms: u64) -> bool {
         let incarnation = self.replica.incarnation;
         let is_fetching = |last_fetch: LastFetch| {
@@ -130,8 +132,8 @@ impl PartitionLeader {
         self.high_watermark
     }
 
-    /// Applies new metadata about the partition or its brokers. Stale metadata is ignored, as is a different leader
-    /// epoch, which needs a new [`PartitionLeader`].
+    /// Applies new metadata about the partition or its brokers. Stale metadata is ignored. So is metadata for a
+    /// different leader epoch, which needs a new [`PartitionLeader`].
     pub fn update_assignment(&mut self, now_ms: u64, assignment: Assignment) {
         let old = &self.assignment;
         if assignment.leader_epoch != old.leader_epoch || assignment.partition_epoch < old.partition_epoch {
@@ -153,7 +155,7 @@ impl PartitionLeader {
                 true => Some(now_ms),
                 false => previous.and_then(|previous| previous.left_isr_ms),
             };
-            // A new ISR member gets the full lag time to catch up.
+            // A new ISR member gets the full `replica.lag.time.max.ms` to catch up.
             let joins_isr = assignment.isr.contains(&id) && !old.isr.contains(&id);
             let caught_up_ms = if joins_isr { Some(now_ms) } else { caught_up_ms };
             FollowerProgress { replica: *replica, last_fetch, caught_up_ms, left_isr_ms }
@@ -165,8 +167,8 @@ impl PartitionLeader {
 
     /// Updates the local log's offsets after an append, a flush or a change of the log start offset.
     pub fn on_log_changed(&mut self, now_ms: u64, log: LogRange) {
-        // An incremental fetch session does not name an idle partition, so no fetch has refreshed `caught_up_ms`. An
-        // ISR member at the old log end was caught up until this moment: its lag starts now.
+        // Incremental fetch requests omit idle partitions, so no fetch may have refreshed `caught_up_ms`. An ISR member
+        // that had reached the old log end was caught up until this moment, so its lag starts now.
         for follower in &mut self.followers {
             let was_at_end = follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= self.log.end);
             if was_at_end && self.assignment.isr.contains(&follower.replica.incarnation.broker_id) {
@@ -192,12 +194,12 @@ impl PartitionLeader {
         let is_stuck_outside_isr = !self.assignment.isr.contains(&id) && self.is_repeated_fetch(fetch);
         let Some(follower) = self.followers.iter_mut().find(|follower| follower.replica.incarnation.broker_id == id)
         else {
-            // The leader or the follower has stale metadata.
+            // The fetching broker is not a known replica, so the leader or the follower has stale metadata.
             return FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH);
         };
         let last_broker_epoch = follower.last_fetch.map_or(-1, |on_fetch| on_fetch.broker_epoch);
         if fetch.replica.broker_epoch < follower.replica.incarnation.broker_epoch.max(last_broker_epoch) {
-            // The fetch is from an old incarnation, whose records the new one may have lost.
+            // The fetch was sent before the follower restarted, and the follower may have lost records since.
             return FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
         if fetch.offset < self.log.start {
@@ -214,13 +216,13 @@ impl PartitionLeader {
         let leader_end = self.log.end;
         let caught_up_ms = match follower.last_fetch {
             _ if fetch.offset >= leader_end => Some(now_ms),
-            // The follower has reached what was the leader's log end at its previous fetch, so it was caught up as of
-            // then. Under steady load a follower never gets closer than that.
+            // The follower has reached the offset that was the leader's log end at the follower's previous fetch, so it
+            // was caught up as of that fetch. Under steady load a follower never gets closer than that.
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
             _ => None,
         };
-        // The high watermark waits for a caught-up follower outside the ISR, but must not wait for one that cannot
-        // append.
+        // The high watermark waits for any caught-up follower outside the ISR. A follower that repeats its fetch cannot
+        // append, so mark it as not caught up.
         follower.caught_up_ms = if is_stuck_outside_isr { None } else { follower.caught_up_ms.max(caught_up_ms) };
         let broker_epoch = fetch.replica.broker_epoch;
         // The offset may decrease if the follower has lost records.
@@ -283,8 +285,8 @@ impl PartitionLeader {
         next
     }
 
-    /// Handles the result of the proposal based on `partition_epoch`. Pass `REQUEST_TIMED_OUT` for any unknown
-    /// outcome.
+    /// Processes the controller's response to the ISR proposal that was based on `partition_epoch`. Pass
+    /// `REQUEST_TIMED_OUT` for any unknown outcome.
     pub fn on_isr_response(&mut self, now_ms: u64, partition_epoch: i32, outcome: Result<(), ErrorCode>) {
         let mut isr_request = std::mem::take(&mut self.isr_request);
         let unchanged = || self.isr_change(|id| self.assignment.isr.contains(&id));
@@ -303,8 +305,9 @@ impl PartitionLeader {
             if self.assignment.isr.contains(&id) {
                 return follower.is_caught_up(self.log.end, since_ms);
             }
-            // The follower must also reach the start of this epoch. Otherwise it could become leader without records
-            // that are committed but still above this leader's high watermark.
+            // To join the ISR, the follower must reach both the high watermark and the start of this leader epoch. The
+            // previous leader may have committed records above this leader's high watermark, and the follower must not
+            // become leader without them.
             let min_offset = self.high_watermark.max(self.epoch_start);
             follower.is_eligible(since_ms)
                 && follower.last_fetch.is_some_and(|last_fetch| last_fetch.offset >= min_offset)
@@ -331,7 +334,8 @@ impl PartitionLeader {
     /// Advances the high watermark to the offset reached by all replicas that are, or may be, in the ISR.
     fn advance_high_watermark(&mut self, now_ms: u64) {
         if self.is_below_min_isr() || self.assignment.awaits_confirmation {
-            // Replicas that left the ISR remain eligible leaders only while nothing is committed without them.
+            // Commit nothing: replicas that left the ISR remain eligible leaders only while nothing is committed
+            // without them.
             return;
         }
         let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);
@@ -339,8 +343,8 @@ impl PartitionLeader {
             let id = follower.replica.incarnation.broker_id;
             self.assignment.isr.contains(&id)
                 || self.isr_request.may_include(id)
-                // Also wait for a caught-up follower outside the ISR, or it could never reach the high watermark and
-                // join.
+                // Also wait for a caught-up follower outside the ISR. Otherwise the high watermark could stay ahead of
+                // that follower forever, and it could never join the ISR.
                 || (follower.is_eligible(since_ms) && follower.is_caught_up(self.log.end, since_ms))
         };
         let awaited = self.followers.iter().filter(is_waited_for);

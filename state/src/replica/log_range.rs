@@ -37,7 +37,8 @@ impl LogRange {
         Ok(high_watermark.max(offset))
     }
 
-    /// Summarizes the log for an election. `end_of_epoch` queries the log.
+    /// Summarizes the log's offsets and leader epochs, so that the controller can compare replicas in an election.
+    /// `end_of_epoch` queries the log.
     pub fn summary(&self, high_watermark: i64, end_of_epoch: impl Fn(i32) -> EpochEnd) -> LogSummary {
         let high_watermark = high_watermark.clamp(self.start, self.end);
         let (mut epochs, mut epoch) = (Vec::new(), self.last_epoch);
@@ -54,8 +55,8 @@ impl LogRange {
     }
 }
 
-/// A leader epoch and its end offset in a log. For an epoch without records, a log returns the largest earlier epoch.
-/// An epoch older than all known ones ends where the first known epoch starts.
+/// A leader epoch and its end offset in a log. When queried for an epoch without records, a log returns the largest
+/// earlier epoch. An epoch older than all known epochs ends where the first known epoch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
     /// The epoch.

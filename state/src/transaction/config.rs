@@ -18,8 +18,8 @@ pub struct TransactionConfig {
     pub transaction_version: TransactionVersion,
     /// Maximum number of transactional IDs in this coordinator. Exceeding it fails with `POLICY_VIOLATION`.
     pub max_transactional_ids: usize,
-    /// Maximum record size, from `max.message.bytes` of `__transaction_state`. As in Kafka, adding partitions beyond
-    /// it fails with `UNKNOWN_SERVER_ERROR`.
+    /// Maximum record size, from `max.message.bytes` of `__transaction_state`. As in Kafka, adding partitions that
+    /// would make a transaction's record larger fails with `UNKNOWN_SERVER_ERROR`.
     pub max_record_bytes: usize,
 }
 
@@ -47,8 +47,9 @@ pub(crate) const MARKER_RETRY_MIN_MS: u64 = 100;
 /// The maximum backoff for marker writes.
 pub(crate) const MARKER_RETRY_MAX_MS: u64 = 5_000;
 
-/// Maximum number of due transactions handled per call, so that their records fit in a few batches.
+/// Maximum number of transaction timeouts and marker retries handled per `expire` call, so that their records fit in a
+/// few batches.
 pub(crate) const DUE_PER_STEP: usize = 64;
 
-/// IDs scanned per expiration step, so that a step does not stall queued requests.
+/// Transactional IDs scanned per step of ID expiration, so that a step does not stall queued requests.
 pub(crate) const SWEEP_IDS_PER_STEP: usize = 1_000;

@@ -32,8 +32,8 @@ fn described_state(entry: &TransactionEntry) -> DescribedState {
     }
 }
 
-/// Lists the IDs that match the filters, in order. As in Kafka, an ID that never had a transaction matches any
-/// duration filter.
+/// Lists the transactional IDs that match the filters, in order. As in Kafka, an ID that never had a transaction
+/// matches any duration filter.
 pub(super) fn list(registry: &TransactionRegistry, request: &ListRequest, wall_ms: i64) -> Vec<ListedTransaction> {
     let matches_filters = |entry: &TransactionEntry| {
         let metadata = &entry.metadata;

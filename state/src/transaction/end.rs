@@ -11,7 +11,7 @@ use super::{EndTxnRequest, Rejection, TransactionVersion};
 /// The outcome of EndTxn.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum EndTxnOutcome {
-    /// The transaction moves to this prepared state.
+    /// The transaction moves to PrepareCommit or PrepareAbort, with this metadata.
     Prepared(TransactionMetadata),
     /// The request is a retry for a transaction that has already completed.
     Retry,
@@ -61,7 +61,8 @@ fn end_with_new_epoch(
     request: &EndTxnRequest,
     wall_ms: i64,
 ) -> Result<EndTxnOutcome, Rejection> {
-    // Check for a prepared transaction before checking the producer ID, because the ID may be about to be rotated.
+    // Check for a prepared transaction before checking the producer ID, because completing that transaction may replace
+    // the ID.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS.into());
     }
@@ -84,7 +85,8 @@ fn end_with_new_epoch(
         (TransactionState::CompleteCommit, true) | (TransactionState::CompleteAbort, false) if is_retry => {
             return Ok(EndTxnOutcome::Retry);
         }
-        // Allow an abort without a transaction, because the producer cannot know whether its first batch started one.
+        // Allow an abort when no transaction is ongoing, because the producer cannot know whether its first batch
+        // started a transaction.
         (TransactionState::Empty | TransactionState::CompleteAbort, false) => {}
         (TransactionState::CompleteCommit, false) if !is_retry => {}
         _ => return Err(ErrorCode::INVALID_TXN_STATE.into()),
@@ -109,7 +111,8 @@ pub(super) fn fence(
     Ok(current.fenced(version, next_producer_id, wall_ms))
 }
 
-/// Returns the producer ID to rotate to when the transaction completes, or `NO_PRODUCER_ID` if no rotation is needed.
+/// Returns the producer ID that replaces the current one when the transaction completes, or `NO_PRODUCER_ID` if the ID
+/// stays. An ID is replaced when its epochs are exhausted.
 fn next_producer_id(
     current: &TransactionMetadata,
     version: TransactionVersion,

@@ -22,13 +22,13 @@ impl Sweep {
         self.next_ms
     }
 
-    /// Schedules the first scan unless one is already scheduled.
+    /// Schedules the first scan for expired transactional IDs, unless a scan is already scheduled.
     pub(crate) fn start(&mut self, monotonic_ms: u64, config: &TransactionConfig) {
         self.next_ms.get_or_insert(monotonic_ms.saturating_add(config.remove_expired_interval_ms));
     }
 
-    /// Runs one step if it is due and returns its tombstones. If the scan is incomplete, the next step is due
-    /// immediately.
+    /// Scans the next few transactional IDs, if a step is due, and returns tombstones for the expired ones. If IDs
+    /// remain, the next step is due immediately.
     pub(crate) fn step(
         &mut self,
         registry: &TransactionRegistry,

@@ -31,8 +31,8 @@ pub(super) fn validate(request: &InitProducerIdRequest, config: &TransactionConf
     }
 }
 
-/// Initializes an unknown transactional ID. A producer that sends an epoch is accepted, because its ID may have
-/// expired.
+/// Initializes an unknown transactional ID. A producer that sends an existing epoch is accepted, because its
+/// transactional ID may have expired.
 pub(super) fn create(request: &InitProducerIdRequest, wall_ms: i64) -> Result<InitOutcome, Rejection> {
     let producer_id = request.fresh_producer_id.ok_or(Rejection::NeedsProducerId)?;
     Ok(InitOutcome::Granted(TransactionMetadata::new(producer_id, request.timeout_ms, wall_ms)))
@@ -80,15 +80,16 @@ pub(super) fn reinitialize(
         }
         Ok(InitOutcome::Granted(current.with_epoch(last_epoch + 1, last_epoch, timeout_ms, wall_ms)))
     } else if expected_epoch == current.last_producer_epoch {
-        // A retry after a lost response. If another instance had initialized since, the last epoch would be unset.
+        // The producer is retrying after a lost response. It cannot be a fenced instance, because `last_producer_epoch`
+        // is cleared when another instance initializes.
         Ok(InitOutcome::Granted(current.with_epoch(current.producer_epoch, expected_epoch, timeout_ms, wall_ms)))
     } else {
         Err(ErrorCode::PRODUCER_FENCED.into())
     }
 }
 
-/// Whether the request can come from the current producer: it has the current ID, or the previous ID with an exhausted
-/// epoch if the response with the rotated ID was lost.
+/// Whether a request can come from the current producer. The request must carry the current producer ID, or the
+/// previous ID with an exhausted epoch. The latter happens if the response with the new ID was lost.
 fn is_same_producer(current: &TransactionMetadata, producer_id: i64, epoch: i16) -> bool {
     producer_id == current.producer_id || (producer_id == current.previous_producer_id && is_epoch_exhausted(epoch))
 }

@@ -26,8 +26,8 @@ fn classify(result: MarkerResult) -> MarkerOutcome {
     let MarkerResult::Response(error) = result else { return MarkerOutcome::Done };
     match error {
         ErrorCode::NONE => MarkerOutcome::Done,
-        // The partition has no open records of this transaction: either the producer cannot have written any, or a
-        // later epoch has already ended the transaction there.
+        // No marker is needed, because the partition has no open records of this transaction: either the producer
+        // cannot have written any, or a later epoch has already ended the transaction there.
         ErrorCode::UNSUPPORTED_FOR_MESSAGE_FORMAT
         | ErrorCode::UNSUPPORTED_VERSION
         | ErrorCode::INVALID_PRODUCER_EPOCH => MarkerOutcome::Done,
@@ -36,7 +36,7 @@ fn classify(result: MarkerResult) -> MarkerOutcome {
     }
 }
 
-/// The state of a transaction's marker writes after a result.
+/// The state of a transaction's marker writes after the result of an attempt has arrived.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum MarkerProgress {
     /// The result belongs to an older attempt.
@@ -49,7 +49,7 @@ pub(super) enum MarkerProgress {
     Superseded,
 }
 
-/// Processes the result of an attempt.
+/// Updates a transaction's unwritten markers from the result of a write attempt.
 pub(super) fn apply_results(open: &mut OpenTransaction, written: &MarkersWritten) -> MarkerProgress {
     if open.attempt != Some(written.attempt) {
         return MarkerProgress::Stale;
@@ -83,7 +83,7 @@ fn remove(partitions: &mut Partitions, topic: &str, partition: i32) {
     }
 }
 
-/// Builds the marker write for the remaining partitions.
+/// Builds the marker write for the partitions that have no marker yet.
 pub(super) fn build_markers(
     transactional_id: &str,
     prepared: &TransactionMetadata,

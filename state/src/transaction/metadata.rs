@@ -1,7 +1,7 @@
 //! The state of one transactional ID and its transitions.
 //!
-//! Each transition is a pure function from the current metadata to the metadata to log. Callers check whether it is
-//! allowed.
+//! Each transition is a pure function from the current metadata to the metadata to append to the log. Callers check
+//! whether the transition is allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,9 +30,9 @@ pub enum TransactionState {
     CompleteCommit,
     /// All abort markers are written.
     CompleteAbort,
-    /// The ID is being removed. A transient state in Kafka that never occurs here.
+    /// The transactional ID is being removed. Kafka uses this state transiently; this coordinator never enters it.
     Dead,
-    /// The producer is being fenced. A transient state in Kafka that never occurs here.
+    /// The producer is being fenced. Kafka uses this state transiently; this coordinator never enters it.
     PrepareEpochFence,
 }
 
@@ -86,12 +86,12 @@ pub struct TransactionMetadata {
     pub producer_id: i64,
     /// The producer id before this change; −1 if unknown.
     pub previous_producer_id: i64,
-    /// The producer ID to rotate to when the prepared transaction completes; -1 for none.
+    /// The producer ID that replaces the current one when the prepared transaction completes; -1 for none.
     pub next_producer_id: i64,
     /// The producer's epoch.
     pub producer_epoch: i16,
-    /// The epoch before the producer's own last bump, used to recognize retries. -1 after the producer was fenced, and
-    /// after a reload because it is not logged.
+    /// The epoch before the last bump that the producer itself requested, used to recognize retries. -1 after the
+    /// producer was fenced, and after a reload because this field is not stored in the log.
     pub last_producer_epoch: i16,
     /// The transaction timeout.
     pub timeout_ms: i32,
@@ -112,7 +112,7 @@ impl TransactionMetadata {
     pub(crate) fn new(producer_id: i64, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
         TransactionMetadata {
             producer_id,
-            // Kafka writes the initial producer ID here.
+            // As in Kafka, the previous producer ID starts out equal to the current one.
             previous_producer_id: producer_id,
             next_producer_id: NO_PRODUCER_ID,
             producer_epoch: 0,
@@ -126,7 +126,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// Whether the next epoch would be the maximum epoch, which is reserved for fencing.
+    /// Whether the next producer epoch would be `i16::MAX`, which is reserved for fencing.
     pub(crate) fn is_epoch_exhausted(&self) -> bool {
         is_epoch_exhausted(self.producer_epoch)
     }
@@ -140,7 +140,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition for InitProducerId with an exhausted epoch: rotates the producer ID.
+    /// The transition for InitProducerId with an exhausted epoch: switches to a new producer ID.
     pub(crate) fn with_producer_id(
         &self,
         producer_id: i64,
@@ -188,8 +188,8 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition for EndTxn. Transaction version 2 bumps the epoch; `next_producer_id` is the ID to rotate to if
-    /// the epoch is exhausted.
+    /// The transition for EndTxn. Transaction version 2 bumps the epoch; `next_producer_id` replaces the producer ID on
+    /// completion if the epoch is exhausted.
     pub(crate) fn prepared(
         &self,
         committed: bool,
@@ -209,7 +209,7 @@ impl TransactionMetadata {
             last_producer_epoch,
             state: if committed { TransactionState::PrepareCommit } else { TransactionState::PrepareAbort },
             client_transaction_version: version,
-            // Only transaction version 2 can abort a transaction that never started.
+            // Transaction version 2 can abort a transaction that never started; use the current time as its start.
             start_timestamp_ms: match self.state {
                 TransactionState::Ongoing => self.start_timestamp_ms,
                 _ => wall_ms,
@@ -260,7 +260,7 @@ impl TransactionMetadata {
     }
 }
 
-/// Whether only the maximum epoch is left, which is reserved for fencing.
+/// Whether the only epoch after `epoch` is `i16::MAX`, which is reserved for fencing.
 pub(crate) fn is_epoch_exhausted(epoch: i16) -> bool {
     epoch >= i16::MAX - 1
 }

@@ -9,13 +9,13 @@
 //! (CompleteCommit or CompleteAbort). A coordinator that loads a prepared transaction finishes the second phase.
 //!
 //! # Contract with the caller
-//! - As for every machine, the records of a call are applied immediately after it, before any other call. If an append
-//!   fails, the machine is dropped and reloaded.
-//! - An effect may start only after everything logged up to its call is committed, so no partition gets a marker for
-//!   an outcome that a crash could lose.
-//! - Every marker write gets exactly one result, whatever its outcome. The writes of a dropped machine must finish
-//!   before its successor is loaded, unless the successor has a higher coordinator epoch, in which case partitions
-//!   reject the old writes.
+//! - The records that a call returns are applied before any other call. If an append fails, the coordinator is dropped
+//!   and reloaded from the log.
+//! - An effect may start only after all records up to and including those of its call are committed, so no partition
+//!   gets a marker for an outcome that a crash could lose.
+//! - Every marker write gets exactly one result, whatever its outcome. The marker writes of a dropped coordinator must
+//!   finish before its successor is loaded, unless the successor has a higher coordinator epoch, in which case
+//!   partitions reject the old writes.
 //!
 //! `Machine::handle` dispatches requests to `init`, `partitions` and `end`. `metadata` has the state transitions and
 //! `markers` tracks marker writes. `expire` handles due transactions and the ID expiration in `expiry`.
@@ -80,7 +80,8 @@ pub struct TransactionCoordinator {
     last_attempt: MarkerAttempt,
     /// An unused producer ID for coordinator-initiated aborts. Client requests carry their own.
     fresh_producer_id: Option<i64>,
-    /// When the log was loaded. Timeout checks run at multiples of their interval from this time.
+    /// When the log was loaded, on the monotonic clock. Transaction timeouts are checked at fixed intervals counted
+    /// from this time.
     loaded_ms: u64,
     sweep: Sweep,
     totals: TransactionTotals,
@@ -91,15 +92,15 @@ pub struct TransactionCoordinator {
 impl TransactionCoordinator {
     /// Creates an empty coordinator. Load the log into it, then call [`TransactionCoordinator::on_loaded`].
     ///
-    /// `coordinator_epoch` is the partition's leader epoch. `load_id` must be unique among this process's machines for
-    /// the partition; it distinguishes their marker write attempts.
+    /// `coordinator_epoch` is the partition's leader epoch. `load_id` must differ for each coordinator that this
+    /// process creates for the partition, so that their marker write attempts can be told apart.
     pub fn new(config: TransactionConfig, coordinator_epoch: i32, load_id: u64) -> TransactionCoordinator {
         let last_attempt = MarkerAttempt { load_id, number: 0 };
         TransactionCoordinator { config, coordinator_epoch, last_attempt, ..TransactionCoordinator::default() }
     }
 
-    /// Finishes loading. Prepared transactions are due immediately, so the next `expire` writes their markers. Ongoing
-    /// transactions keep their remaining wall-clock time, capped at their timeout.
+    /// Finishes loading. The next `expire` call is due immediately if there are prepared transactions, and writes their
+    /// markers. An ongoing transaction keeps the time that it has left by the wall clock, capped at its timeout.
     pub fn on_loaded(&mut self, now: Now) {
         self.loaded_ms = now.monotonic_ms;
         let open: Vec<Arc<str>> = self
@@ -132,7 +133,7 @@ impl TransactionCoordinator {
         self.config = config;
     }
 
-    /// The current counts.
+    /// The current numbers of transactional IDs and of ongoing and prepared transactions.
     pub fn counts(&self) -> TransactionCounts {
         self.registry.counts()
     }
@@ -305,7 +306,7 @@ impl TransactionCoordinator {
         }
     }
 
-    /// Retries the marker writes of a transaction whose wake-up time has passed, or aborts it if it has timed out.
+    /// Retries a transaction's marker writes after their backoff, or aborts the transaction if it has timed out.
     fn expire_one(&mut self, now: Now, transactional_id: &str, out: &mut Output<Self>) {
         let Some(current) = self.registry.metadata(transactional_id) else { return };
         if current.state.is_prepared() {
@@ -317,7 +318,8 @@ impl TransactionCoordinator {
         match self.abort(now, transactional_id, fresh_producer_id, out) {
             Ok(()) => self.totals.timeouts += 1,
             Err(_) => {
-                // Retry at the next timeout check, when the requested producer ID should have arrived.
+                // The abort needs an unused producer ID. Request one and retry at the next timeout check, by which time
+                // it should have arrived.
                 let wake_ms = self.next_timeout_check_ms(now, 0);
                 self.registry.wake_at(transactional_id, Some(wake_ms));
                 if !out.effects.contains(&TransactionEffect::ProducerIdNeeded) {

@@ -18,7 +18,8 @@ pub(super) fn add(
         return Err(ErrorCode::INVALID_REQUEST);
     }
     let current = current.ok_or(ErrorCode::INVALID_PRODUCER_ID_MAPPING)?;
-    // Check the state before the producer ID, because completing the transaction may rotate that ID.
+    // Check for a prepared transaction before checking the producer ID, because completing that transaction may replace
+    // the ID.
     if current.state.is_prepared() {
         return Err(ErrorCode::CONCURRENT_TRANSACTIONS);
     }

@@ -86,7 +86,8 @@ fn from_log_value(value: TransactionLogValue) -> Result<TransactionMetadata, Unk
     let state_code = usize::try_from(value.transaction_status).map_err(|_| UnknownRecord)?;
     let state = *TransactionState::ALL.get(state_code).ok_or(UnknownRecord)?;
     if matches!(state, TransactionState::Dead | TransactionState::PrepareEpochFence) {
-        // These states are never logged, and there is no transition out of them.
+        // Kafka never writes these two states to the log, and a transaction could not leave them, so treat the record
+        // as unreadable.
         return Err(UnknownRecord);
     }
     let mut partitions = Partitions::new();

@@ -1,4 +1,4 @@
-//! All transactional IDs of one coordinator, with their wake-up index.
+//! All transactional IDs of one coordinator, with an index of their deadlines.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -26,7 +26,8 @@ pub(crate) fn partitions_bytes(partitions: &Partitions) -> usize {
 pub(crate) struct TransactionEntry {
     /// The logged state.
     pub(crate) metadata: TransactionMetadata,
-    /// Present while a transaction is open. Created on demand by [`TransactionRegistry::open_transaction_mut`], also after loading.
+    /// Present while a transaction is open. [`TransactionRegistry::open_transaction_mut`] creates it on demand,
+    /// including for transactions loaded from the log.
     pub(crate) open: Option<Box<OpenTransaction>>,
 }
 
@@ -48,7 +49,8 @@ pub(crate) struct OpenTransaction {
 pub(crate) struct TransactionRegistry {
     /// The state of each transactional ID. Entries are boxed, because the map's B-tree nodes may be half empty.
     entries: BTreeMap<Arc<str>, Box<TransactionEntry>>,
-    /// The wake-up time and ID of each transaction that has a `wake_ms`, earliest first.
+    /// The `wake_ms` and transactional ID of each transaction that has a timeout check or marker retry scheduled,
+    /// earliest first.
     wake_index: BTreeSet<(u64, Arc<str>)>,
     counts: TransactionCounts,
     footprint: Footprint,
@@ -86,7 +88,7 @@ impl TransactionRegistry {
         self.entries.get_mut(transactional_id).map(|entry| &mut **entry.open.get_or_insert_default())
     }
 
-    /// Sets or clears the wake-up time of the ID's open transaction.
+    /// Sets or clears the time of the next timeout check or marker retry for the ID's open transaction.
     pub(crate) fn wake_at(&mut self, transactional_id: &str, wake_ms: Option<u64>) {
         let Some((id, _)) = self.entries.get_key_value(transactional_id) else { return };
         let id = Arc::clone(id);
@@ -100,12 +102,12 @@ impl TransactionRegistry {
         }
     }
 
-    /// The earliest wake-up time of any transaction.
+    /// The earliest time at which any transaction has a timeout check or marker retry.
     pub(crate) fn next_wake_ms(&self) -> Option<u64> {
         self.wake_index.first().map(|(wake_ms, _)| *wake_ms)
     }
 
-    /// Returns up to `limit` IDs whose wake-up time has passed.
+    /// Returns up to `limit` transactional IDs whose timeout check or marker retry is due.
     pub(crate) fn due(&self, monotonic_ms: u64, limit: usize) -> Vec<Arc<str>> {
         let due = self.wake_index.iter().take_while(|(wake_ms, _)| *wake_ms <= monotonic_ms).take(limit);
         due.map(|(_, id)| Arc::clone(id)).collect()

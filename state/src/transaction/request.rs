@@ -25,12 +25,12 @@ pub enum TransactionRequest {
     Describe(Vec<String>),
     /// ListTransactions.
     List(ListRequest),
-    /// Requests the current counts and cumulative counters.
+    /// Requests metrics: the current numbers of IDs and transactions, and the cumulative counters.
     Count,
 }
 
-/// InitProducerId with a transactional ID. Without one, any broker assigns a producer ID and no coordinator is
-/// involved.
+/// InitProducerId with a transactional ID. For a request without a transactional ID, any broker assigns a producer ID
+/// and no coordinator is involved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitProducerIdRequest {
     /// The transactional ID.
@@ -59,7 +59,7 @@ pub struct AddPartitionsRequest {
     pub producer_epoch: i16,
     /// The partitions. The caller must check that they exist.
     pub partitions: Partitions,
-    /// V2 where the partitions come with Produce v12 or TxnOffsetCommit v5 and above, V0 from older clients.
+    /// V2 if the partitions are added implicitly by Produce v12 or TxnOffsetCommit v5 and later; V0 for older clients.
     pub client_transaction_version: TransactionVersion,
     /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub supports_producer_fenced: bool,
@@ -114,7 +114,7 @@ pub enum MarkerResult {
     PartitionDeleted,
 }
 
-/// ListTransactions. The caller applies the ID pattern of version 2.
+/// ListTransactions. The caller applies the transactional ID pattern of request version 2.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListRequest {
     /// The state filter; empty matches all.

@@ -34,9 +34,9 @@ pub enum TransactionResponse {
 pub struct ProducerResponse {
     /// `NONE` on success.
     pub error: ErrorCode,
-    /// −1 with an error.
+    /// The producer ID, or -1 on errors.
     pub producer_id: i64,
-    /// −1 with an error.
+    /// The producer epoch, or -1 on errors.
     pub producer_epoch: i16,
 }
 
@@ -51,14 +51,14 @@ impl ProducerResponse {
     }
 }
 
-/// A transactional id for DescribeTransactions.
+/// The DescribeTransactions result for one transactional ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedTransaction {
-    /// INVALID_REQUEST, or TRANSACTIONAL_ID_NOT_FOUND.
+    /// `NONE` on success, else `INVALID_REQUEST` or `TRANSACTIONAL_ID_NOT_FOUND`.
     pub error: ErrorCode,
     /// As in the request.
     pub transactional_id: String,
-    /// `None` with an error.
+    /// The transaction's state, or `None` on errors.
     pub transaction: Option<DescribedState>,
 }
 
@@ -79,7 +79,7 @@ pub struct DescribedState {
     pub partitions: Partitions,
 }
 
-/// A transactional id for ListTransactions.
+/// One transactional ID in a ListTransactions response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedTransaction {
     /// The transactional ID.
@@ -95,8 +95,8 @@ pub struct ListedTransaction {
 pub enum TransactionEffect {
     /// Write these markers and report the result with [`super::TransactionRequest::MarkersWritten`].
     WriteMarkers(Markers),
-    /// Allocate an unused producer ID and supply it with [`super::TransactionRequest::ProducerId`]. Requested again if
-    /// none arrives.
+    /// Allocate an unused producer ID and supply it with [`super::TransactionRequest::ProducerId`]. The coordinator
+    /// repeats this effect if no ID arrives.
     ProducerIdNeeded,
 }
 

@@ -137,7 +137,7 @@ fn restarted_broker_leads_with_a_new_epoch() {
     assert_eq!(image.topic("t"), image.topic_by_id(uuid(1)), "both maps hold the same topic");
 }
 
-/// Every later release must be able to read today's logs and snapshots.
+/// Pins the serialized form, because every later release must be able to read today's metadata logs and snapshots.
 #[test]
 fn serialized_commands_and_records_are_stable() {
     let command = Command::CreateTopics(vec![NewTopic {

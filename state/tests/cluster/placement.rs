@@ -52,7 +52,7 @@ fn placement_puts_replicas_into_different_racks() {
         placed.iter().for_each(|replicas| count[replicas[position] as usize] += 1);
         assert_eq!(count, [2; 6], "position {position}");
     }
-    // An extra broker in one rack must not put two replicas in that rack.
+    // Add a broker to one rack. No partition may get two replicas in that rack as a result.
     register(&mut image, RegisterBroker { rack: Some("rack-0".to_owned()), ..registration(6, 1, -1) }).unwrap();
     for replicas in place_topic(&image, &TopicLayout { partitions: 50, ..layout }, DEFAULTS, 3).unwrap() {
         let racks: BTreeSet<i32> = replicas.iter().map(|id| id % 6 / 2).collect();

@@ -137,7 +137,7 @@ fn random_partition_command(random: &mut fastrand::Rng, image: &Image) -> Comman
     }
 }
 
-/// Checks the invariants of every image.
+/// Checks the invariants that every metadata image must satisfy.
 fn check_invariants(image: &Image, context: &str) {
     let partitions: usize = image.topics().map(|topic| topic.partitions.len()).sum();
     assert_eq!(image.partition_count(), partitions, "{context}");
@@ -198,8 +198,9 @@ fn apply_changes(known: &mut BTreeMap<String, (Uuid, i32)>, old: &Image, new: &I
     assert_eq!(*known, expected, "{context}");
 }
 
-/// Two replicas apply the same log; one is rebuilt from snapshots and parses commands from text. After every command
-/// their images and results must be equal, and a reconciler that follows the changes must know every topic.
+/// Two replicas apply the same metadata log; the second is rebuilt from snapshots and parses the commands from text.
+/// After every command their images and results must be equal, and a topic list that is updated only from the
+/// differences between images must be complete.
 #[test]
 fn replaying_the_same_log_yields_the_same_image() {
     for seed in 0..60 {

@@ -36,11 +36,11 @@ struct Generation {
     position: usize,
     group_id: String,
     generation_id: i32,
-    /// The wall-clock time at which the group became empty, if it is.
+    /// The wall-clock time at which the group became empty; `None` if it has members.
     empty_since_ms: Option<i64>,
 }
 
-/// An independent model of the log and of the acknowledged results.
+/// An independent model of the coordinator's log and of the results that clients have received.
 #[derive(Default)]
 pub(crate) struct Checker {
     commits: Vec<Commit>,
@@ -52,11 +52,13 @@ pub(crate) struct Checker {
     group_tombstones: Vec<(usize, String)>,
     /// The group metadata records in the log.
     generations: Vec<Generation>,
-    /// The acknowledged offsets. Each commit in a run uses a unique offset, shared only by its retries.
+    /// The offsets whose commits were acknowledged. Each commit in a run uses a unique offset, shared only by its
+    /// retries.
     acknowledged: BTreeSet<i64>,
-    /// Maps (group, incarnation, generation, partition) to the owner.
+    /// Maps (group, group incarnation, generation, partition) to the owning member. Each deletion of a group starts a
+    /// new incarnation.
     owners: BTreeMap<(String, usize, i32, String), String>,
-    /// The latest generation that the current machine returned from JoinGroup, by group and incarnation.
+    /// The latest generation that the current coordinator returned from JoinGroup, by group and incarnation.
     check_join: BTreeMap<(String, usize), i32>,
     /// The latest generation returned from SyncGroup, by group and incarnation. It is logged, so it survives reloads.
     check_sync: BTreeMap<(String, usize), i32>,
@@ -65,7 +67,7 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
-    /// A record was appended at `position`.
+    /// Checks the record that was appended at `position`, and adds it to the model.
     pub(crate) fn on_append(
         &mut self,
         position: usize,
@@ -80,8 +82,9 @@ impl Checker {
                 if let Some(GroupRequest::OffsetCommit(request)) = cause
                     && request.committer.generation_id >= 0
                 {
-                    // The previous generation may commit during the join phase, and no member may commit while the
-                    // assignment is pending. The committing generation is therefore always the logged one.
+                    // The committer's generation must be the latest one in the log. During the join phase the previous
+                    // generation, which is the logged one, may still commit, and no member may commit while the
+                    // assignment is pending.
                     let newest = self.generation_id(&key.group_id);
                     assert_eq!(request.committer.generation_id, newest, "{key:?}: a stale generation committed");
                 }
@@ -100,7 +103,8 @@ impl Checker {
                 let by_request = matches!(cause, Some(GroupRequest::DeleteGroups(ids)) if ids.contains(group_id));
                 let state = machine.describe(std::slice::from_ref(group_id))[0].state;
                 assert!(by_request || cause.is_none(), "{group_id} was deleted by an unrelated request");
-                // If a request deletes the same group twice, the group is already gone the second time.
+                // Accept `Dead` too: if a request deletes the same group twice, the group is already gone the second
+                // time.
                 assert!(matches!(state, ClassicGroupState::Empty | ClassicGroupState::Dead), "{group_id} is in use");
                 self.group_tombstones.push((position, group_id.clone()));
             }
@@ -157,7 +161,7 @@ impl Checker {
         self.group_tombstones.iter().filter(|(at, group)| *at < position && group == group_id).count()
     }
 
-    /// Handles a failover that truncated the log to `length`.
+    /// Updates the model after a failover truncated the log to `length` records.
     pub(crate) fn on_truncate(&mut self, length: usize) {
         self.commits.retain(|commit| commit.position < length);
         self.tombstones.retain(|(position, _)| *position < length);

@@ -1,4 +1,4 @@
-//! Test harness that drives the group coordinator with an in-memory log. Each submodule covers one topic.
+//! Test harness that drives the group coordinator with an in-memory log. Each submodule tests one feature.
 
 mod consumer_protocol;
 mod join;
@@ -53,7 +53,7 @@ impl Fixture {
         }
     }
 
-    /// Sends a request that may be parked.
+    /// Sends a request whose response may be delayed, and returns the request's ID.
     fn send(&mut self, request: GroupRequest) -> u64 {
         self.last_request_id += 1;
         let out = self.machine.handle(self.now, ReplyTo(self.last_request_id), request);
@@ -218,7 +218,7 @@ impl Fixture {
     }
 }
 
-/// A first JoinGroup below version 4, which is admitted immediately with the generated ID.
+/// Builds a first JoinGroup below version 4, which the coordinator admits immediately under `fresh_member_id`.
 fn legacy_join(fresh_member_id: &str) -> JoinRequest {
     JoinRequest {
         group_id: "g".into(),

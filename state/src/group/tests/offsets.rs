@@ -181,7 +181,8 @@ fn deleting_a_topic_removes_its_offsets_from_all_groups() {
     assert_eq!((fixture.fetch("s2", "t", 5, false).0, fixture.machine.counts().offsets), (-1, 1));
 }
 
-/// As in Kafka, the group can still be described and deleted, and the next expiration scan removes it.
+/// Checks that, as in Kafka, a group that has lost its last offset can still be described and deleted, and that the
+/// next expiration scan removes it.
 #[test]
 fn group_without_offsets_stays_empty_until_deleted_or_expired() {
     let remove_offset = |fixture: &mut Fixture, removed_by: &str| match removed_by {
@@ -211,7 +212,8 @@ fn group_without_offsets_stays_empty_until_deleted_or_expired() {
     }
 }
 
-/// The broker may have crashed before it notified the coordinator of the first topic's deletion.
+/// Checks that offsets of a deleted topic are hidden once the topic is recreated, even if the coordinator was not
+/// notified of the deletion. A broker crash can lose that notification.
 #[test]
 fn recreated_topic_inherits_no_offsets() {
     let topics = consumer_protocol::topics(&[3]);
@@ -239,7 +241,7 @@ fn recreated_topic_inherits_no_offsets() {
             assert_eq!(found, [11, 12], "only offsets with the current topic id or with none");
         }
     }
-    // The notification of the first topic's deletion arrives late.
+    // The notification that the old topic was deleted arrives late.
     fixture.call(GroupRequest::TopicsDeleted(vec![("a".into(), old_topic_id)]));
     assert_eq!(fixture.machine.counts().offsets, 1);
 }

@@ -79,7 +79,7 @@ fn reload_restores_the_latest_generation() {
         assert_eq!(before.members[0].metadata, subscription(&topics));
         fixture.reload();
         assert_eq!(fixture.group(), before);
-        // The log stores only the selected protocol; the member sends the others when it rejoins.
+        // Rejoin with only the selected protocol, which is the only one that the log stores.
         let request_id = fixture.join(JoinRequest { protocols: chosen_protocol(&before), ..rejoin(&ids[0]) });
         assert_eq!(fixture.join_response(request_id).error, ErrorCode::NONE);
         fixture.reload();

@@ -38,7 +38,7 @@ fn offsets_expire_after_the_group_is_empty_for_the_retention_period() {
     assert_eq!(fixture.machine.counts(), GroupCounts::default());
 }
 
-/// As in Kafka, retention counts from when the group became empty, not from the commit.
+/// Checks that, as in Kafka, retention counts from when the group became empty, not from the commit.
 #[test]
 fn offsets_set_after_a_group_became_empty_expire_with_the_rest() {
     let mut fixture = Fixture::new();

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A stable group of two static members, `a` (the leader, instance `A`) and `b` (instance `B`), in generation 1.
+/// Forms a stable group of two static members, `a` (the leader, instance `A`) and `b` (instance `B`), in generation 1.
 fn form_static_group(fixture: &mut Fixture) {
     let (a, b) = (fixture.join(static_join("a", "A")), fixture.join(static_join("b", "B")));
     fixture.advance_ms(6_000);
@@ -150,7 +150,7 @@ fn late_static_member_remains_until_its_session_expires() {
     for request_id in request_ids {
         assert_eq!(fixture.sync_response(request_id).0, ErrorCode::NONE);
     }
-    // b changes its subscription while a is disconnected but within its session timeout.
+    // Member `b` changes its subscription while member `a` is disconnected but within its session timeout.
     let changed = vec![("range".into(), subscription(&["u"]))];
     let b = JoinRequest { protocols: changed, group_instance_id: Some("B".into()), ..rejoin("b") };
     let request_id = fixture.join(b);

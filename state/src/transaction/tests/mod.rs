@@ -1,4 +1,4 @@
-//! Test harness that drives the transaction coordinator with an in-memory log. Each submodule covers one topic.
+//! Test harness that drives the transaction coordinator with an in-memory log. Each submodule tests one feature.
 
 mod describe;
 mod end;
