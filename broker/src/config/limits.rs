@@ -1,15 +1,15 @@
-//! All budgets that are derived from the memory limit.
+//! All memory budgets that are derived from the memory limit.
 //!
 //! The memory limit is `ottla.memory.limit`, or else the cgroup limit, or else 256 MiB. Budgets are fixed fractions of
 //! it, so the broker's maximum usage can be read from this file; settings can override some of them. Without a
-//! configured or cgroup limit, state may grow to the machine's memory instead. docs/limits.md documents the budgets
-//! for users.
+//! configured or cgroup limit, the budget for broker state scales with the machine's memory instead. docs/limits.md
+//! documents the budgets for users.
 
 use std::collections::BTreeMap;
 
 use super::values::byte_size::MIN_MEMORY_BYTES;
 
-/// Used if there is no configured or cgroup limit. This is the size of a small container.
+/// The memory limit if there is no configured or cgroup limit. This is the size of a small container.
 const DEFAULT_MEMORY_BYTES: u64 = 256 << 20;
 /// The smallest cgroup limit with which the broker starts. It covers idle usage and the minimum budgets; with less,
 /// the broker would be OOM-killed under its first load.
@@ -38,11 +38,11 @@ const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
 pub(crate) struct Limits {
     /// The memory limit from which the other fields are derived.
     pub(crate) memory_bytes: u64,
-    /// Request bodies held in memory, across all connections.
+    /// The budget for request bodies held in memory, across all connections.
     pub(crate) request_bytes: usize,
     /// The budget for large Fetch responses that have not been sent yet.
     pub(crate) large_response_bytes: usize,
-    /// Recent batches kept for consumers at the end of a log.
+    /// The size of the cache of recent batches, which serves consumers at the end of a log.
     pub(crate) tail_cache_bytes: usize,
     /// The maximum bytes of log segments that are memory-mapped for reading at a time.
     pub(crate) mapped_window_bytes: u64,
@@ -53,7 +53,7 @@ pub(crate) struct Limits {
     /// The budget for message sets that were down-converted for old consumers and not sent yet. It also limits the size
     /// of one batch's records during conversion.
     pub(crate) conversion_bytes: usize,
-    /// Metric series pushed by clients.
+    /// The budget for the metric series that clients push (KIP-714).
     pub(crate) client_series_bytes: usize,
     /// The maximum uncompressed size of one telemetry push.
     pub(crate) telemetry_push_bytes: usize,
@@ -71,7 +71,7 @@ pub(crate) struct MemoryShares {
     pub(crate) decompress_bytes: usize,
     /// The maximum estimated memory of a request that cannot be split into smaller requests (pages).
     pub(crate) request_cost_bytes: usize,
-    /// Incremental fetch sessions of consumers.
+    /// The budget for consumers' incremental fetch sessions.
     pub(crate) fetch_session_bytes: usize,
     /// The maximum number of clients tracked per quota type.
     pub(crate) quota_sensors: usize,

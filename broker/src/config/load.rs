@@ -125,8 +125,8 @@ impl ConfigSource {
         if problems.is_empty() {
             return Ok((config, suspicious.chain(warnings).collect()));
         }
-        // Include the suspicious values, which may be the cause: text after a # is part of the value, and an unknown
-        // name may be a typo.
+        // Report the likely mistakes too, because one may have caused an error: for example, text after a `#` is part
+        // of the value, and an unknown name may be a typo.
         problems.extend(suspicious);
         Err(ConfigError { problems })
     }
@@ -143,10 +143,10 @@ struct Loader {
     config: ConfigSource,
     /// Warnings about values that are probably mistakes.
     likely_mistakes: Vec<String>,
-    /// Unsupported `sasl.*` settings. They are only warnings if a listener has SASL, because ignoring them grants no
-    /// access. Otherwise they are errors.
+    /// Messages about unsupported `sasl.*` settings. If a listener has SASL they are only warnings, because ignoring
+    /// such a setting grants no access. Otherwise they are errors.
     unsupported_sasl: Vec<String>,
-    /// Settings that config providers have filled in completely.
+    /// Settings in which config providers have resolved every `${...}` reference.
     provider_resolved: Vec<Setting>,
     warnings: Vec<String>,
     problems: Vec<String>,
@@ -160,8 +160,8 @@ impl Loader {
         if built.is_ok() || self.config.is_standalone() || self.config.controller_count() > 1 {
             return built;
         }
-        // The settings are invalid for a cluster member, but a node whose data directory was used standalone must still
-        // start. For any other data directory, startup reports the problems later.
+        // The settings are invalid for a cluster member. Try standalone mode, because a node whose data directory was
+        // used standalone must still start. For any other data directory, startup reports the problems later.
         self.config.mode = NodeMode::Standalone;
         BrokerConfig::build(Layers::static_config(&self.config)).or(built)
     }
@@ -211,7 +211,7 @@ impl Loader {
         let mut settings = BTreeMap::new();
         for properties::Property { key, value, line, is_utf8 } in properties {
             let setting = Setting::new(&value, Origin::File(path.into(), line));
-            // A crash may leave lines of zeros.
+            // Skip a line of only invisible characters, such as the NUL bytes that a crash can leave in a file.
             if !strip_invisible(&key).is_empty() || !setting.value.is_empty() {
                 self.likely_mistakes.extend(setting.likely_mistake(&key));
                 if !is_utf8 {
@@ -335,8 +335,8 @@ impl Loader {
     fn add_unknown(&mut self, name: &str, setting: &Setting) {
         let Setting { value, origin } = setting;
         if per_listener::per_listener_key(name).is_some() {
-            // A valid per-listener key whose prefix names an unknown listener. It is reported later, once all listeners
-            // are known.
+            // The key is a valid per-listener key, but its prefix names an unknown listener. That is reported later,
+            // once all listeners are known.
             return;
         }
         match unsupported::handling(name, value) {
@@ -364,8 +364,8 @@ impl Loader {
         }
     }
 
-    /// Warns about settings hidden by a synonym. As in Kafka, the higher-ranking name wins even if it was set in a
-    /// source of lower precedence, which is surprising.
+    /// Warns about settings that a synonym overrides. As in Kafka, the higher-ranking name (such as `log.retention.ms`
+    /// over `log.retention.hours`) wins even if it was set in a source of lower precedence, which is surprising.
     fn warn_on_shadowed_synonyms(&mut self) {
         for key in key_table::topic_keys() {
             let mut configured = key

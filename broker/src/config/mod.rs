@@ -1,7 +1,8 @@
-//! Broker configuration: a table of keys, four sources, and the typed struct that the broker reads.
+//! Broker configuration: a table of keys, four sources of values, and the typed struct that the broker reads.
 //!
-//! Each folder imports only from those before it: `values`, `keys`, `sources`, `security`, `resolved`, `checks`,
-//! `dynamic`. `load.rs` uses them to load the static configuration, and defines the precedence of the sources.
+//! Each submodule imports only from those before it in this list: `values`, `keys`, `sources`, `security`, `resolved`,
+//! `checks`, `dynamic`. `load.rs` uses them to load the static configuration, and defines the precedence of the
+//! sources.
 
 mod checks;
 mod dynamic;

@@ -19,7 +19,7 @@ use super::values::listeners::{self, Listener};
 
 /// Holds the host name of the machine, container or pod.
 const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
-/// The maximum size of a file that stores ids.
+/// The maximum size of `meta.properties`, the file that stores the node id.
 const MAX_META_FILE_BYTES: u64 = 64 << 10;
 
 /// The node's position in a cluster according to the settings alone, before the data directory is read.
@@ -162,8 +162,9 @@ fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &L
     let is_routable = |host: &&str| !is_wildcard(host) && (all_loopback || !is_loopback(host));
     let bound = membership.listeners.first().or(inter_broker).map(|listener| &*listener.host).filter(is_routable);
     let bound = bound.or(all_loopback.then_some("localhost"));
-    // An advertised name may belong to a proxy or the Docker host, which forward only the client port. With TLS the
-    // advertised name is still preferred, because certificates are verified against the name rather than the address.
+    // Without TLS, prefer the bound address: the advertised name may belong to a proxy or the Docker host, which
+    // forward only the client port. With TLS, prefer the advertised name, because certificates are verified against the
+    // name rather than the address.
     let has_tls = membership.listeners().iter().any(|listener| listener.security.tls.is_some());
     let advertised = inter_broker.and_then(|listener| listener.advertised.as_ref()).map(|(host, _)| &**host);
     let advertised = advertised.filter(is_routable).filter(|host| has_tls || (machine.owns_host)(host));
@@ -228,8 +229,9 @@ fn identify(
     }
 }
 
-/// Returns the index of this node's entry. It is matched by id if possible, or else by this machine's name or address.
-/// Several entries on one machine are told apart by the listener's port, or by the position that the node id implies.
+/// Returns the index of this node's entry in the controller list. The entry is matched by id if possible, or else by
+/// this machine's name or address. Several entries on one machine are told apart by the listener's port, or by the
+/// position that the node id implies.
 fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &LocalMachine<'_>) -> Option<usize> {
     if let Some(node_id) = hints.node_id.or(hints.stored_id)
         && nodes[0].node_id.is_some()
@@ -317,7 +319,7 @@ mod tests {
         assert_eq!(identify_with("10.0.0.1:1,10.0.0.2:1,10.0.0.3:1", no_hints, "10"), identity(2, "10.0.0.2:1"));
         assert_eq!(identify_with("one.example,two.example", no_hints, "x"), identity(2, "two.example:9093"));
         assert_eq!(identify_with("7@a:1,9@b:1", no_hints, "b"), identity(9, "b:1"));
-        // A pod that was added after the list was written.
+        // Pod k-3 was added after the controller list was written.
         assert_eq!(identify_with("k-0.k,k-1.k,k-2.k", no_hints, "k-3"), identity(4, ""));
         let error = identify_with("a,b,c", no_hints, "x").unwrap_err();
         assert!(error.contains("a:9093, b:9093, c:9093 is this machine (x): set a unique node.id"), "{error}");

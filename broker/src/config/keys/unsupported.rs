@@ -114,7 +114,7 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("advertised.port", NoEffect(REMOVED_ADDRESS)),
     ("host.name", NoEffect(REMOVED_ADDRESS)),
     ("port", NoEffect(REMOVED_ADDRESS)),
-    // Sizes that are chosen automatically.
+    // Tuning of threads, buffers, queues and connections between nodes.
     ("group.coordinator.*", NoEffect(THREADS)),
     ("queued.max.requests", NoEffect("queued requests are limited by size; set queued.max.request.bytes")),
     ("socket.receive.buffer.bytes", NoEffect("the kernel sizes receive buffers automatically")),
@@ -169,8 +169,8 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("unstable.*", NoEffect("only released versions are served")),
 ];
 
-/// Keys that Kafka has removed. Kafka stores a dynamic change to one of them like any unknown key. The other keys
-/// without an effect are static in Kafka.
+/// Keys that Kafka has removed. Kafka accepts and stores a dynamic change to such a key, as for any unknown key. The
+/// remaining keys that have no effect in Ottla are static in Kafka, so a dynamic change to them is rejected.
 const REMOVED_FROM_KAFKA: &[&str] = &[
     "advertised.host.name",
     "advertised.port",
@@ -228,7 +228,8 @@ pub(crate) fn handling(name: &str, value: &str) -> Option<Handling> {
 pub(crate) fn typo_suggestion(name: &str) -> String {
     let key = listener_key(name).unwrap_or(name);
     if key == "ssl.ca.location" {
-        // This is librdkafka's name. The closest Kafka key by spelling would be the wrong suggestion.
+        // `ssl.ca.location` is librdkafka's name for the trust store. The closest Kafka key by spelling would be the
+        // wrong suggestion.
         return "; did you mean ssl.truststore.location?".to_owned();
     }
     let names = key_table::broker_keys().map(|known| known.name).filter(|known| *known != key);

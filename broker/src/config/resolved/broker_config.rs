@@ -42,7 +42,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) node_id: i32,
     /// Whether the node id was configured explicitly.
     pub(in crate::config) has_node_id: bool,
-    /// `None` on a single node.
+    /// This node's membership in a multi-node cluster; `None` on a single node.
     pub(crate) membership: Option<Arc<Membership>>,
     pub(crate) rack: Option<String>,
     pub(crate) listeners: Vec<Arc<Listener>>,
@@ -316,7 +316,7 @@ impl BrokerConfig {
 
     /// Returns the certificates to generate before any listener opens.
     pub(crate) fn generated_certificates(&self) -> Option<&GeneratedCertificates> {
-        // Prefer the HTTP listeners' certificates, which cover all host names.
+        // Prefer the HTTP listeners' certificates, which cover all of the broker's host names.
         self.http_listeners().find_map(|http| http.certificates.as_ref()).or(self.certificates.as_ref())
     }
 }
@@ -394,7 +394,8 @@ mod tests {
 
     #[test]
     fn every_default_can_be_set_explicitly() {
-        // Setting this key to false explicitly requires an authorizer.
+        // Skip `allow.everyone.if.no.acl.found`: setting it explicitly, even to its default of false, requires an
+        // authorizer.
         let keys = key_table::broker_keys().filter(|key| key.name != "allow.everyone.if.no.acl.found");
         let all: Vec<String> = keys.filter_map(|key| Some(format!("{}={}", key.name, key.default?))).collect();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();

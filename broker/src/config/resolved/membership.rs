@@ -60,8 +60,9 @@ impl Membership {
         self.unlisted.as_ref().map_or(self.own_host(), |unlisted| &unlisted.advertised_host)
     }
 
-    /// Returns a copy whose quorum listeners bind only loopback, if nodes are not authenticated and `clients` has
-    /// plaintext listeners that all bind only loopback. Otherwise the copy is unchanged.
+    /// Returns a copy whose quorum listeners bind only to loopback, so that they are no more exposed than the client
+    /// listeners. This applies only if nodes are not authenticated and `clients` has plaintext listeners, all bound to
+    /// loopback. Otherwise the copy is unchanged.
     pub(crate) fn with_loopback_listeners_if_local(&self, clients: &[Arc<Listener>]) -> Membership {
         let mut plaintext = clients.iter().filter(|listener| listener.security.protocol == Plaintext);
         let is_local = plaintext.clone().all(|listener| is_loopback(&listener.host));

@@ -76,7 +76,8 @@ impl TypedReader<'_> {
                 &listeners,
             )
         };
-        // Skip this if the Kafka listeners had errors, which would be reported twice.
+        // Skip the HTTP listeners' security settings if those of the Kafka listeners had errors, to avoid reporting the
+        // same errors twice.
         let [http, registry] = http
             .map(|unresolved| or_report(unresolved.filter(|_| is_security_resolved).map(secure).transpose(), problems));
         NetworkConfig { listeners, inter_broker_listener, membership, http, registry, security }

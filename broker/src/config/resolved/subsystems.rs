@@ -34,7 +34,8 @@ pub(crate) struct DiskConfig {
 pub(crate) struct LeaderRebalanceConfig {
     /// The time between imbalance checks.
     pub(crate) interval: Duration,
-    /// The percentage of a broker's preferred partitions that other brokers may lead.
+    /// The leader imbalance tolerated per broker: the percentage of the partitions for which it is the preferred leader
+    /// that other brokers may lead.
     pub(crate) tolerated_percent: usize,
 }
 

@@ -22,11 +22,11 @@ pub(crate) enum TopicCompression {
 /// The subject naming strategy, which determines where a record's schema must be registered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SubjectNameStrategy {
-    /// `orders-value`.
+    /// A subject such as `orders-value`.
     Topic,
-    /// `com.acme.Order`.
+    /// A subject such as `com.acme.Order`.
     Record,
-    /// `orders-com.acme.Order`.
+    /// A subject such as `orders-com.acme.Order`.
     TopicAndRecord,
 }
 

@@ -138,7 +138,7 @@ impl TypedReader<'_> {
     /// Returns the configured `node.id`, or else `broker.id`.
     pub(super) fn configured_node_id(&self) -> Option<i64> {
         let node_id = self.0.value("node.id").map(|_| self.integer("node.id"));
-        // -1 means unset: it was Kafka's default for both keys while both existed.
+        // A negative id means unset: -1 was Kafka's default for `node.id` and `broker.id` while both existed.
         node_id.filter(|id| *id >= 0).or_else(|| Some(self.integer("broker.id")).filter(|id| *id >= 0))
     }
 
@@ -255,7 +255,8 @@ impl TypedReader<'_> {
     }
 }
 
-/// An assignor may be named as Kafka's class, such as `org.apache.kafka.coordinator.group.assignor.RangeAssignor`.
+/// Returns an assignor's short name. `name` may also be Kafka's class name, such as
+/// `org.apache.kafka.coordinator.group.assignor.RangeAssignor`.
 fn assignor_short_name(name: &str) -> String {
     let class = name.rsplit('.').next().unwrap_or(name);
     class.strip_suffix("Assignor").unwrap_or(class).to_lowercase()

@@ -23,7 +23,7 @@ pub(crate) struct AuthorizerConfig {
 /// Delegation token settings. Present only if a secret key is configured.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DelegationTokenConfig {
-    /// Must be the same on every node.
+    /// `delegation.token.secret.key`, which must be the same on every node.
     pub(crate) secret: Secret,
     pub(crate) max_lifetime_ms: i64,
     pub(crate) expiry_ms: i64,
@@ -63,7 +63,8 @@ impl AuthorizerConfig {
     }
 }
 
-/// Splits on semicolons, because names such as certificate subjects may contain commas.
+/// Parses `super.users`. Entries are separated by semicolons, because names such as certificate subjects may contain
+/// commas.
 fn parse_super_users(text: &str) -> Result<BTreeSet<String>, String> {
     let mut users = BTreeSet::new();
     for user in text.split(';').map(str::trim).filter(|user| !user.is_empty()) {

@@ -18,7 +18,7 @@ const DIRECTORY: &str = "certificates";
 const CA_CERT_FILE: &str = "ca.pem";
 const CA_KEY_FILE: &str = "ca.key";
 const KEYSTORE_FILE: &str = "broker.pem";
-/// A long validity, so that clients rarely have to install a new CA certificate.
+/// The validity of generated certificates. It is long, so that clients rarely have to install a new CA certificate.
 const VALIDITY_DAYS: u32 = 3650;
 /// The maximum size of a key or certificate file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
@@ -35,7 +35,7 @@ pub(crate) struct GeneratedCertificates {
 }
 
 impl GeneratedCertificates {
-    /// Uses the advertised and bound host names of these listeners.
+    /// Prepares certificates for the advertised and bound host names of these listeners.
     pub(in crate::config) fn for_listeners<'a>(
         data_dir: &Path,
         listeners: impl Iterator<Item = &'a Listener>,

@@ -20,7 +20,7 @@ use crate::config::values::listeners::Listener;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct HttpListener {
     pub(crate) service: HttpService,
-    /// Clients must authenticate if this listener has SASL settings.
+    /// The address and the TLS and SASL settings. If there are SASL settings, HTTP clients must authenticate.
     pub(crate) listener: Arc<Listener>,
     /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub(crate) is_explicit: bool,
@@ -45,7 +45,7 @@ impl fmt::Display for HttpListener {
 }
 
 impl HttpListener {
-    /// Whether the listener's pages require authentication.
+    /// Whether authentication is required for endpoints other than health checks and metrics.
     pub(crate) fn pages_require_authn(&self) -> bool {
         self.authn_level >= HttpAuthnLevel::Pages
     }
@@ -147,8 +147,8 @@ impl UnresolvedHttpListener {
                 .any(|key| http_settings.get_prefixed(None, key).is_some());
             listener.has_loopback_only_certificates = !(has_reachable || has_own_trust);
             let tls = TlsSettings::for_server(&|key| match http_settings.get_prefixed(None, key) {
-                // Client certificates are requested but not required: health probes have none, and browsers may have
-                // one.
+                // Request client certificates but do not require them: a browser may have a certificate, but health
+                // probes have none.
                 None if key == CLIENT_AUTH_KEY => (!mtls_listeners.is_empty()).then(|| "requested".to_owned()),
                 None if key.starts_with("ssl.truststore.") => with_generated.tls_setting(trust_source, key),
                 None => with_generated.tls_setting(keystore_settings, key),

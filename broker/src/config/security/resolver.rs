@@ -201,7 +201,7 @@ impl SecurityResolver<'_> {
         let entries = &self.layers.source().jaas_entries;
         let modules = entries.get(&format!("{}.KafkaServer", settings.name())).or_else(|| entries.get("KafkaServer"));
         let matching = modules.into_iter().flatten().filter(|module| module.check(mechanism).is_ok()).cloned();
-        // Kafka searches the modules in order for each option.
+        // Merge the login modules as Kafka does: each option comes from the first module that sets it.
         Ok(matching.reduce(|mut first, next| {
             for (key, value) in next.options {
                 first.options.entry(key).or_insert(value);
@@ -274,7 +274,8 @@ impl SecurityResolver<'_> {
     ) -> Result<(PeerSecurity, Option<String>), String> {
         let mut client_settings = self.client_settings(listener);
         if !client_settings.is_empty() {
-            // Nodes authenticate by proving that they know the secret, not through SASL.
+            // Drop SASL from the protocol: on the quorum listener, nodes authenticate by proving that they know a
+            // shared secret.
             let protocol = if listener.security.tls.is_some() { Ssl } else { Plaintext };
             client_settings.insert("security.protocol".into(), Secret::new(protocol.name()));
         }
@@ -284,8 +285,8 @@ impl SecurityResolver<'_> {
         }
         let key = "sasl.mechanism.controller.protocol";
         let credentials = self.credentials(listener, key, |accounts| accounts.controllers.clone(), has_secret);
-        // With `ottla.cluster.secret`, the SASL credentials are optional: they are needed only for nodes that do not
-        // have that secret yet.
+        // With `ottla.cluster.secret`, the SASL credentials are optional: they are needed only to authenticate to nodes
+        // that do not have that secret yet.
         let credentials = if has_secret { credentials.unwrap_or_default() } else { credentials? };
         Ok((peers, credentials.map(|(_, (user, password))| format!("{user}:{}", password.reveal()))))
     }

@@ -219,7 +219,8 @@ fn ottla_users_enables_tls_sasl_and_acls() {
     assert!(off.config.authorizer.is_none());
 }
 
-/// The container image's defaults bind all interfaces, and have the lowest precedence.
+/// The container image's defaults file binds a plaintext listener to all interfaces. That file has the lowest
+/// precedence, so `ottla.users` must still secure the listener.
 #[test]
 fn ottla_users_secures_the_container_defaults() {
     let defaults = tempfile::NamedTempFile::new().unwrap();

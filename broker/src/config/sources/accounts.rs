@@ -1,5 +1,5 @@
-//! Accounts defined in the configuration: `ottla.users` and the users of Bitnami's image. They can authenticate on
-//! every SASL listener.
+//! Accounts defined in the configuration: `ottla.users` and the users of Bitnami's container image. They can
+//! authenticate on every SASL listener.
 
 use std::collections::BTreeMap;
 

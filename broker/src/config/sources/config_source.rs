@@ -53,8 +53,9 @@ impl ConfigSource {
     }
 }
 
-/// The quorum listener of a member that is not in the controller list and has no controller listener. The leader pushes
-/// the metadata log to members, so unlike a Kafka broker, such a node must accept connections from the controllers.
+/// The quorum listener of a node that is not in the controller list and has no controller listener. The quorum leader
+/// pushes the metadata log to all nodes, so unlike a Kafka broker, such a node must accept connections from the
+/// controllers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnlistedEndpoint {
     /// The host to bind; empty for all addresses.

@@ -20,11 +20,12 @@ const SECRETS_DIR: &str = "/etc/kafka/secrets";
 /// The default locations of the JAAS file in Bitnami's image.
 const DEFAULT_JAAS_FILES: [&str; 2] =
     ["/opt/bitnami/kafka/config/kafka_jaas.conf", "/bitnami/kafka/config/kafka_jaas.conf"];
-/// The directories where TLS stores are mounted. The flag is whether a store found there makes client certificates
+/// The directories where TLS stores are mounted, each with whether a store found there makes client certificates
 /// required.
 const STORE_DIRS: [(&str, bool); 3] =
     [("/opt/bitnami/kafka/config/certs", true), ("/bitnami/kafka/config/certs", true), (SECRETS_DIR, false)];
-/// Key store file names, each with its separate private key file, if any. The last is cert-manager's.
+/// Key store file names, each with its separate private key file, if any. The last entry has the names that
+/// cert-manager uses.
 const KEYSTORE_FILES: [(&str, Option<&str>); 3] =
     [("kafka.keystore.jks", None), ("kafka.keystore.pem", Some("kafka.keystore.key")), ("tls.crt", Some("tls.key"))];
 const TRUSTSTORE_FILES: [&str; 3] = ["kafka.truststore.jks", "kafka.truststore.pem", "ca.crt"];
@@ -97,7 +98,7 @@ impl Translator<'_> {
         None
     }
 
-    /// Whether any listener setting contains `part` of a protocol name.
+    /// Whether any listener setting contains `part`, a fragment of a security protocol name.
     fn listeners_mention(&self, part: &str) -> bool {
         ["listeners", "advertised.listeners", "listener.security.protocol.map"]
             .iter()
@@ -232,7 +233,7 @@ impl Translator<'_> {
         accounts.users.extend(users.into_iter().zip(passwords.into_iter().map(Secret::new)));
         accounts.inter_broker = account("inter.broker.user", "inter.broker.password", "user");
         accounts.controllers = account("controller.user", "controller.password", "controller_user");
-        // If a client user has the same name, that user's password takes precedence.
+        // Add the inter-broker account to the users. If a client user has the same name, keep that user's password.
         if let Some((name, password)) = accounts.inter_broker.clone() {
             accounts.users.entry(name).or_insert(password);
         }
@@ -280,11 +281,11 @@ mod tests {
             ([location, value("ssl.keystore.password")], problems)
         };
         let expect = |location: &str, password: &str| ([location.to_owned(), password.to_owned()], String::new());
-        // Some deployments put the password file's name in both variables.
+        // Some deployments put the password file's name in both the credentials variable and the password variable.
         assert_eq!(read("SSL://a:1", "creds", Some("creds")), expect("/store", "from-file"));
         assert_eq!(read("OUTER://a:1", "creds", Some("explicit")), expect("/explicit", "explicit"));
         assert_eq!(read("OUTER://a:1", "creds", None), expect("/explicit", "from-file"));
-        // Others put the password itself in both.
+        // Other deployments put the password itself in both variables.
         assert_eq!(read("SSL://a:1", "hunter2", Some("hunter2")), expect("/store", "hunter2"));
         let (_, problems) = read("SSL://a:1", "hunter2", None);
         assert!(

@@ -29,9 +29,11 @@ impl ConfigSource {
         self.mode == NodeMode::Standalone
     }
 
-    /// Returns `controller.listener.names`, including listeners on which a standalone node serves clients. If it is
-    /// unset, a listener named CONTROLLER alongside other listeners is the controller listener, as in Bitnami's
-    /// container image, where clients authenticate on the other listeners.
+    /// Returns `controller.listener.names`, including listeners on which a standalone node serves clients.
+    ///
+    /// If that setting is unset, a listener named CONTROLLER is the controller listener, provided that the node has
+    /// other listeners or is controller-only. Bitnami's container image relies on this default, and authenticates
+    /// clients only on the other listeners.
     pub(in crate::config) fn controller_names(&self) -> Vec<String> {
         let names = self.list_setting(LISTENER_NAMES_KEY);
         if !names.is_empty() {
@@ -176,7 +178,7 @@ pub(in crate::config) fn parse_node(entry: &str, has_id: bool) -> Result<MemberA
         None if has_id => return Err(malformed("")),
         None => (None, entry),
     };
-    // Kafka accepts a listener name in front, and ignores it.
+    // Kafka accepts and ignores a listener name before the address, as in `CONTROLLER://host:9093`.
     let endpoint = endpoint.split_once("://").map_or(endpoint, |(_, endpoint)| endpoint);
     let with_port =
         if endpoint.contains(':') { endpoint.to_owned() } else { format!("{endpoint}:{DEFAULT_CONTROLLER_PORT}") };

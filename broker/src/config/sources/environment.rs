@@ -1,16 +1,16 @@
 //! Reads settings from environment variables.
 //!
-//! As in Kafka's image, `KAFKA_LOG_DIRS` sets `log.dirs`: after the prefix, `___` is a hyphen, `__` an underscore and
-//! `_` a dot. By the same rule, `OTTLA_LOG_LEVEL` sets `ottla.log.level`, and Bitnami's `KAFKA_CFG_LOG_DIRS` sets
-//! `log.dirs`.
+//! As in Apache Kafka's container image, `KAFKA_LOG_DIRS` sets `log.dirs`: after the prefix, `___` is a hyphen, `__` an
+//! underscore and `_` a dot. By the same rule, `OTTLA_LOG_LEVEL` sets `ottla.log.level`, and Bitnami's
+//! `KAFKA_CFG_LOG_DIRS` sets `log.dirs`.
 //!
-//! Kubernetes injects service variables into every pod, such as `KAFKA_PORT` for a Service named `kafka`. They
-//! describe other pods and are ignored.
+//! Kubernetes injects service variables into every pod, such as `KAFKA_PORT` for a Service named `kafka`. They describe
+//! other pods and are ignored.
 //!
-//! Unlike a shell, `docker --env-file` does not strip quotes, so they are stripped here with a warning.
+//! Unlike a shell, `docker --env-file` does not strip quotes, so this module strips them with a warning.
 //!
-//! Existing Compose files contain variables specific to four Kafka images. These are honored where possible, and
-//! otherwise rejected with a remedy.
+//! Existing Compose files contain variables specific to four Kafka container images. These variables are honored where
+//! possible, and otherwise rejected with a remedy.
 
 mod registry;
 
@@ -21,8 +21,8 @@ use super::indirect_values;
 use crate::config::keys::sasl::JAAS_KEY;
 use crate::config::keys::{key_table, unsupported};
 
-/// Variables that are not config keys: they configure the JVM, the logging library or the image itself, or are read
-/// elsewhere.
+/// Variables that are not config keys: they configure the JVM, the logging library or the container image itself, or
+/// are read elsewhere.
 const NON_KEY_VARIABLES: &[&str] = &[
     "KAFKA_VERSION",
     "KAFKA_HEAP_OPTS",
@@ -57,7 +57,7 @@ const JVM_OPTIONS_VARIABLE: &str = "KAFKA_OPTS";
 /// The variables that Kafka container images use for the cluster id.
 const CLUSTER_ID_VARIABLES: &[&str] = &["CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"];
 
-/// The wurstmeister image's variables that hold shell commands, each with the replacement to suggest.
+/// The wurstmeister/kafka container image's variables that hold shell commands, each with the replacement to suggest.
 const COMMAND_VARIABLES: &[(&str, &str)] = &[
     (
         "HOSTNAME_COMMAND",
@@ -103,7 +103,8 @@ pub(crate) struct EnvSettings {
 
 /// Extracts all settings from `variables`.
 pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
-    // Sorted, so that the result does not depend on the environment's order when two variables map to the same key.
+    // Sort the variables, so that the result does not depend on the environment's order when two variables map to the
+    // same key.
     let raw: BTreeMap<&str, &str> = variables.iter().map(|(name, value)| (trim_name(name), &**value)).collect();
     let unquoted: BTreeMap<&str, Option<String>> = raw.iter().map(|(name, value)| (*name, unquote(value))).collect();
     let variables: BTreeMap<&str, &str> =
@@ -271,7 +272,7 @@ fn to_dotted_key(rest: &str) -> Option<String> {
             underscores += 1;
             continue;
         }
-        // A run of more than three underscores is read from the left: a hyphen, then the remainder.
+        // Read a run of underscores from the left, up to three at a time. For example, four become a hyphen and a dot.
         while underscores > 0 {
             let run = underscores.min(3);
             key.push(['.', '_', '-'][run - 1]);
@@ -294,7 +295,7 @@ fn is_service_link(variable: &str, value: &str) -> bool {
     {
         return true;
     }
-    // NAME_PORT_9092_TCP, and the same with _ADDR, _PORT and _PROTO.
+    // Match variables such as NAME_PORT_9092_TCP, optionally followed by _ADDR, _PORT or _PROTO.
     variable.match_indices("_PORT_").any(|(at, marker)| {
         let rest = &variable[at + marker.len()..];
         let digits = rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len());

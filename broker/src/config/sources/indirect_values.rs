@@ -19,7 +19,7 @@ const MAX_VALUE_FILE_BYTES: u64 = 64 << 10;
 /// because it cannot open a store that has a password.
 const STORE_PASSWORDS: [&str; 4] =
     ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password", "certificate.password"];
-/// Parts of the names of settings that restrict access and are switched off by an empty value.
+/// Substrings that identify settings which restrict access and which an empty value switches off.
 const ACCESS_KEY_PARTS: [&str; 8] =
     ["users", "password", "secret", "authorizer.", "client.auth", "sasl.", "ssl.truststore.", "authentication"];
 
@@ -63,7 +63,8 @@ pub(in crate::config) fn resolve(
     let providers = match Providers::new(&values, environment) {
         Ok(providers) => providers,
         Err(problem) => {
-            // Drop the settings with `${...}` references, which would each report this same problem.
+            // Drop the settings with `${...}` references. Otherwise each would be reported too, although the provider's
+            // problem is the only cause.
             settings.retain(|key, setting| {
                 !key.starts_with(declared::providers::PROVIDERS) && !setting.value.contains("${")
             });
@@ -97,8 +98,8 @@ pub(in crate::config) fn resolve(
         resolution.problems.push(format!("{key} ({}) {problem}", setting.origin));
         false
     });
-    // Drop unknown settings that come from a variable that a reference reads: in `${env:KAFKA_SSL_SECRET}`, the
-    // variable has the `KAFKA_` prefix but is not a setting.
+    // A variable that a reference reads may look like a setting: `${env:KAFKA_SSL_SECRET}` reads one with the `KAFKA_`
+    // prefix. Drop the unknown settings that such variables produced.
     settings.retain(|key, setting| {
         is_known_key(key) || !matches!(&setting.origin, Origin::Environment(name) if variables.contains(name))
     });
@@ -127,7 +128,8 @@ config.providers.strimzifile.param.allowed.paths=DIR
 config.providers.strimzidir.class=org.apache.kafka.common.config.provider.DirectoryConfigProvider
 ";
 
-    /// Loads `settings` as a file. `DIR` is a directory whose file `value` has `content`.
+    /// Loads `settings` as a config file. `DIR` in the text stands for a temporary directory that has a file named
+    /// `value` with `content`.
     fn load(
         settings: &str,
         environment: &[(&str, &str)],

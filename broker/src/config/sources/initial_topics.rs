@@ -1,4 +1,5 @@
-//! Topics to create at startup, in the wurstmeister image's format: `KAFKA_CREATE_TOPICS=orders:3:1,log:1:1:compact`.
+//! Topics to create at startup, in the format of the wurstmeister/kafka container image:
+//! `KAFKA_CREATE_TOPICS=orders:3:1,log:1:1:compact`.
 
 use state::cluster::check_topic_name;
 

@@ -1,7 +1,8 @@
 //! Decides whether a node serves standalone or as a member of a cluster.
 //!
-//! The settings alone cannot decide this. A data directory used standalone holds topics that no cluster knows, so it
-//! stays standalone; and the only voter of a quorum runs standalone, which is cheaper, until another node joins it.
+//! The settings alone cannot decide the mode, for two reasons. A data directory that was used standalone holds topics
+//! that no cluster knows, so its node stays standalone. And the only voter of a quorum runs standalone, which is
+//! cheaper, until another node joins it.
 
 use raft::StoredMembers;
 

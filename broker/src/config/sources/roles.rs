@@ -70,7 +70,8 @@ mod tests {
         }
     }
 
-    /// Reconciles node 2. A log whose only voter is node 2 counts as standalone.
+    /// Chooses the mode of node 2 with `settings` and a metadata log that lists `voters`. A log whose only voter is
+    /// node 2 counts as standalone.
     fn reconcile(settings: &str, voters: &[i32]) -> Result<(NodeMode, String), String> {
         let stored = StoredMembers { voters: voters.to_vec(), observers: Vec::new(), is_standalone: voters == [2] };
         let stored = Some(&stored).filter(|_| !voters.is_empty());

@@ -54,7 +54,8 @@ impl Setting {
         Setting { value: if trimmed.is_empty() { value } else { trimmed }.into(), origin }
     }
 
-    /// Whether the value has a placeholder such as `${KAFKA_PASSWORD}`. Taken literally, it would be a well-known password.
+    /// Whether the value has a placeholder such as `${KAFKA_PASSWORD}`. Used literally as a password, such a
+    /// placeholder would be easy to guess.
     pub(in crate::config) fn has_placeholder(&self) -> bool {
         self.placeholders().next().is_some()
     }
@@ -71,7 +72,7 @@ impl Setting {
     pub(crate) fn likely_mistake(&self, key: &str) -> Option<String> {
         let Setting { value, origin } = self;
         let is_quoted = |quote: char| value.len() > 1 && value.starts_with(quote) && value.ends_with(quote);
-        // `${env:NAME}` is for a config provider; `${NAME}` and `${NAME:-default}` are not.
+        // `${env:NAME}` is a config provider reference, whereas `${NAME}` and `${NAME:-default}` are shell syntax.
         let is_for_shell =
             |rest: &str| rest.split('}').next().is_some_and(|name| !name.contains(':') || name.contains(":-"));
         let mistake = if value.contains(TYPOGRAPHIC_QUOTES) {

@@ -1,4 +1,5 @@
-//! Maps the `SCHEMA_REGISTRY_*` variables of Confluent's image, so that users can keep their existing settings.
+//! Maps the `SCHEMA_REGISTRY_*` variables of Confluent's container image, so that users can keep their existing
+//! settings.
 //!
 //! Each variable is applied, rejected, or reported as having no effect. A variable that would protect the registry is
 //! never ignored.
@@ -26,7 +27,8 @@ const ONLY_FALSE: &[&str] = &["false"];
 const ONLY_TRUE: &[&str] = &["true"];
 const NO_PLUGINS: &str = "Java plug-ins cannot be loaded; restrict access with ottla.http.login and ACLs";
 
-/// Names without the prefix, separated by spaces; `*` matches any text. The first match applies.
+/// Variable names without `SCHEMA_REGISTRY_`, separated by spaces, each list with its rule. `*` matches any text, and
+/// the first match applies.
 const RULES: &[(&str, VariableRule)] = &[
     ("URL HOST BASIC_AUTH_* BEARER_AUTH_* API_KEY API_SECRET", ForClients),
     ("LISTENERS", Sets("ottla.registry.listener")),
