@@ -124,7 +124,7 @@ impl ConnectionInfo {
         self.session.as_ref().is_some_and(|session| !session.has_authenticated())
     }
 
-    /// Records the SNI name, which the client verifies against certificates.
+    /// Records the TLS SNI name: the host name that the client connected to and expects in the certificate.
     pub(crate) fn set_sni_name(&self, name: &str) {
         let _ = self.sni_name.set(name.to_owned());
     }
@@ -141,9 +141,10 @@ impl ConnectionInfo {
         let _ = self.software.set((truncate(&name), truncate(&version)));
     }
 
-    /// Records the client's telemetry instance id. The instance is removed when this connection closes.
+    /// Records the client's telemetry instance id. The broker forgets that client instance when this connection closes.
     pub(crate) fn set_client_instance_id(&self, client_instance_id: Uuid) {
-        // A proxy may carry several instances on one connection; the others expire when idle.
+        // A proxy may carry several client instances on one connection. Only the first is recorded; the others expire
+        // when idle.
         let _ = self.client_instance_id.set(client_instance_id);
     }
 
@@ -173,11 +174,12 @@ pub(crate) struct Context {
     /// The size of the receive buffer that holds the request. The whole buffer stays allocated while any slice of the
     /// request is retained.
     pub(crate) buffer_bytes: usize,
-    /// Empty when the client sent none.
+    /// The client id from the request header; empty if the client sent none.
     pub(crate) client_id: Arc<str>,
     /// The size of the request, including the header.
     pub(crate) request_bytes: usize,
-    /// False when there is no memory to keep the request pending, so a long poll has to return early.
+    /// Whether the request may wait. False if there is no memory to keep it pending, so a long poll has to return
+    /// early.
     pub(crate) may_wait: bool,
 }
 
@@ -235,7 +237,8 @@ impl Context {
         if requested { self.broker.authorizer().operations(self.caller(), resource) } else { NOT_REQUESTED }
     }
 
-    /// Returns the client's quota account, or `None` cheaply if no quotas exist. Authentication requests are exempt.
+    /// Returns the account that tracks the client's quota usage, or `None` (cheaply) if no quotas exist. Authentication
+    /// requests are exempt.
     pub(crate) fn quota_account(&self) -> Option<QuotaAccount> {
         let client = || {
             let user = Arc::clone(self.connection.principal().shared_name());
@@ -243,7 +246,8 @@ impl Context {
         };
         let quota_account =
             QuotaAccount::if_active(self.broker.quotas(), client, self.broker.clock(), &self.connection.throttle);
-        // Inter-broker requests are exempt because clients wait on them.
+        // Inter-broker requests are exempt, because throttling them would delay the client requests that depend on
+        // them.
         quota_account.filter(|_| !self.connection.is_unauthenticated() && !self.is_from_broker())
     }
 

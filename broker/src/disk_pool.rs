@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinError, spawn_blocking};
 
-/// Threads per writer class. More would only queue on the same device.
+/// The number of blocking threads for each `WriterClass`. More threads would only queue on the same disk.
 const THREADS_PER_CLASS: usize = 8;
 /// The maximum number of blocking threads, started on demand. It covers every writer class, plus reads, rare tasks, and
 /// threads that stand in for async workers while those block to open a log.
@@ -33,16 +33,17 @@ pub(crate) enum WriterClass {
     Followers,
 }
 
-/// The number of async workers currently writing inline.
+/// The number of async workers that are currently writing to disk on their own thread.
 static INLINE_WRITERS: AtomicUsize = AtomicUsize::new(0);
 
 /// Permission for an async worker to write to disk on its own thread instead of a blocking thread, held until dropped.
 pub(crate) struct InlineWritePermit(());
 
 impl InlineWritePermit {
-    /// Claims permission for a write that normally does not wait for a flush and costs less than a thread handoff.
+    /// Claims permission to write on the current async worker. Use it for a write that normally does not wait for a
+    /// flush and costs less than a thread handoff.
     ///
-    /// A stalled disk blocks the worker, so one worker is always kept free. Returns `None` if all the others are
+    /// A stalled disk blocks the worker, so one worker is always kept free. Returns `None` if all other workers are
     /// writing; the caller then uses a blocking thread.
     pub(crate) fn try_acquire() -> Option<InlineWritePermit> {
         let max_inline_writers = Handle::current().metrics().num_workers().saturating_sub(1);

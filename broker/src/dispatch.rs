@@ -61,7 +61,7 @@ pub(crate) struct Route {
     handler: Box<HandlerFn>,
     schema: ApiSchema,
     profile: MemoryProfile,
-    /// The layout of the request by version, built on first use.
+    /// The request's wire layout for each version, built on first use.
     layouts: Box<[OnceLock<Box<Layout>>]>,
 }
 
@@ -71,7 +71,7 @@ impl Route {
         ApiVersion { api_key: self.key, min_version: *self.versions.start(), max_version: *self.versions.end() }
     }
 
-    /// `version` must be one of `versions`.
+    /// Returns the request's wire layout in `version`, which must be one of `versions`.
     fn request_layout(&self, version: i16) -> &Layout {
         self.layouts[version.unsigned_abs() as usize]
             .get_or_init(|| Box::new(Layout::request(&self.schema, version, self.profile.request_lists)))
@@ -173,7 +173,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
     routes
 });
 
-/// Async start, immediate response: the handler completes before the connection's next request starts.
+/// Creates a route for an async handler that completes, response included, before the connection's next request starts.
 fn async_immediate<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -187,7 +187,8 @@ where
     })
 }
 
-/// Async start, deferred response: the handler takes effect in request order, then waits while later requests start.
+/// Creates a route for an async handler that takes effect in request order but may defer its response. Later requests
+/// start while the response is pending.
 fn async_deferred<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -206,7 +207,7 @@ where
     })
 }
 
-/// Sync start, deferred response: the handler takes effect without awaiting, which saves allocating a future.
+/// Like `async_deferred`, for a handler that takes effect without awaiting, which saves allocating a future.
 fn sync_deferred<R, H, W>(versions: RangeInclusive<i16>, handler: H) -> Route
 where
     R: Request + Send + 'static,
@@ -249,7 +250,8 @@ fn route<R: Request>(
     run: impl Fn(&'static Arc<ApiStats>, Context, Bytes) -> RequestStart + Send + Sync + 'static,
 ) -> Route {
     let stats = ApiStats::new(&versions);
-    // The table lives as long as the process, so leaking saves reference counting per request.
+    // Leak the API's statistics to avoid reference counting on every request. The dispatch table lives as long as the
+    // process anyway.
     let static_stats: &'static Arc<ApiStats> = Box::leak(Box::new(Arc::clone(&stats)));
     let run = Box::new(move |context: Context, body: Bytes| run(static_stats, context, body));
     let layouts = (0..=*versions.end()).map(|_| OnceLock::new()).collect();
@@ -409,8 +411,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         }
     }
     let (client, buffer_bytes, request_bytes) = (connection.peer, frame.buffer_bytes, frame.bytes.len());
-    // Tie the memory permit to the buffer, because a coordinator's queue keeps slices of a request after the request
-    // has started. Produce is excluded because it needs sole ownership of its buffer.
+    // Keep the request's memory reserved for as long as its buffer lives, because a coordinator's queue keeps slices of
+    // a request after the request has started. Produce is excluded because it needs sole ownership of its buffer.
     if let Some(permit) = frame.permit.take_if(|_| peek_api_key(&frame.bytes) != ProduceRequest::KEY) {
         frame.bytes = permit.attach_to(frame.bytes);
     }
@@ -428,7 +430,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
         Some(route) if route.versions.contains(&version) => {
             debug!(%client, api = route.name, version, correlation_id, "request");
             let outcome = match Admission::classify(route, &context, &body) {
-                // The common case avoids a nested future, which would copy the context twice more.
+                // In the common case (a cheap request without quotas), call the handler directly. A nested future would
+                // copy the context twice more.
                 Admission::Free if context.quota_account().is_none() => match (route.handler)(context, body) {
                     RequestStart::Ready(outcome) => outcome,
                     RequestStart::Pending(pending_start) => pending_start.await,
@@ -456,8 +459,8 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
     }
 }
 
-/// Rejects a request without a valid session and closes the connection. An unauthenticated client is delayed first,
-/// because it would reconnect immediately.
+/// Rejects a request without a valid SASL session and closes the connection. For an unauthenticated client the close is
+/// delayed, because the client would reconnect immediately.
 async fn reject_unauthenticated(session: &SaslSession, validity: SessionValidity, request: Bytes) -> EncodedOutcome {
     let reason: &str = match validity {
         SessionValidity::Expired => "the SASL session expired, and the client did not re-authenticate in time",

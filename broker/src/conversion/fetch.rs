@@ -113,8 +113,8 @@ struct DownConverter {
 }
 
 impl DownConverter {
-    /// Reads messages from the fetch offset. Keeps reading past transaction markers, of which there may be many in a
-    /// row, because a consumer that receives nothing does not advance.
+    /// Reads messages from the fetch offset. Transaction markers convert to no messages, so this keeps reading past
+    /// them, however many there are in a row. A consumer that receives nothing would never advance.
     fn read_partition(
         &self,
         target: &FetchTarget,
@@ -133,7 +133,7 @@ impl DownConverter {
         let (mut set, mut offset, mut records) = (Vec::new(), target.fetch_offset, 0);
         'read: loop {
             let remaining_bytes = conversion.max_bytes.saturating_sub(set.len());
-            // A batch may exceed the remaining space even though its first messages fit.
+            // Read a batch even if it exceeds the remaining space, because its first messages may still fit.
             let at_least_one_batch = remaining_bytes > 0 || (at_least_one && set.is_empty());
             let chunks = match partition.log().read(offset, remaining_bytes, high_watermark, at_least_one_batch) {
                 Ok(read) => read.records,

@@ -17,14 +17,14 @@ use crate::config::Limits;
 
 pub(crate) use fetch::LegacyFetch;
 
-/// The budget counts in units of this many bytes.
+/// The memory budget for conversions counts in units of this many bytes.
 const UNIT_BYTES: usize = 1024;
-/// The number of maximum-size responses that fit in the budget.
+/// The number of maximum-size responses that fit in the memory budget for conversions.
 const RESPONSES_PER_BUDGET: usize = 4;
 /// The cap on the uncompressed size of one batch or message set, regardless of available memory. Matches the storage
 /// limit.
 const MAX_UNCOMPRESSED_BYTES: usize = 128 << 20;
-/// Below this memory limit one conversion runs at a time; otherwise two.
+/// With at least this memory limit, two conversions may run at a time. With less, only one may.
 const TWO_THREADS_MIN_MEMORY_BYTES: u64 = 256 << 20;
 
 /// The first Produce and Fetch versions that carry only record batches.
@@ -80,8 +80,9 @@ impl Conversions {
         .await
     }
 
-    /// Reserves up to `requested_bytes`, capped at the per-response maximum. Waits until earlier responses are sent; a
-    /// client that does not read its responses is eventually disconnected.
+    /// Reserves up to `requested_bytes` of the conversion budget, capped at the per-response maximum. If the budget is
+    /// used up, waits until earlier responses are sent. A client that does not read its responses is eventually
+    /// disconnected.
     async fn reserve(&self, requested_bytes: usize) -> ConversionReservation {
         let units = requested_bytes.div_ceil(UNIT_BYTES).clamp(1, self.budget_units / RESPONSES_PER_BUDGET);
         let permits = u32::try_from(units).unwrap_or(u32::MAX);

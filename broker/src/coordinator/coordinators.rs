@@ -17,8 +17,8 @@ use crate::partition::{Partition, PartitionKey};
 /// Starts a coordinator on a partition with the current configuration.
 type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> + Send + Sync;
 
-/// The running coordinators. Each starts on its first request, or eagerly if its log has records, and stops when this
-/// broker no longer leads the partition in that leader epoch.
+/// The running coordinators. Each starts on its first request, or eagerly if its log has records. It stops when this
+/// broker's leader epoch for its partition ends.
 pub(super) struct Coordinators<M: Machine> {
     cluster: Arc<Cluster>,
     /// The name of the internal topic.
@@ -92,7 +92,8 @@ impl<M: Machine> Coordinators<M> {
             }
             Entry::Vacant(vacant) => vacant.insert((self.start)(&self.cluster, leadership)).clone(),
         };
-        // If leadership was lost after the lookup above, `apply_image` may have missed this coordinator.
+        // Check leadership again. If it was lost after the lookup above, `apply_image` may have run before this
+        // coordinator was inserted, and so not have stopped it.
         if self.leads(&self.cluster.image(), key, leader_epoch) {
             return Ok(coordinator);
         }
@@ -112,9 +113,9 @@ impl<M: Machine> Coordinators<M> {
         responses
     }
 
-    /// Stops coordinators whose leader epoch has ended and starts those with a non-empty log. `image` must already be
-    /// visible to requests. Returns false if the caller must retry because the image makes this broker leader but it
-    /// has no lease yet.
+    /// Stops coordinators whose leader epoch has ended and starts those with a non-empty log. The metadata `image` must
+    /// already be visible to requests. Returns false if the caller must retry, because this broker is a leader in
+    /// `image` but has no leadership lease from the controller yet.
     pub(super) fn apply_image(&self, image: &Image) -> bool {
         let running: Vec<_> = self.running.iter().map(|entry| (*entry.key(), entry.term.leader_epoch)).collect();
         for (key, leader_epoch) in running {
@@ -146,7 +147,7 @@ impl<M: Machine> Coordinators<M> {
         partition.is_some_and(|state| (state.leader, state.leader_epoch) == (self.cluster.node_id(), leader_epoch))
     }
 
-    /// Stops a partition's coordinator unless it belongs to a later epoch.
+    /// Stops a partition's coordinator, unless it was started in a leader epoch after `leader_epoch`.
     fn stop_coordinator(&self, key: PartitionKey, leader_epoch: i32) {
         let ended = self.running.remove_if(&key, |_, running| running.term.leader_epoch <= leader_epoch);
         if let Some((_, coordinator)) = ended {

@@ -22,7 +22,7 @@ pub(super) enum Submission<M: Machine> {
 pub(crate) struct TransactionalRequest<M: Machine> {
     pub(crate) request: M::Request,
     pub(crate) verification_request: VerificationRequest,
-    /// The result of verification with the transaction coordinator.
+    /// The result of verifying, with the transaction coordinator, that this partition is part of the transaction.
     pub(crate) check: TransactionCheck,
     /// Builds the response when the log rejects writes for this transaction.
     pub(crate) on_rejected: Box<dyn FnOnce(ErrorCode) -> M::Response + Send>,
@@ -54,9 +54,9 @@ impl CoordinatorTerm {
 
 /// A pending coordinator response.
 ///
-/// It fails when the request's outcome is unknown, as after a lost connection: with `NOT_COORDINATOR` if the term
-/// ended, and with `COORDINATOR_NOT_AVAILABLE` if the coordinator had to reload. Clients then rediscover the
-/// coordinator.
+/// The future fails when the request's outcome is unknown, as it would be after a lost connection: with
+/// `NOT_COORDINATOR` if the coordinator's leader epoch ended, and with `COORDINATOR_NOT_AVAILABLE` if the coordinator
+/// had to reload from its log. Clients then rediscover the coordinator.
 pub(crate) struct CoordinatorResponseFuture<R> {
     pub(super) receiver: oneshot::Receiver<R>,
     term: Arc<CoordinatorTerm>,
@@ -111,12 +111,12 @@ impl<M: Machine> CoordinatorHandle<M> {
         submission: impl FnOnce(oneshot::Sender<R>) -> Submission<M>,
     ) -> CoordinatorResponseFuture<R> {
         let (sender, receiver) = oneshot::channel();
-        // A closed queue drops the sender, which the receiver reports as an error.
+        // If the queue is closed, `sender` is dropped and the response future resolves to an error.
         let _ = self.requests.send(submission(sender)).await;
         CoordinatorResponseFuture { receiver, term: Arc::clone(&self.term) }
     }
 
-    /// Whether the coordinator is still running and is not older than `leader_epoch`.
+    /// Whether the coordinator is still running and was started in `leader_epoch` or later.
     pub(super) fn is_running_for_epoch(&self, leader_epoch: i32) -> bool {
         self.term.leader_epoch >= leader_epoch && !self.requests.is_closed()
     }

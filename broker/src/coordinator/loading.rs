@@ -63,7 +63,7 @@ pub(crate) trait RecordCodec<R>: Send + Sync + 'static {
     }
 }
 
-/// A load that takes this long delays clients noticeably.
+/// A coordinator load that takes at least this long delays clients noticeably, so it is logged at INFO.
 const SLOW_LOAD_MS: u64 = 100;
 
 /// Record counts of one load.

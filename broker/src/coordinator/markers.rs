@@ -17,8 +17,9 @@ use super::transaction::TransactionCoordinators;
 use crate::error::{AppendRejection, append_failure};
 use crate::partition::{DurabilityResult, append_markers};
 
-/// How long to wait for a marker to commit before returning an error that the caller retries. If the wait were longer,
-/// a requesting broker would close its connection and fail all other requests on that connection.
+/// How long to wait for a transaction marker to commit before returning an error that the caller retries. If the wait
+/// were longer, a requesting broker would time out, close its connection and fail all other requests on that
+/// connection.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The topic, partition and result of one marker.
@@ -82,7 +83,8 @@ impl TransactionCoordinators {
         let (mut local_partitions, mut topic_partitions, mut group_markers) = (Vec::new(), Vec::new(), Vec::new());
         for (topic, index) in each_partition(partitions).map(|(topic, index)| (topic.to_owned(), index)) {
             if topic == OFFSETS_TOPIC {
-                // The group coordinator is the log's only writer, and offsets take effect when it applies the marker.
+                // Write the marker through the group coordinator: it is the only writer of this log, and transactional
+                // offsets take effect when it applies the marker.
                 match self.groups.submit_marker(index, marker).await {
                     Ok(response) => group_markers.push((index, response)),
                     Err(code) => drop(outcomes.insert((topic, index), code)),

@@ -5,8 +5,8 @@
 
 use state::machine::Now;
 
-/// How long a flush may take before the clock pauses. This is much longer than a normal flush and much shorter than any
-/// session timeout.
+/// How long a flush may take before the coordinator's clock pauses. The value is much longer than a normal flush and
+/// much shorter than any session timeout.
 const PAUSE_AFTER_MS: u64 = 1_000;
 
 /// Tracks how far a coordinator's clock lags the broker's clock.

@@ -1,8 +1,9 @@
 //! The runtime that drives every coordinator state machine.
 //!
-//! It passes time and requests to the machine, then applies and appends the resulting records. Replies and effects are
-//! released once the records they depend on are committed. If an append fails, the machine is dropped and reloaded
-//! from the log, which is the only recovery path. If leadership moves, the coordinator stops.
+//! It passes time and requests to the state machine, then applies and appends the resulting records. Replies and
+//! effects (side effects, such as writing transaction markers) are released once the records they depend on are
+//! committed. If an append fails, the state machine is dropped and reloaded from the log, which is the only recovery
+//! path. If leadership moves, the coordinator stops.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -61,8 +62,8 @@ impl PartitionLeadership {
 /// Starts a coordinator backed by the partition's log. It stops when every [`CoordinatorHandle`] is dropped, the leader
 /// epoch ends, or the log is closed.
 ///
-/// `new_machine` creates an empty state machine. `on_loaded` gets the load time after the replay. `start_effect`
-/// starts an effect without waiting for it.
+/// `new_machine` creates an empty state machine. `on_loaded` gets the load time after the replay. `start_effect` starts
+/// a side effect, such as writing transaction markers, without waiting for it.
 pub(crate) fn spawn<M, C>(
     leadership: PartitionLeadership,
     clock: Clock,
@@ -111,7 +112,8 @@ where
                     StopReason::AppendFailed(error) => {
                         warn!(partition = %leadership.partition, %error, "coordinator append failed; reloading");
                         drop(effect_guard);
-                        // Nothing is sent on this channel; `recv` returns when the last guard is dropped.
+                        // Wait for running side effects to finish before reloading. Nothing is sent on this channel;
+                        // `recv` returns when the last `EffectGuard` is dropped.
                         guards_dropped.recv().await;
                         tokio::time::sleep(RELOAD_BACKOFF).await;
                     }
@@ -119,7 +121,7 @@ where
                 }
             }
         };
-        // Dropping `work` fails all pending responses.
+        // If the leader epoch ends first, `work` is dropped, which fails all pending responses.
         tokio::select! {
             () = work => {}
             () = term.ended() => {}
@@ -135,7 +137,7 @@ where
 /// Why a state machine stopped running.
 enum StopReason {
     Stopped,
-    /// Carries the cause, for logging.
+    /// An append failed. The string is the cause, for logging.
     AppendFailed(String),
     /// The partition has another leader or a new leader epoch.
     LeadershipLost,
@@ -166,7 +168,7 @@ impl StopReason {
 /// `Ok` while the state machine can continue.
 type StepResult = Result<(), StopReason>;
 
-/// The replies and effects waiting for one append to become durable.
+/// The replies and side effects that wait for one append to become durable.
 struct PendingCommit<M: Machine> {
     durable: oneshot::Receiver<DurabilityResult>,
     replies: Vec<(oneshot::Sender<M::Response>, M::Response)>,
@@ -233,7 +235,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             effects: Vec::new(),
         };
         driver.report_footprint();
-        // Hold replies until the loaded log is committed, because its tail could still be lost.
+        // Hold replies until everything that was loaded from the log is committed, because the uncommitted tail could
+        // still be lost.
         if let Some(durable) = leadership.partition.until_committed(leadership.leader_epoch) {
             driver.machine_clock.on_append(clock.now());
             driver.pending_commits.push_back(PendingCommit {
@@ -255,7 +258,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         }
     }
 
-    /// Handles the next commit, requests or deadline, and appends the resulting records.
+    /// Waits for the next event (a committed append, new requests or the state machine's deadline), handles it and
+    /// appends the resulting records.
     async fn step(
         &mut self,
         queue: &mut mpsc::Receiver<Submission<M>>,
@@ -377,7 +381,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         }
     }
 
-    /// If leadership was lost, ends the term before pending responses are dropped, so they fail with `NOT_COORDINATOR`.
+    /// If leadership was lost, marks the coordinator's `CoordinatorTerm` as ended. This must happen before pending
+    /// responses are dropped, so that they fail with `NOT_COORDINATOR`.
     fn end_term_if_leadership_lost(&self, reason: StopReason) -> StopReason {
         if matches!(reason, StopReason::LeadershipLost) {
             self.term.end();
@@ -450,7 +455,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                     marker_ack: None,
                 });
             }
-            // Replies and effects wait for the last batch.
+            // Attach the replies and side effects to the last batch, so that they wait until all batches are committed.
             if let Some(last) = self.pending_commits.back_mut() {
                 (last.replies, last.effects) = (deferred_replies, effects);
             }
@@ -471,7 +476,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         let (bytes, last_output_start) =
             (std::mem::take(&mut self.record_bytes), std::mem::take(&mut self.last_output_start));
         let segment_bytes = usize::try_from(self.partition.log().config().segment_bytes).unwrap_or(usize::MAX);
-        // Batches must also stay within the size limit applied at load time.
+        // A batch must fit in a segment, and also stay below `RECORDS_MAX_BYTES` so that it can be loaded again.
         let limit = segment_bytes.min(RECORDS_MAX_BYTES / 2).saturating_sub(BATCH_HEADER_BYTES);
         if bytes <= limit {
             return vec![earlier];

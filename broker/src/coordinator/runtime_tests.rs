@@ -6,10 +6,11 @@ use state::machine::Now;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
-/// A request for this value produces this many records.
+/// A request with this value makes the state machine write this many records instead of one.
 const MANY: u64 = 1_000;
 
-/// Adds each request to a sum and returns the sum. Zero changes nothing and gets an immediate response.
+/// A state machine that adds each request to a sum and returns the sum. A request of zero changes nothing and gets an
+/// immediate response.
 #[derive(Default)]
 struct Sum(u64);
 

@@ -1,5 +1,5 @@
-//! The entry point to the transaction coordinators, which run on the partitions of `__transaction_state`. Also
-//! performs their effects: writing markers and allocating producer ids.
+//! The entry point to the transaction coordinators, which run on the partitions of `__transaction_state`. Also performs
+//! their side effects: writing transaction markers and allocating producer ids.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -29,7 +29,8 @@ use crate::memory::StateKind;
 /// Load times of transaction coordinators.
 pub(crate) static TRANSACTION_LOAD_TIMES: LoadTimes = LoadTimes::new();
 
-/// Numbers the state machines of this process, so that a marker write identifies the instance that requested it.
+/// The id for the next transaction state machine in this process. The id tells which state machine instance requested a
+/// marker write.
 static NEXT_MACHINE_ID: AtomicU64 = AtomicU64::new(0);
 
 type WeakHandle = WeakCoordinatorHandle<TransactionCoordinator>;
@@ -137,8 +138,8 @@ impl TransactionCoordinators {
         self.coordinators.apply_image(image)
     }
 
-    /// Retries `attempt` while a completing transaction blocks it, after each backoff and whenever any transaction
-    /// completes. Returns the last result once `max_wait` has passed.
+    /// Runs `attempt`, and retries it while the producer's previous transaction is still completing. A retry happens
+    /// after each backoff and whenever any transaction completes. Returns the last result once `max_wait` has passed.
     pub(crate) async fn retry_while_concurrent<T, F: Future<Output = T>>(
         &self,
         backoff: Duration,
@@ -188,7 +189,7 @@ fn start(
     )
 }
 
-/// Starts an effect. Each open transaction has at most one marker write in flight.
+/// Starts a side effect that the state machine requested. Each open transaction has at most one marker write in flight.
 fn start_effect(
     transactions: &Weak<TransactionCoordinators>,
     effect: TransactionEffect,
@@ -227,7 +228,7 @@ async fn write_markers_and_report(
         transaction_version: i8::try_from(markers.transaction_version.0).unwrap_or(i8::MAX),
     };
     let results = transactions.send_markers(marker, &markers.partitions).await;
-    // No more markers are written after this point, so the coordinator may reload.
+    // This task writes no more markers, so release the guard that keeps the coordinator from reloading.
     drop(effect_guard);
     let (transactional_id, attempt) = (markers.transactional_id, markers.attempt);
     submit(&handle, TransactionRequest::MarkersWritten(MarkersWritten { transactional_id, attempt, results })).await;
@@ -237,6 +238,6 @@ async fn write_markers_and_report(
 /// Returns once the coordinator has handled the request or stopped.
 async fn submit(handle: &WeakHandle, request: TransactionRequest) {
     let Some(coordinator) = handle.upgrade() else { return };
-    // On failure the coordinator reloads and derives the outstanding work from its log.
+    // Ignore a failure: the coordinator then reloads and derives the outstanding work from its log.
     let _ = coordinator.submit(request).await.await;
 }

@@ -171,13 +171,13 @@ async fn transactional_records_apply_only_on_commit_also_after_reload() {
 async fn marker_invalidates_earlier_verification() {
     let fixture = Fixture::new(0);
     let coordinator = start(&fixture);
-    // The transaction coordinator verified the write and then ended the transaction.
+    // Simulate a write that arrives late: it is verified, and then an abort marker ends the transaction.
     let late = verified(&fixture).await;
     await_response(coordinator.submit_marker(marker(false)).await).await.unwrap();
     let rejected = await_response(coordinator.submit_in_transaction(transactional_add(3, late)).await).await;
     assert_eq!(rejected, Err(ErrorCode::INVALID_TXN_STATE));
     assert_eq!(live_and_reloaded_sums(&fixture, &coordinator).await, [Ok((0, 0)); 2]);
-    // A write without any verification.
+    // A write that was never verified is rejected too.
     let unverified =
         await_response(coordinator.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(unverified, Err(ErrorCode::INVALID_TXN_STATE));
@@ -185,7 +185,8 @@ async fn marker_invalidates_earlier_verification() {
     assert_eq!(await_response(coordinator.submit_in_transaction(transactional_add(3, check)).await).await, Ok((0, 0)));
 }
 
-/// With an epoch per transaction, the marker belongs to the previous transaction, so the error is retriable.
+/// A marker arrives between a write's verification and its append. With one producer epoch per transaction, that marker
+/// belongs to the previous transaction, so the write must get a retriable error.
 #[tokio::test]
 async fn write_racing_the_previous_marker_gets_concurrent_transactions() {
     let fixture = Fixture::new(0);

@@ -1,8 +1,8 @@
 //! Verifies that a partition is part of a producer's transaction before the first write to it (KIP-890).
 //!
-//! The partition issues a verification guard, the coordinator is queried, and the records are appended with the guard.
-//! A marker written in between invalidates the guard. Older clients send AddPartitionsToTxn beforehand, so the
-//! coordinator only verifies the partition; newer clients add it implicitly by writing.
+//! The partition issues a verification guard, the transaction coordinator is queried, and the records are appended with
+//! the guard. A transaction marker written in between invalidates the guard. Older clients send AddPartitionsToTxn
+//! beforehand, so the coordinator only verifies the partition; newer clients add it implicitly by writing.
 
 use std::sync::Arc;
 
@@ -40,12 +40,13 @@ pub(crate) struct TxnProducer {
     pub(crate) writer_class: WriterClass,
 }
 
-/// The check to pass to the append, or the reason for rejecting the records.
+/// The proof of verification to pass to the append, or the error with which to reject the records.
 pub(crate) type VerificationResult = Result<TransactionCheck, ErrorCode>;
 
 impl TransactionCoordinators {
-    /// Verifies or adds each partition, given the first sequence number to be written to it. Waits up to
-    /// `add.partitions.to.txn.retry.backoff.max.ms` for a completing transaction.
+    /// Verifies that each partition is in the producer's transaction, or adds it. Each partition comes with the first
+    /// sequence number to be written to it. Waits up to `add.partitions.to.txn.retry.backoff.max.ms` for the previous
+    /// transaction to complete.
     pub(crate) async fn verify_partitions(
         &self,
         producer: &TxnProducer,

@@ -82,7 +82,8 @@ impl Fixture {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let response = self.send_request(init).await;
-            // The previous producer's transaction is aborted first.
+            // Retry on CONCURRENT_TRANSACTIONS, which is returned while the previous producer's transaction is being
+            // aborted.
             if response.error != ErrorCode::CONCURRENT_TRANSACTIONS {
                 assert_eq!(response.error, ErrorCode::NONE);
                 return response;
@@ -261,7 +262,7 @@ async fn verification_resumes_as_soon_as_the_previous_transaction_completes() {
     }
 }
 
-/// The end marker is written between the verification and the append.
+/// Writes the transaction's end marker between the verification and the append, and expects the append to be rejected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn end_marker_invalidates_the_verification_guard() {
     let fixture = Fixture::start(&[]).await;

@@ -19,11 +19,13 @@ use crate::memory::{blocking, run_blocking_if};
 const UNMEASURED_MAX_BYTES: usize = 256;
 /// A request with an estimated memory cost of at most this much is not charged to a budget.
 const FREE_MAX_BYTES: usize = 8 << 10;
-/// A request with an estimated memory cost of at most this much never waits for the work budget.
+/// A request with an estimated memory cost of at most this much never waits for the work budget (the memory for large
+/// requests being handled).
 const NO_WAIT_MAX_BYTES: usize = 64 << 10;
-/// A request that costs more than this takes milliseconds, so it runs off the async workers.
+/// A request with a higher estimated memory cost than this takes milliseconds to handle, so it runs off the async
+/// workers.
 const HEAVY_THRESHOLD_BYTES: usize = 256 << 10;
-/// A waiting request retains about a quarter of the memory that it needed to start.
+/// While a request waits for its response, it is assumed to keep the memory that it needed to start divided by this.
 const RETAINED_DIVISOR: usize = 4;
 
 /// How a request runs.
@@ -72,8 +74,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
     let memory = broker.memory();
     let retained_bytes =
         if route.profile.is_free_while_waiting { 0 } else { cost.request_bytes / RETAINED_DIVISOR + cost.state_bytes };
-    // Most requests fit whole into the budget for pending requests, so they never queue behind a large request for the
-    // work budget.
+    // Try the memory budget for pending requests first. Most requests fit there entirely, so they never queue behind a
+    // large request for the work budget (the memory for large requests being handled).
     let mut pending = memory.try_acquire(&memory.pending, total_bytes);
     let mut work = None;
     if pending.is_none() {
@@ -93,8 +95,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
                 run_blocking_if(retained_bytes > HEAVY_THRESHOLD_BYTES, response).await
             })
         }
-        // Await the response here. In the connection's response queue, it would hold its share of the work budget for
-        // as long as the client does not read.
+        // Await the response here. In the connection's response queue, it would keep its reserved memory for as long as
+        // the client does not read.
         (EncodedOutcome::Deferred(response), None) => {
             EncodedOutcome::Respond(run_blocking_if(is_heavy, response).await)
         }
@@ -130,7 +132,7 @@ async fn run_large(route: &Route, context: Context, body: Bytes) -> EncodedOutco
                 EncodedOutcome::Deferred(response) => response.await,
                 EncodedOutcome::RespondAndClose(_) | EncodedOutcome::NoResponse | EncodedOutcome::Close => Vec::new(),
             };
-            // The cause of an empty response has already been logged.
+            // An empty response means that handling this page (sub-request) failed. The cause has already been logged.
             !response.is_empty()
                 && merger
                     .add(page.position, response)

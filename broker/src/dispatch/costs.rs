@@ -32,9 +32,10 @@ enum StateUsage {
 /// The memory profile of an API.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MemoryProfile {
-    /// The names of the request's lists whose items are handled independently, at any depth.
+    /// The names of the request's lists, at any depth, that can be split across sub-requests because their items are
+    /// handled independently.
     pub(super) request_lists: &'static [&'static str],
-    /// The lists of the response that have the results of those items.
+    /// The names of the response's lists that hold the results for the items of `request_lists`.
     pub(super) response_lists: &'static [&'static str],
     /// Whether all memory that a waiting request retains is already charged elsewhere, as for a pending JoinGroup.
     pub(super) is_free_while_waiting: bool,
@@ -45,7 +46,7 @@ pub(super) struct MemoryProfile {
 const CONFIGS_BYTES: usize = 128 << 10;
 /// The memory for one topic in a CreateTopics response, which includes the topic's 35 configs.
 const NEW_TOPIC_BYTES: usize = 8 << 10;
-/// One partition or topic in a Metadata response, as a struct and encoded.
+/// The memory for one partition or topic in a Metadata response, counting both the struct and its encoding.
 const METADATA_ITEM_BYTES: usize = 256;
 /// The extra copies charged for ListGroups and ListTransactions, which copy their filters to each of the 50
 /// coordinators.
@@ -132,7 +133,7 @@ impl MemoryProfile {
         self.state_usage == StateUsage::Negligible
     }
 
-    /// The response cost estimates for the broker's current state.
+    /// Estimates how much memory the response needs, given the broker's current state.
     pub(super) fn response_costs(&self, context: &Context) -> ResponseCosts {
         let (state, zero) = (&context.broker.memory().state, ResponseCosts::default());
         match self.state_usage {

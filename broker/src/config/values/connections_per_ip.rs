@@ -24,7 +24,7 @@ pub(crate) struct ConnectionsPerIp {
 }
 
 impl ConnectionsPerIp {
-    /// `overrides` must have passed [`check`].
+    /// Builds the limits. `overrides` must have passed [`check`].
     pub(in crate::config) fn new(default_limit: usize, overrides: &str) -> ConnectionsPerIp {
         ConnectionsPerIp::with_resolver(default_limit, overrides, resolve_cached)
     }
@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn host_names_use_the_system_resolver() {
-        // Only the system resolver parses this address notation, and it does so without a DNS query.
+        // `127.2` is shorthand for 127.0.0.2. Only the system resolver parses it, and does so without a DNS query.
         let limits = ConnectionsPerIp::new(7, "127.2:5");
         assert_eq!((limits.limit_for("127.0.0.2".parse().unwrap()), limits.unresolved_names().len()), (5, 0));
     }

@@ -24,7 +24,7 @@ pub(in crate::config) const HEALTH_SERVICE: HttpService = HttpService {
     enabled_text: "health and metrics",
     disabled_text: "health checks and metrics are disabled",
 };
-/// Port 8081 is the standard Schema Registry port.
+/// The Schema Registry service, on its standard port of 8081.
 pub(in crate::config) const REGISTRY_SERVICE: HttpService = HttpService {
     key: "ottla.registry.listener",
     listener_name: "REGISTRY",
@@ -39,9 +39,9 @@ pub(in crate::config) const AUTHN_LEVELS: &[&str] = &["none", "pages", "all"];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::config) enum HttpAuthnLevel {
     Disabled,
-    /// All except health checks and metrics.
+    /// All endpoints except health checks and metrics.
     Pages,
-    /// All except health checks.
+    /// All endpoints except health checks.
     All,
 }
 

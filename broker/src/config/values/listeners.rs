@@ -10,7 +10,8 @@ use state::cluster::SecurityProtocol;
 use super::list::split_list;
 use super::listener_security::ListenerSecurity;
 
-/// The default listener. `localhost` covers both 127.0.0.1, which the documentation of `listeners` shows, and ::1.
+/// The default listener. `localhost` binds both ::1 and 127.0.0.1, although the documentation of `listeners` shows only
+/// 127.0.0.1.
 pub(in crate::config) const DEFAULT_LISTENER: &str = "PLAINTEXT://localhost:9092";
 pub(in crate::config) const NO_CLIENT_LISTENER: &str =
     "no client listener is configured; add one such as PLAINTEXT://:9092";
@@ -80,7 +81,7 @@ impl Listener {
 
 fn first_address(host: &str, port: u16) -> io::Result<SocketAddr> {
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
-    // IPv4 first, as Java does.
+    // Prefer an IPv4 address, as Java does.
     let address = addresses.iter().find(|address| address.is_ipv4()).or(addresses.first());
     address.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("cannot resolve host {host}")))
 }
@@ -184,7 +185,8 @@ pub(in crate::config) fn add_controllers(protocols: &mut BTreeMap<String, String
     }
 }
 
-/// Derives `listeners` from `advertised.listeners` as Kafka's image does: the same names and ports, on all interfaces.
+/// Derives `listeners` from `advertised.listeners` as Apache Kafka's container image does: the same names and ports, on
+/// all interfaces.
 pub(crate) fn listeners_from_advertised(advertised: &str) -> String {
     let on_all_interfaces = |entry: String| match parse_entry(&entry) {
         Ok((name, _, port)) => format!("{name}://0.0.0.0:{port}"),

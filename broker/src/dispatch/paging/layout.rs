@@ -9,7 +9,8 @@ use protocol::field::{Kind, StructInfo};
 const ITEM_BYTES: usize = 512;
 /// The cost of a number in a list, which is usually a partition that gets a result.
 const NUMBER_BYTES: usize = 256;
-/// How many times a string is copied. Invalid UTF-8 triples when it is decoded.
+/// The memory cost of a string, as a multiple of its length. It allows for copies, and for invalid UTF-8, which triples
+/// in size when it is decoded.
 const STRING_COPIES: usize = 6;
 /// How many times each list item is assumed to copy the strings of its enclosing structs, such as the group id in the
 /// key of each committed offset.
@@ -47,7 +48,8 @@ pub(super) enum Shape {
 }
 
 impl Shape {
-    /// `paged` names the lists that may be split. A list is paged only if every enclosing list is paged too.
+    /// Builds the shape of a declared field. `paged` names the lists that may be split across sub-requests. Such a list
+    /// is split only if every enclosing list is in `paged` too.
     fn from_kind(kind: &Kind, version: i16, paged: &[&str]) -> Shape {
         match kind {
             Kind::Primitive("bool" | "int8") => Shape::Fixed(1),
@@ -89,7 +91,7 @@ impl Shape {
 pub(in crate::dispatch) struct ResponseCosts {
     /// Added once per request.
     pub(in crate::dispatch) fixed_bytes: usize,
-    /// Added for each item of the innermost list that can be split into pages.
+    /// Added for each item of the innermost list that can be split across sub-requests.
     pub(in crate::dispatch) item_bytes: usize,
     /// Added for each splittable list that is null, because a null list selects everything.
     pub(in crate::dispatch) null_bytes: usize,
@@ -100,9 +102,9 @@ pub(in crate::dispatch) struct ResponseCosts {
 /// The estimated memory that a request needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::dispatch) struct Cost {
-    /// The part that follows from the request, and that a client can lower by sending less.
+    /// The part of the cost that depends on the request, which a client can lower by sending less.
     pub(in crate::dispatch) request_bytes: usize,
-    /// The part that follows from the broker's state. It never causes a rejection.
+    /// The part of the cost that depends on the broker's state. It never causes a rejection.
     pub(in crate::dispatch) state_bytes: usize,
 }
 
@@ -139,10 +141,10 @@ impl Layout {
         Layout { root: Shape::from_kind(&Kind::Struct(info), version, paged), is_flexible }
     }
 
-    /// The cost of a request.
+    /// Estimates the memory needed to handle a request.
     ///
     /// # Errors
-    /// When it is malformed, and as soon as it is known to cost more than `limit_bytes`.
+    /// If the request is malformed, or as soon as it is known to need more than `limit_bytes`.
     pub(in crate::dispatch) fn measure(
         &self,
         body: &[u8],
@@ -169,7 +171,8 @@ impl Layout {
     }
 }
 
-/// An encoded struct in three parts: the list that can be split into pages, and the fields before and after that list.
+/// An encoded struct in three parts: the list that can be split across sub-requests, and the fields before (head) and
+/// after (tail) that list.
 pub(super) struct SplitStruct<'a> {
     /// The fields before the list.
     pub(super) head: Range<usize>,
@@ -180,15 +183,15 @@ pub(super) struct SplitStruct<'a> {
     pub(super) tail: Range<usize>,
     /// The total length of the strings that precede the list, in this struct and the enclosing ones.
     pub(super) inherited_bytes: usize,
-    /// The cost of head and tail.
+    /// The memory cost of the `head` and `tail` fields.
     pub(super) cost: Cost,
-    /// Whether head or tail have a list with items.
+    /// Whether `head` or `tail` contains another non-empty list.
     pub(super) has_other_items: bool,
-    /// Whether head or tail have an error code that is not zero.
+    /// Whether `head` or `tail` contains a non-zero error code.
     pub(super) has_error: bool,
 }
 
-/// A cursor in a message that accumulates the cost of the bytes it has consumed.
+/// A cursor over an encoded message that adds up the memory cost of the bytes it has consumed.
 pub(super) struct Walker<'a> {
     bytes: &'a [u8],
     pub(super) position: usize,
@@ -219,8 +222,8 @@ impl<'a> Walker<'a> {
         self.check_limit()
     }
 
-    /// Consumes a struct and returns the location of its paged list. If there are several, uses the first non-empty
-    /// one.
+    /// Consumes a struct and returns the location of its list that can be split across sub-requests. If there are
+    /// several such lists, uses the first non-empty one.
     pub(super) fn split_struct<'s>(
         &mut self,
         shape: &'s Shape,
@@ -265,7 +268,8 @@ impl<'a> Walker<'a> {
         }))
     }
 
-    /// Consumes a value. Adds a string's length to `inherited_bytes` for the lists that follow.
+    /// Consumes a value. A string's length is added to `inherited_bytes`, because each item of a later list may copy
+    /// the string.
     fn value(&mut self, shape: &Shape, inherited_bytes: &mut usize) -> WalkResult<()> {
         match shape {
             Shape::Fixed(bytes) => self.skip(*bytes),
@@ -322,7 +326,7 @@ impl<'a> Walker<'a> {
         if self.cost.total_bytes() > self.limit_bytes { Err(MeasureError::TooExpensive) } else { Ok(()) }
     }
 
-    /// The length of a string, or with `is_wide` that of bytes or a list. `None` is null.
+    /// Consumes the length prefix of a string or, if `is_wide`, of a byte array or list. Returns `None` for null.
     fn length(&mut self, is_wide: bool) -> WalkResult<Option<usize>> {
         let length = match (self.is_flexible, is_wide) {
             (true, _) => self.varint()?.checked_sub(1),

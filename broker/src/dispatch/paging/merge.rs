@@ -17,9 +17,9 @@ const BUFFER_BYTES: usize = 32 << 10;
 const LENGTH_BYTES: usize = 4;
 const CORRELATION_ID_BYTES: usize = 4;
 
-/// A response struct whose list may get more items from later pages.
+/// A response struct that is still open: the responses to later sub-requests may add items to its list.
 struct OpenStruct {
-    /// The index of the chunk reserved for the struct's head and list length.
+    /// The index of the output chunk reserved for the list's length and the fields before the list.
     chunk: usize,
     head: Vec<u8>,
     tail: Vec<u8>,
@@ -31,7 +31,7 @@ struct OpenStruct {
 pub(in crate::dispatch) struct ResponseMerger<'a> {
     layout: &'a Layout,
     memory: &'a Memory,
-    /// The first chunk is reserved for the frame length and response header.
+    /// The merged response so far. The first chunk is reserved for the frame length and response header.
     chunks: Vec<Bytes>,
     header: Vec<u8>,
     buffer: Vec<u8>,
@@ -51,10 +51,10 @@ impl<'a> ResponseMerger<'a> {
         }
     }
 
-    /// Adds the response frame of the next page.
+    /// Adds the response frame of the next page (sub-request).
     ///
     /// # Errors
-    /// Fails if it fits neither in memory nor in a spill file.
+    /// Fails if the frame fits neither in memory nor in a spill file.
     pub(in crate::dispatch) fn add(&mut self, page: PagePosition, frame: Vec<Bytes>) -> io::Result<()> {
         let frame = <[Bytes; 1]>::try_from(frame).map_or_else(|chunks| chunks.concat().into(), |[whole]| whole);
         let mut position = LENGTH_BYTES + CORRELATION_ID_BYTES + usize::from(self.layout.is_flexible);

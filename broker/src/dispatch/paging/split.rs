@@ -1,4 +1,4 @@
-//! Splits a request into pages.
+//! Splits a request into pages, which are smaller requests of the same API.
 //!
 //! A page contains consecutive items of one list. If a single item is too large, its inner list is split instead, and
 //! each resulting page has only that item in the outer list.
@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::layout::{Cost, Layout, ResponseCosts, Shape, SplitStruct, Walker};
 
-/// A page's position in the request.
+/// The position of a page (sub-request) in the original request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::dispatch) struct PagePosition {
     /// The nesting depth of the page's items; 1 for the outermost list.
@@ -24,7 +24,7 @@ pub(in crate::dispatch) struct Page<'a> {
     pub(in crate::dispatch) cost: Cost,
     layout: &'a Layout,
     request: &'a [u8],
-    /// The head and tail of each struct around the items, the outermost first.
+    /// For each struct that encloses the items, outermost first, the byte ranges before and after its list.
     enclosing: Vec<(Range<usize>, Range<usize>)>,
     count: usize,
     items: Range<usize>,
@@ -44,7 +44,7 @@ impl Page<'_> {
     }
 }
 
-/// The pages of a request, in order.
+/// The pages (sub-requests) of a request, in order.
 pub(in crate::dispatch) struct Pages<'a> {
     layout: &'a Layout,
     request: &'a [u8],
@@ -56,7 +56,7 @@ pub(in crate::dispatch) struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// `None` if the request has no list that can be split. It must have been measured without an error.
+    /// Returns `None` if the request has no list that can be split. `Layout::measure` must have accepted the request.
     pub(in crate::dispatch) fn new(
         layout: &'a Layout,
         request: &'a [u8],

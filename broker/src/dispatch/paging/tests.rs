@@ -83,7 +83,8 @@ fn every_paged_list_has_a_list_in_the_response_at_the_same_depth() {
     }
 }
 
-/// Returns each partition's index as its offset. Group `bad` fails on the page that has partition 7.
+/// A mock handler that returns each partition's index as its offset. For the group `bad`, it fails the sub-request that
+/// contains partition 7.
 fn handle(request: OffsetFetchRequest) -> OffsetFetchResponse {
     let partition = |index: &i32| OffsetFetchResponsePartitions {
         partition_index: *index,

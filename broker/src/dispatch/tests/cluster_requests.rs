@@ -25,7 +25,7 @@ pub(super) fn cases() -> Vec<ApiCase> {
             client_software_version: "1".to_owned(),
         }),
         api_case(&[], |_| DescribeClusterRequest::default()),
-        // The test listener has no authentication.
+        // Expect an error, because the test listener does not use SASL.
         api_case(NO_SASL, |_| SaslHandshakeRequest { mechanism: "PLAIN".to_owned() }),
         api_case(NO_SASL, |_| SaslAuthenticateRequest::default()),
         api_case(NO_TOKENS, |_| CreateDelegationTokenRequest::default()),

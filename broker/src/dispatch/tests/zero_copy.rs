@@ -23,7 +23,8 @@ const FIRST_ZSTD_VERSION: i16 = 10;
 const VALUE_BYTES: usize = 40_000;
 const BATCHES_PER_FETCH: usize = 2;
 
-/// Starts a broker without a tail cache, and writes a batch of one incompressible record with each codec.
+/// Starts a broker without the in-memory cache of recent batches, and writes a batch of one incompressible record with
+/// each codec.
 async fn start_with_backlog(compression: &str, codecs: &[Codec]) -> Fixture {
     let fixture = Fixture::start_with(&["ottla.tail.cache.bytes=0", &format!("compression.type={compression}")]).await;
     let mut rng = fastrand::Rng::with_seed(1);
@@ -85,7 +86,8 @@ async fn backlog_is_read_zero_copy_and_inline_in_every_version_and_isolation_lev
             supports_nowait |= supports_nowait_reads(&assert_zero_copy(&dispatched, data, &label));
             is_any_immediate |= dispatched.is_immediate;
         }
-        // Not every fetch: the first one maps the segment, and a background task may hold a lock during another.
+        // Require only some fetch, not every one, to avoid a blocking thread: the first fetch maps the segment, and a
+        // background task may hold a lock during a later one.
         assert!(is_any_immediate || !supports_nowait, "{label}: every fetch needed a blocking thread");
     }
     fixture.stop().await;
