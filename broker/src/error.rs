@@ -51,7 +51,7 @@ impl AppendFailure {
 /// Converts a rejected append to the producer's error, and logs failures that need an operator.
 pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejection) -> AppendFailure {
     let error = match rejection {
-        // Clients treat this as retriable: they refresh metadata and retry until there is space.
+        // Clients treat KAFKA_STORAGE_ERROR as retriable: they refresh metadata and retry until there is space.
         AppendRejection::DiskNearlyFull => {
             return AppendFailure::new(ErrorCode::KAFKA_STORAGE_ERROR, "the broker's disk is nearly full");
         }
@@ -64,7 +64,7 @@ pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejecti
     let code = match error {
         AppendError::Corrupt(_) => ErrorCode::CORRUPT_MESSAGE,
         AppendError::InvalidRecord { .. } => ErrorCode::INVALID_RECORD,
-        // Producers split the batch, if they can.
+        // On this error, producers split the batch and retry if they can.
         AppendError::TooLarge { .. }
         | AppendError::RecompressedTooLarge { .. }
         | AppendError::UncompressedTooLarge { .. } => ErrorCode::MESSAGE_TOO_LARGE,
@@ -114,7 +114,7 @@ pub(crate) fn read_error_code(partition: &impl Display, error: &ReadError) -> Er
 pub(crate) fn storage_error_code(partition: &impl Display, operation: &str, error: &StorageError) -> ErrorCode {
     match error {
         StorageError::Closed | StorageError::IsLeader => return ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        // Already logged when the directory went offline.
+        // The error was already logged when the log directory went offline.
         StorageError::Offline { .. } => return ErrorCode::KAFKA_STORAGE_ERROR,
         _ => {}
     }

@@ -1,7 +1,7 @@
 //! Feature levels (KIP-584), as reported by ApiVersions and accepted by UpdateFeatures.
 //!
-//! A feature is listed only if everything that clients enable because of it works. Each has a single fixed level,
-//! because no other release in the cluster needs a lower one.
+//! Clients enable behavior based on these features, so a feature is listed only if all of that behavior works. Each
+//! feature has a single fixed level, because no other release in the cluster needs a lower one.
 
 use std::ops::RangeInclusive;
 

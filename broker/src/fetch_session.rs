@@ -38,7 +38,7 @@ pub(crate) struct PartitionSummary {
     pub(crate) high_watermark: i64,
     pub(crate) log_start_offset: i64,
     pub(crate) has_records: bool,
-    /// Set for an error or a diverging epoch, which is always included in the response.
+    /// Whether the result has an error or a diverging epoch, so that the response must include the partition.
     pub(crate) must_include: bool,
 }
 
@@ -159,7 +159,7 @@ pub(crate) struct SessionCache {
 }
 
 impl SessionCache {
-    /// `slots` is `max.incremental.fetch.session.cache.slots`.
+    /// Creates an empty cache. `slots` is `max.incremental.fetch.session.cache.slots`.
     pub(crate) fn new(slots: usize, max_bytes: usize) -> SessionCache {
         let budget = ByteBudget::new(max_bytes);
         SessionCache { sessions: DashMap::with_shard_amount(8), slots, budget, evictions: Counter::new() }
@@ -320,7 +320,7 @@ mod tests {
         assert!(full.record_result(&topic, 0, summary(5, true)) && full.record_result(&topic, 1, summary(7, false)));
 
         let next = cache.plan(request(full.session_id, 1, vec![fetch_target(0, 5)])).unwrap();
-        // Partition 0 returned data before, so it comes last now.
+        // Partition 0 returned data in the previous fetch, so it is now read last.
         let order: Vec<_> = next.targets.iter().map(|target| (target.partition, target.fetch_offset)).collect();
         assert_eq!(order, [(1, 0), (0, 5)]);
         assert!(!next.record_result(&topic, 0, summary(5, false)));

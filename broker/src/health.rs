@@ -24,14 +24,14 @@ pub(crate) enum Phase {
     Stopping = 6,
 }
 
-/// The state behind the health probes. It exists before the broker does.
+/// The state that the health probes report. It is created before the `Broker`, so that probes work during startup.
 pub(crate) struct Health {
     phase: AtomicU8,
     /// What startup is currently blocked on, if anything.
     blocked_on: Mutex<Option<String>>,
     /// Whether all local replicas have been in sync at least once since startup.
     has_caught_up: AtomicBool,
-    /// Weak, so that an HTTP request cannot keep the data directory open.
+    /// A weak reference, so that an HTTP request cannot keep the broker and its data directory open.
     broker: OnceLock<Weak<Broker>>,
 }
 
@@ -51,7 +51,7 @@ impl Health {
         let _ = self.broker.set(Arc::downgrade(broker));
     }
 
-    /// Enters a phase and clears the wait reason.
+    /// Enters a lifecycle phase and clears the reason set by `set_blocked_on`.
     pub(crate) fn enter(&self, phase: Phase) {
         *lock(&self.blocked_on) = None;
         self.phase.store(phase as u8, Ordering::Release);
@@ -120,8 +120,9 @@ impl Health {
         }
     }
 
-    /// Requires all local replicas to have been in sync once, because a rolling restart stops the next broker as soon
-    /// as this one is ready. Later lag does not affect readiness, since a lagging broker still serves clients.
+    /// Checks that all local replicas have been in sync at least once since startup, because a rolling restart stops
+    /// the next broker as soon as this one is ready. Later lag does not affect readiness, since a lagging broker still
+    /// serves clients.
     fn check_caught_up(&self, broker: &Broker) -> Result<(), String> {
         if self.has_caught_up.load(Ordering::Relaxed) {
             return Ok(());
@@ -143,8 +144,8 @@ impl Health {
     }
 }
 
-/// Whether the broker's replica is outside the ISR of a partition that has a leader. Replicas being added do not
-/// count.
+/// Whether the broker's replica is outside the ISR of a partition that has a leader. Replicas that a reassignment is
+/// adding do not count.
 fn is_out_of_sync(partition: &PartitionState, broker_id: i32) -> bool {
     let is_replica = partition.replicas.contains(&broker_id) && !partition.adding.contains(&broker_id);
     is_replica && partition.leader != NO_LEADER && !partition.isr.contains(&broker_id)

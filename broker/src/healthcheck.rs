@@ -33,7 +33,7 @@ pub fn healthcheck(address: Option<&str>, input: &ConfigInput) -> ExitCode {
     }
     let target = match address {
         Some(address) => resolve(address).map(|addresses| {
-            // The port may belong to a TLS listener in the local configuration.
+            // If the local configuration has a TLS listener on this port, probe with TLS.
             let port = addresses.first().map(SocketAddr::port);
             (addresses, configured_target(input, port).ok().and_then(|(_, tls)| tls))
         }),
@@ -54,7 +54,8 @@ fn report(outcome: Result<(), String>) -> ExitCode {
 }
 
 /// Checks a controller-only node, which does not speak Kafka's protocol, by connecting to it. The node is healthy once
-/// it listens, even without a quorum, because Docker Compose may wait for that before it starts the other nodes.
+/// it listens, even without a quorum, because Docker Compose may wait for it to be healthy before starting the other
+/// nodes.
 fn connect_any(mut addresses: Vec<SocketAddr>) -> Result<(), String> {
     use_loopback(&mut addresses);
     match addresses.iter().any(|address| TcpStream::connect_timeout(address, TIMEOUT).is_ok()) {

@@ -49,7 +49,7 @@ pub(crate) async fn describe(context: Context, request: DescribeAclsRequest) -> 
             operation: acl.operation.id(),
             permission_type: acl.permission.id(),
         };
-        // The ACLs of one resource are adjacent.
+        // The ACLs of one resource are adjacent, so only the last result needs to be compared.
         let is_same_resource = |last: &&mut DescribeAclsResource| {
             (last.resource_type, last.pattern_type) == (resource_type, pattern_type) && last.resource_name == acl.name
         };
@@ -153,7 +153,7 @@ fn empty_message() -> Option<String> {
 
 fn check_acl_access(context: &Context, operation: Operation) -> Result<(), ApiError> {
     if context.broker.authorizer().is_disabled() {
-        // Kafka's wording, which users search for.
+        // Keep Kafka's wording, because users search for it.
         return Err(ApiError::new(ErrorCode::SECURITY_DISABLED, "No Authorizer is configured on the broker"));
     }
     context.check_cluster(operation)

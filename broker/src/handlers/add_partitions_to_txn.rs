@@ -30,7 +30,8 @@ pub(crate) async fn handle(
         return HandlerOutcome::Respond(AddPartitionsToTxnResponse { error_code, ..Default::default() });
     }
     if context.version >= FIRST_BATCHED_VERSION {
-        // Start immediately, because a broker sends the requests of all its producers over one connection.
+        // Start now, without waiting for earlier responses on this connection, because a broker sends the requests of
+        // all its producers over one connection.
         return HandlerOutcome::spawn(async move {
             let mut results_by_transaction = Vec::with_capacity(request.transactions.len());
             for transaction in request.transactions {

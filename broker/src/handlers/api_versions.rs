@@ -20,14 +20,15 @@ const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;
 const FIRST_ZERO_LEVEL_VERSION: i16 = 4;
 /// The response version for an unsupported request version.
 const FALLBACK_VERSION: i16 = 0;
-/// APIs that are advertised only while a client metrics subscription exists. Clients that see these APIs call them, and
-/// some log that call on every connection. Kafka also omits the APIs when nothing receives the metrics.
+/// APIs that are advertised only while a client metrics subscription exists. Clients call these APIs whenever they are
+/// advertised, and some clients log that call on every connection. Kafka also omits the APIs when nothing receives the
+/// metrics.
 const TELEMETRY_API_KEYS: [i16; 2] = [GetTelemetrySubscriptionsRequest::KEY, PushTelemetryRequest::KEY];
 
 /// Inter-broker APIs, hidden because some clients would log them as unknown.
 const INTER_BROKER_API_KEYS: [i16; 1] = [EnvelopeRequest::KEY];
 
-/// `api_keys` lists the APIs in the dispatch table.
+/// Returns the supported APIs and features. `api_keys` lists the APIs in the dispatch table.
 pub(crate) async fn handle(
     context: Context,
     request: ApiVersionsRequest,
@@ -47,7 +48,8 @@ pub(crate) async fn handle(
     if !context.client_id.starts_with(PEER_CLIENT_ID_PREFIX) {
         api_keys.retain(|api| !INTER_BROKER_API_KEYS.contains(&api.api_key));
     }
-    // Use the broker epoch, which grows on every restart, so that clients prefer an upgraded broker's features.
+    // Use the broker epoch as the features epoch. It grows on every restart, so clients prefer the features of an
+    // upgraded broker.
     let epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
     ApiVersionsResponse {
         api_keys,
@@ -58,7 +60,8 @@ pub(crate) async fn handle(
     }
 }
 
-/// Below version 4 some clients cannot read a range that starts at 0 (KAFKA-17492).
+/// Returns the supported features. Before v4, features with a minimum level of 0 are omitted, because some clients
+/// cannot read them (KAFKA-17492).
 fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
     let visible = FEATURES.iter().filter(|feature| version >= FIRST_ZERO_LEVEL_VERSION || *feature.levels.start() > 0);
     visible
@@ -87,7 +90,8 @@ pub(crate) fn unsupported_version_response(context: &Context, supported: ApiVers
     frame::encode_response(ApiVersionsRequest::KEY, FALLBACK_VERSION, context.correlation_id, &response)
 }
 
-/// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`, as Kafka checks it.
+/// Whether `text` matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`, Kafka's pattern for a client software name or
+/// version.
 fn is_software_name(text: &str) -> bool {
     let bytes = text.as_bytes();
     let (Some(first), Some(last)) = (bytes.first(), bytes.last()) else { return false };

@@ -69,7 +69,7 @@ impl Context {
         }))
     }
 
-    /// Whether the client has `ClusterAction`. Not logged as a denial.
+    /// Whether the client has `ClusterAction`. A negative result is not logged as a denial.
     pub(super) fn has_cluster_action(&self) -> bool {
         self.authorize_quietly(Operation::ClusterAction, Resource::CLUSTER)
     }

@@ -84,7 +84,7 @@ pub(crate) fn alter(context: &Context, resource: AlterConfigsResource, validate_
     Ok(())
 }
 
-/// A broker manages only its own loggers.
+/// Checks that the resource names this broker, because a broker manages only its own loggers.
 fn check_node_id(
     context: &Context,
     name: &str,

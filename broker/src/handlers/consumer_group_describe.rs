@@ -120,7 +120,7 @@ fn member(image: &Image, member: DescribedConsumer) -> Member {
     }
 }
 
-/// Omits deleted topics, which have no name and no consumers.
+/// Converts an assignment for the response. Omits deleted topics, which have no name and no consumers.
 fn assignment(image: &Image, assignment: state::group::Assignment) -> Assignment {
     let topic = |(topic_id, partitions)| {
         let topic_name = image.topic_by_id(topic_id)?.name.to_string();

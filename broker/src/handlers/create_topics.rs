@@ -41,8 +41,8 @@ pub(crate) async fn handle(context: Context, request: CreateTopicsRequest) -> Cr
         let permitted = context.check_create_topic(&name).map_err(|code| ApiError::new(code, "Authorization failed."));
         let validated = permitted.and_then(|()| validate(&context, topic, partitions)).and_then(|new| {
             mutations.record(new.assignments.len())?;
-            // Applying the command checks this limit too. Checking early avoids holding an oversized request's replica
-            // assignments in memory until then.
+            // Applying the metadata command checks the partition limit too. Checking it early avoids holding an
+            // oversized request's replica assignments in memory until then.
             if partitions + new.assignments.len() > MAX_PARTITIONS_PER_COMMAND {
                 return Err(too_many_partitions());
             }

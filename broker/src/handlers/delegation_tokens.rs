@@ -61,8 +61,8 @@ async fn create_token(
     if owner != requester && !context.authorize(Operation::CreateTokens, Resource::user(&owner)) {
         return Err(ErrorCode::DELEGATION_TOKEN_AUTHORIZATION_FAILED);
     }
-    // Every authenticated principal is a user, so an owner of another type would authenticate as the user of that
-    // name.
+    // Accept only principals of type `User`. A token always authenticates as a user, so one owned by `Group:alice`
+    // would authenticate as `User:alice`.
     let renewer_types = request.renewers.iter().map(|renewer| renewer.principal_type.as_str());
     if [owner_type].into_iter().chain(renewer_types).any(|kind| kind != USER) {
         return Err(ErrorCode::INVALID_PRINCIPAL_TYPE);
@@ -174,8 +174,8 @@ fn split_principal(principal: &str) -> (String, String) {
     (kind.to_owned(), name.to_owned())
 }
 
-/// Requires a client that authenticated without a token. Otherwise a token could create its successor and never
-/// expire.
+/// Requires a client that authenticated without a delegation token. Otherwise a token's holder could keep creating new
+/// tokens and never lose access.
 fn check_token_request_allowed(context: &Context) -> Result<(), ErrorCode> {
     let (principal, protocol) = (context.connection.principal(), context.connection.listener.security.protocol);
     let is_authenticated = protocol != SecurityProtocol::Plaintext && !principal.is_anonymous();
@@ -195,7 +195,7 @@ fn cap_period_ms(requested_ms: i64, max_ms: i64) -> i64 {
     if requested_ms > 0 { requested_ms.min(max_ms) } else { max_ms }
 }
 
-/// Finds a token by HMAC. HMACs are not stored, so each token's is computed until one matches.
+/// Finds a token by its HMAC. HMACs are not stored, so this computes the HMAC of each token until one matches.
 async fn find_by_hmac(
     context: &Context,
     config: &DelegationTokenConfig,
@@ -309,7 +309,7 @@ mod tests {
         ] {
             assert_eq!(create(user("alice"), create_request(owner, renewer)).await.error_code, code);
         }
-        // Such a token would authenticate as the user alice.
+        // A token owned by `Group:alice` would authenticate as the user alice, so it must be rejected.
         let group_owned = create(user("root"), create_request(Some(("Group", "alice")), ("User", "bob"))).await;
         assert_eq!(group_owned.error_code, ErrorCode::INVALID_PRINCIPAL_TYPE);
 

@@ -97,7 +97,8 @@ async fn delete(
     }
     let config = partition.log().config();
     if config.compact && !config.delete {
-        // A compact-only log must retain every key. A log with no cleanup policy does allow explicit deletion.
+        // A compact-only log must retain every key, so deletion is rejected. A log with an empty cleanup policy does
+        // allow DeleteRecords.
         return Err(ErrorCode::POLICY_VIOLATION);
     }
     let high_watermark = partition.high_watermark();

@@ -58,7 +58,7 @@ pub(crate) async fn handle(context: Context, request: DeleteTopicsRequest) -> De
             }
         }
     }
-    // These topics were listed both by name and by id.
+    // Reject the topics that were listed both by name and by id.
     for id in duplicates {
         if let Some(index) = to_delete.remove(&id) {
             results[index].error_code = ErrorCode::INVALID_REQUEST;

@@ -16,9 +16,9 @@ const MATCH_TYPE_SPECIFIED: i8 = 2;
 
 /// The filter for one entity type.
 enum NameFilter {
-    /// A name, or none for the default.
+    /// Matches this name or, if `None`, the default entity.
     Name(Option<String>),
-    /// Any name, or the default.
+    /// Matches any name, and the default entity.
     Any,
 }
 

@@ -107,7 +107,7 @@ fn describe_broker(context: &Context, name: &str) -> DescribeResult {
     }
 }
 
-/// Returns the defaults if the subscription does not exist.
+/// Describes a client metrics subscription, or returns the defaults if it does not exist.
 fn describe_client_metrics(context: &Context, name: &str) -> DescribeResult {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Client metrics subscription name must not be empty".to_owned()));
@@ -117,7 +117,7 @@ fn describe_client_metrics(context: &Context, name: &str) -> DescribeResult {
     Ok(config::describe_client_metrics(&overrides.map(|configs| (**configs).clone()).unwrap_or_default()))
 }
 
-/// Returns the defaults if the group does not exist.
+/// Describes a group's configs, or returns the defaults if the group does not exist.
 fn describe_group(context: &Context, name: &str) -> DescribeResult {
     if name.is_empty() {
         return Err((ErrorCode::INVALID_REQUEST, "Group name must not be empty".to_owned()));

@@ -93,8 +93,9 @@ fn error_response(topics: Vec<RequestedTopicData>, error_code: ErrorCode) -> Des
 
 fn describe(description: &QuorumDescription, now_ms: i64) -> PartitionData {
     let replica = |member: &MemberDescription| {
-        // Followers do not fetch; the leader pushes entries to them. Both timestamps are therefore the time of last
-        // contact, since a reachable member catches up almost immediately.
+        // Quorum followers do not fetch; the leader pushes entries to them. The last-fetch and last-caught-up
+        // timestamps are therefore both the time of last contact, since a reachable member catches up almost
+        // immediately.
         let idle_ms = member.idle_time.and_then(|idle| i64::try_from(idle.as_millis()).ok());
         let timestamp = idle_ms.map_or(UNKNOWN, |idle_ms| now_ms - idle_ms);
         ReplicaState {

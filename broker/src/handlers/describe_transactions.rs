@@ -38,7 +38,7 @@ async fn describe(context: &Context, transactional_id: String) -> TransactionSta
     TransactionState { error_code, transactional_id, ..Default::default() }
 }
 
-/// Includes only the topics that the client may describe.
+/// Converts a transaction for the response, including only the topics that the client may describe.
 fn to_transaction_state(context: &Context, described: DescribedTransaction) -> TransactionState {
     let DescribedTransaction { error: error_code, transactional_id, transaction } = described;
     let Some(details) = transaction else {

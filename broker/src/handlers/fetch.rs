@@ -155,15 +155,15 @@ struct ConsumerFetch {
     max_total_bytes: usize,
     min_bytes: usize,
     read_committed: bool,
-    /// Whether the consumer sent a rack, and so may have been redirected here. Other consumers reach a follower only
-    /// by mistake.
+    /// Whether the consumer sent a rack, in which case a leader may have redirected it to this replica (KIP-392).
+    /// Consumers without a rack reach a follower only by mistake.
     has_rack: bool,
     /// The preferred read replica per partition, or empty if there is none. A redirected fetch does not wait.
     preferred_replicas: Vec<i32>,
 }
 
 impl ConsumerFetch {
-    /// Fails if the request does not match its fetch session.
+    /// Prepares a consumer's fetch. Fails if the request does not match its fetch session.
     fn new(context: Context, request: FetchRequest) -> Result<ConsumerFetch, ErrorCode> {
         let (min_bytes, max_bytes, rack) = (request.min_bytes, request.max_bytes, request.rack_id.clone());
         let read_committed = request.isolation_level == READ_COMMITTED;
@@ -200,7 +200,7 @@ impl ConsumerFetch {
         let mut initially_absent: Option<Vec<bool>> = None;
         loop {
             let resolved = self.resolve();
-            // Registered before reading, so that an append between the two is not missed.
+            // Register the waiter before reading, so that an append just after the read still wakes this fetch.
             let waiter = FetchWaiter::new(self.min_bytes);
             for partition in resolved.iter().filter_map(|reads| reads.partition.as_ref()) {
                 partition.fetch_waiters().register(&waiter);
@@ -327,8 +327,9 @@ impl ConsumerFetch {
         FetchResponse { throttle_time_ms, session_id, ..Default::default() }
     }
 
-    /// Whether the aborted transaction list is non-null. `read_committed` consumers get it with their records. Unknown
-    /// or unauthorized topics get an empty list, because some clients do not expect null.
+    /// Whether a partition's response has a non-null list of aborted transactions. `read_committed` consumers get the
+    /// list with their records. Unknown or unauthorized topics get an empty list, because some clients do not expect
+    /// null.
     fn has_aborted_list(&self, error_code: ErrorCode, is_diverging: bool) -> bool {
         match error_code {
             ErrorCode::NONE => self.read_committed && !is_diverging,
@@ -366,8 +367,8 @@ impl ConsumerFetch {
     }
 }
 
-/// Reads within the fetch budget, and also returns the bytes that count towards `min_bytes`. `resolved` is a result of
-/// `resolve`, which is called again if the read is retried.
+/// Reads the partitions within the memory budget for Fetch responses, and also returns the bytes that count towards
+/// `min_bytes`. `resolved` holds the looked-up partitions; `resolve` looks them up again if the read is retried.
 async fn read_within_budget(
     context: &Context,
     targets: &[FetchTarget],
@@ -383,11 +384,13 @@ async fn read_within_budget(
     {
         return (reads, readable_bytes);
     }
-    // Slow consumers have used up the fetch budget, so read only one batch and charge it like any other response.
+    // Slow consumers have used up the memory budget for Fetch responses, so read only one batch and account for its
+    // memory like that of any other response.
     drop(reads);
     let mut reads = read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }).await;
     for slice in reads.iter_mut().map(|reads| &mut reads.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
-        // If spilling fails, respond without records; the consumer then fetches again.
+        // If the records fit neither in memory nor in a spill file, respond without them; the consumer then fetches
+        // again.
         let chunks = memory.charge_or_spill(slice.records.chunks().to_vec(), slice.held_bytes).unwrap_or_default();
         slice.records = Records::from_chunks(chunks);
     }

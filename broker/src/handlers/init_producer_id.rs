@@ -1,8 +1,8 @@
 //! InitProducerId: allocates an id for an idempotent producer, or bumps a transactional producer's epoch.
 //!
-//! Any broker can serve a non-transactional request, because ids come in blocks from the metadata log. v3 lets a
-//! producer keep its id and bump its epoch (KIP-360); without transactions, a new id serves the same purpose. v4 adds
-//! PRODUCER_FENCED (KIP-588). v5 adds TRANSACTION_ABORTABLE (KIP-890), which this handler never returns.
+//! Any broker can serve a non-transactional request, because each reserves blocks of ids in the metadata log. v3 lets a
+//! transactional producer keep its id and bump its epoch (KIP-360); a non-transactional producer gets a new id instead.
+//! v4 adds PRODUCER_FENCED (KIP-588). v5 adds TRANSACTION_ABORTABLE (KIP-890), which this handler never returns.
 
 use std::time::Duration;
 
@@ -16,8 +16,8 @@ use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
 
 const FIRST_FENCED_VERSION: i16 = 4;
-/// The backoff and timeout for waiting on the previous transaction. Most complete within milliseconds, whereas a
-/// client retry takes 100 ms.
+/// The backoff and timeout with which the broker waits for the producer's previous transaction to complete. Waiting is
+/// faster than returning an error: most transactions complete within milliseconds, whereas a client retry takes 100 ms.
 const CONCURRENT_TXN_BACKOFF: Duration = Duration::from_millis(20);
 const CONCURRENT_TXN_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -58,7 +58,7 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         (CONSUMER_REPLICA_ID, _) => Isolation::HighWatermark,
         _ => Isolation::LogEnd,
     };
-    // Followers query the start and end of the leader's logs.
+    // Recognize followers, which send ListOffsets to find the start and end of the leader's logs.
     let is_follower = request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action();
     for topic in request.topics {
         let permitted = match is_follower {

@@ -9,7 +9,8 @@ use state::cluster::{ApiError, PartitionState, Topic};
 
 use crate::context::Context;
 
-/// Covers the requested partitions, or all. Omits partitions that are unknown or not being reassigned.
+/// Lists the reassignments of the requested partitions, or of all partitions. Omits partitions that are unknown or not
+/// being reassigned.
 pub(crate) async fn handle(
     context: Context,
     request: ListPartitionReassignmentsRequest,

@@ -99,7 +99,8 @@ fn brokers(context: &Context, image: &Image, reachable: &ReachableBrokers) -> Ve
         .collect()
 }
 
-/// Rejects the whole request: v10 and v11 have the topic id field but do not support it.
+/// Rejects a whole request that looks up topics by id in v10 or v11. Those versions have the topic id field but do not
+/// support it.
 fn topic_ids_unsupported_response(topics: &[MetadataRequestTopic]) -> MetadataResponse {
     let error_result = |topic: &MetadataRequestTopic| MetadataResponseTopic {
         error_code: ErrorCode::INVALID_REQUEST,
@@ -110,7 +111,7 @@ fn topic_ids_unsupported_response(topics: &[MetadataRequestTopic]) -> MetadataRe
     MetadataResponse { topics: topics.iter().map(error_result).collect(), ..Default::default() }
 }
 
-/// A topic that is requested twice is described once.
+/// Removes duplicates, so that a topic that is requested twice is described once.
 fn without_duplicates(mut topics: Vec<MetadataRequestTopic>) -> Vec<MetadataRequestTopic> {
     let mut seen = BTreeSet::new();
     topics.retain(|topic| seen.insert((topic.topic_id.0, topic.name.clone())));
@@ -154,7 +155,8 @@ async fn auto_create(context: &Context, requested: &[MetadataRequestTopic]) -> B
     let cluster = context.broker.cluster();
     let creating = cluster.auto_create(&names);
     let mut errors = match cluster.quorum().is_single_node() {
-        // On a single node the proposing task applies the change itself, so a timeout must not cancel it.
+        // Use no timeout on a single node: there, this task applies the metadata change itself and must not be
+        // cancelled.
         true => creating.await,
         false => timeout(AUTO_CREATE_TIMEOUT, creating).await.unwrap_or_default(),
     };
@@ -183,7 +185,8 @@ fn error_topic(requested: &MetadataRequestTopic, error_code: ErrorCode, operatio
         name: if by_id { None } else { requested.name.clone() },
         topic_id: if by_id { requested.topic_id } else { Uuid::ZERO },
         is_internal: requested.name.as_deref().is_some_and(state::cluster::is_internal),
-        // Authorized operations depend on the name, not on whether the topic exists. An unknown id has no name.
+        // Authorized operations depend only on the topic's name, so they are reported even for a missing topic. They
+        // are omitted for an unknown id, which has no name.
         topic_authorized_operations: if by_id { i32::MIN } else { operations },
         ..Default::default()
     }
@@ -221,7 +224,7 @@ fn describe_partition(
     let offline_replicas = reachable.offline_replicas(partition);
     let (mut replica_nodes, mut isr_nodes) = (partition.replicas.clone(), partition.isr.clone());
     if version == 0 && !offline_replicas.is_empty() {
-        // v0 clients assume that every replica appears in the response's broker list.
+        // Omit offline replicas, because v0 clients assume that every replica appears in the response's broker list.
         replica_nodes.retain(|id| reachable.contains(*id));
         isr_nodes.retain(|id| reachable.contains(*id));
         if error_code == ErrorCode::NONE {

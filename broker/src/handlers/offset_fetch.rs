@@ -32,7 +32,7 @@ struct PendingGroup {
     topics: Option<Vec<TopicPartitionIndexes>>,
 }
 
-/// Fetches for each group, in the order of the request.
+/// Returns the committed offsets of each group, in request order.
 pub(crate) async fn handle(context: Context, request: OffsetFetchRequest) -> HandlerOutcome<OffsetFetchResponse> {
     let require_stable = request.require_stable;
     let existing_topics = Topics::new(context.broker.image());
@@ -128,7 +128,7 @@ async fn await_group(context: &Context, pending: PendingGroup) -> FetchedGroup {
         for topic in group.topics.iter_mut().filter(|topic| topic.topic_id.is_zero()) {
             topic.topic_id = topic_id(&image, &topic.name);
         }
-        // A deleted topic has no id to report.
+        // Omit deleted topics, which have no id to report.
         group.topics.retain(|topic| !topic.topic_id.is_zero());
     }
     group.topics.extend(pending.rejected.into_iter().map(|(topic, code)| without_offsets(topic, code)));

@@ -144,7 +144,7 @@ fn partition_response_mut(response: &mut ProduceResponse, index: ResponseIndex) 
 }
 
 fn record_append_result(entry: &mut PartitionProduceResponse, job: AppendJob, version: i16) -> Option<PendingCommit> {
-    // A job is left untried only when the runtime shuts down.
+    // An append has no result only if the runtime shut down before it ran.
     match job.result.unwrap_or(Err(AppendRejection::Log(AppendError::Closed))) {
         Ok((appended, durable)) => {
             entry.base_offset = appended.base_offset;
@@ -168,8 +168,8 @@ fn record_append_result(entry: &mut PartitionProduceResponse, job: AppendJob, ve
 }
 
 /// Whether the append failed because a transaction marker was written after the batch was verified. If each transaction
-/// has its own epoch (KIP-890), that marker ended the previous transaction, so the batch can be retried. A stale batch
-/// then gets an epoch error.
+/// has its own epoch (KIP-890), that marker ended the previous transaction, so the batch can be retried. If the batch
+/// belonged to the ended transaction, the retry gets an epoch error.
 fn is_guard_invalidated(check: TransactionCheck, rejection: &AppendRejection) -> bool {
     matches!(check, TransactionCheck::Verified(_)) && rejection.is_invalid_txn_state()
 }
@@ -291,8 +291,8 @@ fn resolve_partition(
     Ok((partition, batch))
 }
 
-/// Validates that `bytes` is exactly one v2 batch. The codes follow Kafka, which locates a batch before inspecting it:
-/// a truncated batch counts as missing, and an unknown magic as corrupt.
+/// Validates that `bytes` is exactly one v2 batch. The error codes follow Kafka, which locates a batch before
+/// inspecting it: a truncated batch counts as missing, and an unknown magic byte as corrupt.
 fn validate_single_batch(bytes: &[u8]) -> Option<AppendFailure> {
     let mut found = batches(bytes);
     let code = match (found.next()?, found.next()) {
@@ -308,7 +308,8 @@ fn validate_single_batch(bytes: &[u8]) -> Option<AppendFailure> {
     ))
 }
 
-/// Verifies or adds the partitions of transactional batches, and removes the jobs that are rejected.
+/// For each transactional batch, verifies that its partition is in the transaction, or adds it. Removes the append jobs
+/// of rejected batches.
 async fn verify_transactions(
     context: &Context,
     transactional_id: String,
@@ -384,8 +385,8 @@ async fn up_convert_all(context: &Context, response: &mut ProduceResponse, jobs:
     });
 }
 
-/// Maps a verification error to the producer's error. Older clients do not retry all coordinator errors, but they
-/// retry NOT_ENOUGH_REPLICAS without refreshing metadata.
+/// Maps a transaction verification error to the error for the producer. Older clients do not retry every coordinator
+/// error, so such errors become NOT_ENOUGH_REPLICAS, which they retry without refreshing metadata.
 fn verification_failure(code: ErrorCode, txn_support: TxnSupport) -> AppendFailure {
     match code {
         ErrorCode::INVALID_TXN_STATE => AppendFailure::new(code, "Partition was not added to the transaction"),
@@ -431,7 +432,8 @@ async fn await_replication(
             _ if !partitions.has_lease() => return Some(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER))),
             Ok(outcome) => return Some(outcome),
             Err(_) if lease_end.is_none() => return None,
-            // The wait ended at the old lease end, but the lease has been renewed.
+            // The wait ended when the leadership lease was due to expire, but the lease has been renewed, so keep
+            // waiting.
             Err(_) => {}
         }
     }
@@ -514,7 +516,8 @@ mod tests {
         fixture.partition.append_marker(end, 0).await.unwrap().await.unwrap().unwrap();
         let version = FIRST_IMPLICIT_ADD_VERSION;
         assert_eq!(write(&fixture, 1, early, version).await, ErrorCode::CONCURRENT_TRANSACTIONS);
-        // Older clients add the partition beforehand, so the marker belongs to this transaction.
+        // Older clients add the partition beforehand, so for them the marker ended the batch's own transaction and the
+        // error is not retriable.
         assert_eq!(write(&fixture, 1, early, version - 1).await, ErrorCode::INVALID_TXN_STATE);
         let again = begin_verification(&fixture, 1).await;
         assert_eq!(write(&fixture, 1, again, version).await, ErrorCode::NONE);

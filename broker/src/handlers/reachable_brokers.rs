@@ -34,7 +34,8 @@ impl ReachableBrokers {
         partition.replicas.iter().copied().filter(|id| !self.contains(*id)).collect()
     }
 
-    /// Returns the controller if it is reachable, and otherwise this broker, since any broker forwards changes.
+    /// Returns the controller id to report: the controller if the client can reach it, and otherwise this broker,
+    /// because any broker forwards metadata changes.
     pub(super) fn controller(&self, context: &Context, image: &Image) -> i32 {
         image.controller_id().filter(|id| self.contains(*id)).unwrap_or_else(|| context.broker.node_id())
     }

@@ -24,8 +24,8 @@ pub(crate) async fn handle(
     {
         return HandlerOutcome::Respond(error_response(request, code));
     }
-    // Start immediately: a coordinator sends all its markers over one connection, and a stalled transaction must not
-    // block the others.
+    // Start now, without waiting for earlier responses on this connection: a coordinator sends all its markers over one
+    // connection, and a stalled transaction must not block the others.
     HandlerOutcome::spawn(async move {
         let mut markers = Vec::with_capacity(request.markers.len());
         for marker in request.markers {

@@ -98,8 +98,8 @@ impl Exchange {
             return Ok(principal);
         }
         let _permit = self.acquire(Pool::Authentications).await?;
-        // Holding the authenticator keeps the broker's partitions open, so it is not held while waiting for the permit
-        // above or during the delay after a failure.
+        // Look up the authenticator only now. A reference to it keeps the broker's partitions open, so it must not be
+        // held while waiting for the permit above or during the delay after a failure.
         let checked = authenticator()
             .map_err(|rejection| self.reject(rejection))?
             .authenticate(self.client.peer, authorization, reachability)

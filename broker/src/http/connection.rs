@@ -87,8 +87,8 @@ async fn handshake(
     }
     let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let config = certificates.tls().config_for(&started.client_hello());
-    // `into_stream_with` computes the TLS handshake signature, so it runs in the crypto pool, with the client's timeout
-    // paused.
+    // `into_stream_with` computes the TLS handshake signature, which is CPU-intensive, so it runs through
+    // `run_limited`. The client's timeout is paused meanwhile.
     slot.enter(Phase::Working);
     let slot = Arc::clone(slot);
     let finish = run_limited(async move {
@@ -105,7 +105,7 @@ async fn serve_requests(shared: Arc<ListenerState>, slot: Arc<Slot>, stream: Box
     let transport = Transport::new(stream, Arc::clone(&slot), Arc::clone(&framing));
     let service = Service { exchange: Exchange { shared, slot: Arc::clone(&slot), client }, framing };
     let mut builder = http1::Builder::new();
-    // hyper's own timeout is disabled, because the connection's `Slot` enforces all timeouts.
+    // Disable hyper's own timeout, because `Slot`, the listener's entry for this connection, enforces all timeouts.
     builder.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES).max_header_size(HEAD_MAX_BYTES);
     let mut connection = builder.title_case_headers(true).auto_date_header(false).serve_connection(transport, service);
     // After a parse error hyper has sent an error response, so close gracefully. After any other error, an abrupt close
@@ -133,8 +133,8 @@ impl hyper::service::Service<hyper::Request<Incoming>> for Service {
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
 
     fn call(&self, request: hyper::Request<Incoming>) -> Self::Future {
-        // The framing check and the phase change must happen before hyper reads again, so they cannot wait for the
-        // future's first poll.
+        // Check the request's framing and mark the connection as working now, not in the returned future: hyper may
+        // read again before it first polls that future.
         let framing = lock(&self.framing).accept(&request);
         self.exchange.slot.enter(Phase::Working);
         let exchange = self.exchange.clone();

@@ -113,7 +113,7 @@ pub(super) fn start(
     })
 }
 
-/// Rejects a read that [`is_throttled`], and leaves any other decision unchanged.
+/// Rejects the read with THROTTLING_QUOTA_EXCEEDED if [`is_throttled`] is true. Leaves any other decision unchanged.
 fn apply_throttle(context: &Context, partition: PartitionKey, follower: i32, decision: FetchDecision) -> FetchDecision {
     match decision {
         FetchDecision::Read if is_throttled(context, partition, follower) => {

@@ -10,9 +10,9 @@ use crate::error::AppendFailure;
 use crate::memory::{StateKind, blocking};
 use crate::partition::Partition;
 
-/// When memory is short, producers expire after this long instead of `producer.id.expiration.ms`. It is above the
-/// default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5 minutes), so no retries are
-/// outstanding.
+/// When memory is short, idle producers expire after this long instead of `producer.id.expiration.ms`. The value is
+/// above the default `delivery.timeout.ms` of the Java client (2 minutes) and librdkafka (5 minutes), so an expired
+/// producer has no retries outstanding.
 const EARLY_EXPIRATION_MS: u64 = 6 * 60 * 1000;
 /// The minimum interval between sweeps of all partitions for producers that can be expired early.
 const SWEEP_INTERVAL_MS: u64 = 10_000;

@@ -22,7 +22,8 @@ pub(super) async fn check_schemas(context: &Context, response: &mut ProduceRespo
             let topic = job.partition.topic();
             let validation = context.broker.partitions().topic_config(topic).schema_validation;
             if is_registry_unavailable {
-                // Wait for an unavailable registry at most once per request.
+                // The Schema Registry was unavailable for an earlier batch of this request, so fail without waiting for
+                // it again.
                 set_error(
                     partition_response_mut(response, job.response_index),
                     AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER),

@@ -180,7 +180,7 @@ pub(super) fn check(session: &ConsoleSession, query: &Query) -> Result<Value, Ap
         Some(text) => text
             .parse()
             .map_err(|_| ApiError::invalid(format!("invalid value for host: {text} is not an IP address")))?,
-        // Without a host, ACLs for specific addresses do not match.
+        // If the query names no host, use 0.0.0.0, so that ACLs for specific addresses do not match.
         None => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
     };
     let principal = Principal::user(user.strip_prefix("User:").unwrap_or(user));

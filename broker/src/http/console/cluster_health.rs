@@ -82,7 +82,8 @@ pub(super) fn findings(
     findings.extend(health::partitions(partition_problems, image.topic_count(), image.partition_count()));
     let unreachable: Vec<i32> = session.brokers().into_iter().filter(|id| !disks.contains_key(id)).collect();
     if quorum_view.is_stale || !unreachable.is_empty() {
-        // Drop the OK findings: they come from the metadata, which does not reflect the failure yet.
+        // A broker or the controller is unreachable. Drop the OK findings: they come from the metadata, which does not
+        // reflect that failure yet.
         findings.retain(|finding| finding.level != Level::Ok);
     }
     if quorum_view.is_stale {
@@ -108,7 +109,7 @@ pub(super) fn findings(
     findings
 }
 
-/// Returns the findings that only this broker can make about itself.
+/// Returns the health findings about this broker that no other node can observe.
 fn local_findings(session: &ConsoleSession) -> Vec<Finding> {
     let (broker, mut findings) = (session.broker(), Vec::new());
     let (node_id, partitions) = (broker.node_id(), broker.partitions());
@@ -142,7 +143,7 @@ fn partition_problems(
 ) -> Vec<ProblemGroup> {
     let mut unhealthy: Vec<&Topic> =
         image.topics().map(|topic| &**topic).filter(|topic| is_unhealthy(image, topic)).collect();
-    // A finding names only the first few partitions, and the user's topics matter most.
+    // Sort internal topics last: a finding names only the first few partitions, and the user's topics matter most.
     unhealthy.sort_by_key(|topic| is_internal(&topic.name) || &*topic.name == SCHEMAS_TOPIC);
     let with_display_name = |(number, topic): (usize, _)| {
         let topic: &Topic = topic;
