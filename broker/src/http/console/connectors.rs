@@ -17,7 +17,8 @@ use super::session::ConsoleSession;
 use crate::config::ConnectClusters;
 use crate::panics::{self, Panicked};
 
-/// The size limit is generous because a response includes the stack traces of all failed tasks.
+/// The limits for a request to Kafka Connect. The size limit is generous because a response includes the stack traces
+/// of all failed tasks.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(5), response_max_bytes: 16 << 20 };
 /// Limits concurrent requests, because each blocks a thread.
 static PERMITS: Semaphore = Semaphore::const_new(4);
@@ -103,7 +104,7 @@ async fn send(
         http_request_within(cluster, tls.as_ref().map(ClientTls::for_http), request, LIMITS)
             .map_err(|error| error.to_string())
     });
-    // DNS resolution can take longer than the request timeout.
+    // Apply an outer timeout too, because DNS resolution can take longer than the request timeout.
     let result = timeout(2 * LIMITS.timeout, task)
         .await
         .map_err(|_| unavailable("the request to Kafka Connect timed out".to_owned()))?;
@@ -114,7 +115,8 @@ async fn send(
         status => {
             let reason =
                 json["message"].as_str().map_or_else(|| format!("Kafka Connect returned HTTP {status}"), str::to_owned);
-            // Other errors, such as wrong credentials for Connect, are not the console user's fault.
+            // Pass on 404 and 409. Other errors, such as wrong credentials for Connect, are not the console user's
+            // fault, so they become 502.
             Err(ApiError::new(if [404, 409].contains(&status) { status } else { 502 }, "CONNECT_REFUSES", reason))
         }
     }

@@ -95,7 +95,7 @@ async fn coordinator(session: &ConsoleSession, id: &str) -> Result<i32, ApiError
 /// Converts a group error to an `ApiError`, with a remedy if active members caused it.
 fn group_error(id: &str, code: ErrorCode) -> ApiError {
     let code = match code {
-        // A commit from a non-member to an active group fails with this code.
+        // An offset commit from a non-member fails with UNKNOWN_MEMBER_ID if the group has active members.
         ErrorCode::UNKNOWN_MEMBER_ID => ErrorCode::NON_EMPTY_GROUP,
         code => code,
     };

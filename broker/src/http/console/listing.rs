@@ -7,17 +7,18 @@ use super::ApiError;
 use super::session::ConsoleSession;
 use crate::http::response::HttpResponse;
 
-/// While the broker's long-lived state (metadata, groups and so on) is large, only one route that reads all of it runs
-/// at a time.
+/// While the broker's long-lived state (metadata, groups and so on) is large, this semaphore lets only one request at a
+/// time read all of that state.
 static PERMIT: Semaphore = Semaphore::const_new(1);
 /// The long-lived state counts as large once it exceeds the memory budget for request handling divided by this.
 const LARGE_STATE_DIVISOR: usize = 4;
 
-/// A serialized JSON object. A tree of values would take ten times the memory.
+/// A JSON object that is kept in serialized form, because a tree of `Value`s would take ten times the memory.
 pub(super) struct Listing(Vec<u8>);
 
 impl Listing {
-    /// Serializes the fields of the object `fields` and the list `name`, one row at a time.
+    /// Serializes an object with the fields of `fields` plus a list called `name`, whose `rows` are serialized one at a
+    /// time.
     pub(super) fn new(fields: &Value, name: &str, rows: impl Iterator<Item = Value>) -> Listing {
         let mut text = String::from("{");
         for (key, value) in fields.as_object().into_iter().flatten() {

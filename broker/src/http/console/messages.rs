@@ -104,7 +104,7 @@ pub(super) async fn read(session: ConsoleSession, name: &str, query: &Query) -> 
     }
     let (spans, skipped) = spans(&session, &topic, from, query.number("partition")?, isolation_level).await?;
     let is_page = output_format == OutputFormat::Page;
-    // Results that are streamed without sorting need no limit.
+    // Only a newest-first search has to be sorted. An export that is streamed without sorting needs no record limit.
     let is_sorted = from.direction() == Direction::Backward;
     let limit_max = if is_sorted || is_page { MAX_LIMIT } else { usize::MAX };
     let limit = query.number("limit")?.unwrap_or(if is_page { DEFAULT_LIMIT } else { limit_max }).clamp(1, limit_max);
@@ -192,7 +192,7 @@ fn start_search(search: Search, spans: BTreeMap<i32, Range<i64>>) -> HttpRespons
     let (lines, receiver) = mpsc::channel(MAX_BUFFERED_LINES);
     let (done, completed) = oneshot::channel();
     let (output_format, name) = (search.criteria.format, search.topic.name.to_string());
-    // Topic names need no escaping.
+    // Topic names contain no characters that need escaping in this header.
     let file = |extension: &str| format!("attachment; filename=\"{name}.{extension}\"");
     let response = match output_format {
         OutputFormat::Page => HttpResponse::stream(NDJSON, receiver),

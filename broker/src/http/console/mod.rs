@@ -96,7 +96,8 @@ impl ApiError {
             ErrorCode::UNKNOWN_SERVER_ERROR | ErrorCode::KAFKA_STORAGE_ERROR => 500,
             _ => 400,
         };
-        // Many responses only repeat Kafka's default message for the error code.
+        // Many Kafka responses only repeat the default message of the error code. Use the console's own message for
+        // those.
         let message = message.filter(|text| text != code.default_message());
         ApiError::new(status, code.name().unwrap_or("UNKNOWN"), message.unwrap_or_else(default_message))
     }

@@ -128,7 +128,8 @@ impl PartitionScanner<'_> {
         Ok(self.progress)
     }
 
-    /// Adds the batch's matching records to the current search round. Returns whether the round has space for more.
+    /// Adds the batch's matching records to the current search round (one pass over a bounded offset range of every
+    /// partition). Returns whether the round has space for more.
     fn scan_batch(&mut self, batch: &Batch<'_>, transaction: TransactionStatus) -> Result<bool, ApiError> {
         let (criteria, control) = (&self.search.criteria, batch.control_type());
         let (topic, partition) = (&self.search.topic.name, self.partition);

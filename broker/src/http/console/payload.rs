@@ -15,8 +15,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 use crate::authz::{AccessControl, Caller};
 use crate::schema_registry::SchemaLookup;
 
-/// Decoding errors are truncated to this length, because one can quote the schema or the payload, and is repeated for
-/// every record.
+/// The maximum length of a decoding error. Longer errors are truncated, because an error can quote the schema or the
+/// payload and is repeated for every record.
 const ERROR_MAX_BYTES: usize = 400;
 
 /// How bytes are shown.
@@ -32,7 +32,7 @@ pub(super) enum PayloadView {
 pub(super) struct PayloadDecoder<'a> {
     coordinator: Option<Coordinator>,
     schemas: Option<ReadableSchemas<'a>>,
-    /// A longer key or value is shown without being decoded.
+    /// A key or value longer than this is shown without being decoded.
     max_bytes: usize,
 }
 
@@ -101,8 +101,8 @@ impl<'d> PayloadDecoder<'d> {
         let Some(framed) = parse_framed(bytes, header) else { return payload };
         match self.decode(&framed) {
             Ok(decoded) => payload.decoded = Some(decoded),
-            // A small binary integer starts with five zero bytes, which look like the prefix for schema id 0. Show no
-            // error for it.
+            // A small big-endian integer can start with five zero bytes, which look like the wire format prefix for
+            // schema id 0. Show no error for such a payload.
             Err(_) if framed.id == SchemaId::Number(0) => return payload,
             Err(error) => payload.decode_error = Some(error[..error.floor_char_boundary(ERROR_MAX_BYTES)].to_owned()),
         }
@@ -119,7 +119,8 @@ impl<'d> PayloadDecoder<'d> {
                 "schema {id} was not found: the Schema Registry is empty, or this broker has no replica of _schemas"
             ));
         };
-        // A missing schema and a forbidden one get the same message, so that it does not reveal which schemas exist.
+        // A missing schema and a forbidden one get the same message, so that the error does not reveal which schemas
+        // exist.
         let Some(schema) = schemas.get(id) else {
             return Err(format!(
                 "schema {id} was not found in the Schema Registry, or you are not authorized to read it"
@@ -219,7 +220,7 @@ pub(super) struct PayloadJson<'a> {
     content: &'a [u8],
     is_truncated: bool,
     schema: Option<&'static str>,
-    /// The source of the schema details. Set only for `PayloadView::Readable`.
+    /// The payload whose schema details are included in the JSON. Set only for `PayloadView::Readable`.
     details: Option<&'a Payload<'a>>,
 }
 

@@ -24,11 +24,13 @@ const HOUR_MS: i64 = 3_600_000;
 const MAX_SAMPLES: usize = 30;
 /// The maximum number of offset lookups. A group with many partitions gets fewer samples.
 const MAX_LOOKUPS: usize = 30_000;
-/// The maximum number of records read from `__consumer_offsets`. If an hour has more, the history is shorter.
+/// The maximum number of records read from `__consumer_offsets`. If the last hour has more records, the history covers
+/// less than an hour.
 const MAX_COMMITS: i64 = 300_000;
 /// The maximum uncompressed size of one batch, in bytes.
 const BATCH_MAX_BYTES: usize = 64 << 20;
-/// The timeout for one request. A throttled user could otherwise hold a permit for a long time and block others.
+/// The timeout for one history request. A throttled user could otherwise hold one of the few `PERMITS` for a long time
+/// and block other users.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limits concurrent history requests across all users.
 static PERMITS: Semaphore = Semaphore::const_new(2);

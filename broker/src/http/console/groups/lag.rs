@@ -17,8 +17,8 @@ impl Lag {
         Lag { is_exact: self.is_exact && condition, ..self }
     }
 
-    /// Adds the lag to `object`. A lower bound goes in `lag_at_least`, so that a script that reads `lag` never sees it
-    /// fall during an outage.
+    /// Adds the lag to the JSON `object`. If only a lower bound is known, it goes in `lag_at_least` instead of `lag`,
+    /// so that a script that reads `lag` never sees it fall during an outage.
     pub(super) fn write_to(self, object: &mut Value) {
         object["lag"] = json!(self.is_exact.then_some(self.records));
         if !self.is_exact {

@@ -51,7 +51,7 @@ pub(super) async fn describe(session: &ConsoleSession, coordinator: i32, id: &st
             assignor: found.assignor_name,
             members: found.members.into_iter().map(consumer_member).collect(),
         }),
-        // The group is classic or does not exist.
+        // The group uses the classic protocol or does not exist.
         ErrorCode::GROUP_ID_NOT_FOUND => describe_classic(session, coordinator, id).await,
         code => Err(ApiError::from_code(code, found.error_message)),
     }
@@ -85,7 +85,8 @@ fn consumer_member(member: ConsumerMember) -> Member {
     }
 }
 
-/// Decodes the assignment only for consumers. Other members, such as Connect workers, use their own formats.
+/// Converts a member of a classic group. The assignment is decoded only for consumers, because other members, such as
+/// Connect workers, use their own formats.
 fn classic_member(member: DescribedGroupMember, is_consumer: bool) -> Member {
     let assignment =
         is_consumer.then(|| internal::decode_or_newer::<ConsumerProtocolAssignment>(member.member_assignment));

@@ -53,7 +53,8 @@ pub(super) async fn scan(
         };
         let ids: Vec<&str> = response.groups.iter().filter(|_| with_lag).map(|group| group.group_id.as_str()).collect();
         let (mut lags, has_all_lags) = ends.lags(session, coordinator, &ids).await?;
-        // A broker that is still loading one partition returns an error along with the groups of the others.
+        // Count a broker's list as complete only without an error. A broker that is still loading one offsets partition
+        // returns an error along with the groups of its other partitions.
         if response.error_code == ErrorCode::NONE && has_all_lags {
             listed_by.insert(coordinator);
         }
@@ -61,7 +62,7 @@ pub(super) async fn scan(
             visit(GroupEntry { lags: lags.remove(&group.group_id), group, coordinator });
         }
     }
-    // A coordinator that moved during the scan may have been listed by neither broker.
+    // If a coordinator moved during the scan, neither the old nor the new broker may have listed its groups.
     let is_missing = |(before, after): &(i32, i32)| before != after || !listed_by.contains(before);
     let unavailable_coordinators = leaders_before.into_iter().zip(coordinators(session)).filter(is_missing).count();
     let stale = session.is_stale();
@@ -101,7 +102,7 @@ pub(in super::super) async fn list_for_topic(session: &ConsoleSession, name: &st
 }
 
 fn listing(coverage: &Coverage, mut rows: Vec<(ListedGroup, i32, Option<Lag>)>) -> Listing {
-    // Two brokers list a group while its coordinator moves.
+    // Remove duplicates: while a group's coordinator moves, both the old and the new broker may list the group.
     rows.sort_by(|a, b| a.0.group_id.cmp(&b.0.group_id));
     rows.dedup_by(|a, b| a.0.group_id == b.0.group_id);
     let row = |(group, coordinator, lag): (ListedGroup, i32, Option<Lag>)| -> Value {

@@ -70,7 +70,7 @@ pub(super) async fn for_group(
     }
     for member in &group.members {
         for (name, partitions) in &member.assigned {
-            // For classic groups, the coordinator also returns topics that the user may not describe.
+            // Skip topics that the user may not describe. For classic groups, the coordinator does not filter them out.
             let topic =
                 image.topic(name).filter(|_| session.authorize_quietly(Operation::Describe, Resource::topic(name)));
             let Some(topic) = topic else { continue };
@@ -200,7 +200,7 @@ pub(super) struct EndOffsetCache(BTreeMap<Uuid, Offsets>);
 
 impl EndOffsetCache {
     /// Returns the lag by topic of each of a coordinator's groups, omitting groups that were deleted meanwhile. The
-    /// flag is false if groups were omitted because the coordinator became unavailable.
+    /// returned boolean is false if groups were omitted because the coordinator became unavailable.
     pub(super) async fn lags(
         &mut self,
         session: &ConsoleSession,
@@ -242,7 +242,7 @@ impl EndOffsetCache {
 
     fn lag(&self, committed: &CommittedOffsets) -> BTreeMap<Uuid, Lag> {
         let topic_lag = |(id, offsets): (&Uuid, &Offsets)| {
-            // A deleted topic has no entry, and no lag.
+            // A deleted topic has no cached end offsets, so no lag is reported for it.
             let ends = self.0.get(id)?;
             let partition_lag =
                 |(index, offset): (&i32, &i64)| Lag::from(ends.get(index).map(|end| (end - offset).max(0)));

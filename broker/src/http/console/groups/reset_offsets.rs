@@ -145,7 +145,7 @@ async fn plan(
 }
 
 impl OffsetChange {
-    /// Clamps the target between the log start and end offsets.
+    /// Builds the change, clamping the target offset between the log start and end offsets.
     fn new(topic: &Arc<str>, partition: i32, from: Option<i64>, to: i64, first: i64, end: i64) -> OffsetChange {
         let to = to.min(end).max(first);
         let forward = from.map(|from| to - from.min(end).max(first));
