@@ -17,10 +17,10 @@ pub(crate) struct Principal {
     text: Arc<str>,
     /// The bare name, such as `alice`.
     name: Arc<str>,
-    /// Whether the client authenticated with a delegation token. It then cannot obtain further tokens.
+    /// Whether the client authenticated with a delegation token. Such a client cannot obtain further tokens.
     pub(crate) is_token_authenticated: bool,
-    /// Whether the peer authenticated with the cluster secret, which allows all inter-broker operations. The user name
-    /// alone does not grant this.
+    /// Whether the peer authenticated with the cluster secret, which allows all inter-broker operations. Having the
+    /// user name `ottla-broker` is not enough.
     pub(crate) is_broker: bool,
 }
 

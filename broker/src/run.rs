@@ -81,7 +81,7 @@ fn restart() -> std::io::Error {
 /// log needs a descriptor.
 fn raise_open_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    // If this fails, the error for running out of descriptors explains the remedy.
+    // Ignore a failure. If the broker later runs out of descriptors, that error explains the remedy.
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 

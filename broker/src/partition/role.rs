@@ -75,7 +75,8 @@ impl Partition {
 
     /// Leads as the only replica.
     pub(super) fn become_sole_leader(self: &Arc<Self>, leader_epoch: i32) -> Result<(), StorageError> {
-        // A log that was never replicated accepts appends of any epoch, and need not record where the new epoch starts.
+        // Record where the new epoch starts only if the partition already had a role. A log that was never replicated
+        // accepts appends of any epoch.
         if self.stop_fetching() {
             self.log.become_leader(leader_epoch)?;
         }
@@ -112,8 +113,8 @@ impl Partition {
             follower.set_guard(guard);
             return;
         }
-        // Client writes are rejected from here on. A write that was already appended gets its result from either the
-        // old role or the new one.
+        // Client writes are rejected from here on. A write that was already appended is acknowledged or failed under
+        // either the old or the new role.
         let log_end = self.log.become_follower();
         self.change_role(leader_epoch, |high_watermark| {
             self.set_high_watermark(high_watermark.min(log_end));
@@ -128,7 +129,7 @@ impl Partition {
 
     /// Stops following, if this is a follower. Returns whether the partition had a role.
     fn stop_fetching(&self) -> bool {
-        // Follower appends hold this lock, so none is in progress once it is acquired.
+        // Follower appends hold the role lock, so no append is in progress once the lock is acquired.
         let mut role = lock(&self.role);
         let had_role = !matches!(*role, Role::Unassigned);
         if matches!(*role, Role::Follower { .. }) {
@@ -187,9 +188,9 @@ impl Partition {
         Some(result)
     }
 
-    /// Advances the high watermark as far as the log and the ISR allow, completes the acks and wakes the fetches that
-    /// waited for it, and proposes any ISR change that is due. Does nothing unless this broker leads a replicated
-    /// partition.
+    /// Advances the high watermark as far as the log and the ISR allow, completes the produce requests and wakes the
+    /// fetches that were waiting, and proposes any ISR change that is due. Does nothing unless this broker leads a
+    /// replicated partition.
     pub(super) fn advance_high_watermark(self: &Arc<Self>) {
         let now_ms = self.disk.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
@@ -198,14 +199,16 @@ impl Partition {
         }
     }
 
-    /// Returns the leader state, if `role` has one, after giving it the log's current range.
+    /// Updates the leader state with the log's current offset range, and returns that state. Returns `None` if `role`
+    /// has no leader state.
     fn refresh_leader_state<'a>(&self, role: &'a mut Role, now_ms: u64) -> Option<&'a mut LeaderState> {
         let Role::Leader(leader_state) = role else { return None };
         leader_state.update_log_range(now_ms, self.log_range(self.leader_epoch()));
         Some(leader_state)
     }
 
-    /// Takes ownership of the role lock's guard, so that it can release the lock before it notifies waiters.
+    /// Implements `advance_high_watermark`. Takes the role lock's guard by value, to release the lock before notifying
+    /// waiters.
     fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
         let queues = &self.disk.replication_queues;
         let Role::Leader(leader_state) = &mut *role else { return };
@@ -288,7 +291,8 @@ impl Partition {
         });
         let rejection_code = || match check_leader_epoch(fetch.leader_epoch, self.leader_epoch()) {
             Err(error) => error,
-            // The fetcher is not a known replica, so one side has stale metadata.
+            // This broker leads but does not know the fetcher as a replica, so one of the two brokers has stale
+            // metadata.
             Ok(()) if self.is_leader() => ErrorCode::UNKNOWN_LEADER_EPOCH,
             Ok(()) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
         };
@@ -301,7 +305,7 @@ impl Partition {
         }
     }
 
-    /// Subscribes a follower's feed to this partition until its session ends.
+    /// Reports this partition's changes to `feed` until the follower's fetch session ends.
     pub(crate) fn subscribe_feed(&self, feed: &Weak<ChangeFeed>) {
         self.feeds.register(feed);
     }
@@ -314,7 +318,7 @@ impl Partition {
 
     pub(super) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
         let known = self.log.end_offset_for_epoch(epoch);
-        // A log without epochs is empty.
+        // A log that has recorded no leader epochs is empty, so fall back to its end offset.
         let (epoch, end) = known.unwrap_or((epoch, self.log_end_offset()));
         EpochEnd { epoch, end }
     }

@@ -22,15 +22,16 @@ use crate::mutex::lock;
 
 /// The delay between broker startup and the first pass.
 const FIRST_PASS_DELAY: Duration = Duration::from_millis(500);
-/// The pause after a pass is this many times as long as the pass: small logs are rechecked soon, and at little cost.
+/// After a pass over all logs, the scrubber pauses for this multiple of the pass's duration. Small logs are thus
+/// rechecked soon, at little cost.
 const PAUSE_FACTOR: u32 = 50;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
-/// A smaller read counts as this many bytes towards the rate, because it costs the disk a seek.
+/// A smaller read counts as this many bytes against the scrubber's rate limit, because it costs the disk a seek.
 const READ_MIN_BYTES: u64 = 32 << 10;
 /// The longest that the rate limit delays a shutdown.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
-/// The same offset is not verified again for this long. A repeated fetch triggers verification, but a follower that
-/// merely cannot write also repeats its fetch.
+/// The same offset is not verified again for this long. A follower's repeated fetch suggests a corrupt batch and
+/// triggers verification, but a follower that cannot write repeats its fetch too.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Scrubber metrics.
@@ -49,7 +50,8 @@ pub(crate) static SCRUB_STATS: ScrubStats = ScrubStats {
     completed_ms: AtomicI64::new(0),
 };
 
-/// Offsets to verify without waiting for the next pass: at most one per partition.
+/// Offsets at which a read failed, to be verified ahead of the scrubber's next full pass. Holds at most one offset per
+/// partition.
 #[derive(Default)]
 pub(super) struct SuspectOffsets {
     offsets: Mutex<HashMap<PartitionKey, i64>>,
@@ -91,7 +93,7 @@ impl Partitions {
     }
 }
 
-/// Runs until `stop` changes.
+/// Verifies the logs in the background until `stop` changes.
 pub(crate) async fn run_scrubber(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let passes = run_passes(&partitions, stop.clone());
     tokio::select! {
@@ -126,7 +128,7 @@ fn pause_after(pass: Duration, pause_max: Duration) -> Duration {
 /// Returns whether every log was verified. Blocks on the disk.
 fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
     let mut is_complete = true;
-    // The order differs from one process to the next, so frequent restarts do not starve the same partitions.
+    // The iteration order differs in each process, so frequent restarts do not leave the same partitions unverified.
     for partition in partitions.all() {
         let mut on_damage = |damage| partitions.report_damage(&partition, &damage);
         if let Err(error) = partition.log.scrub(throttle, &mut on_damage) {

@@ -37,8 +37,8 @@ fn compressed_zeros(count: usize) -> bytes::Bytes {
     builder.build().freeze()
 }
 
-/// Without the limit, a worker would copy data from thousands of partitions, only to find the response too large to
-/// build inline.
+/// Checks that `try_read_cached` gives up at `held_max_bytes`. Otherwise an async worker would copy data from thousands
+/// of partitions, only to find the response too large to build on that worker.
 #[tokio::test]
 async fn cached_read_stops_at_its_memory_limit() {
     let fixture = Fixture::with_limits(0, SharedLimits::default());
@@ -64,7 +64,8 @@ async fn cached_read_stops_at_its_memory_limit() {
     assert_eq!(read(bytes), (false, [bytes, bytes, 0]));
 }
 
-/// A few kilobytes can decompress to a hundred megabytes, which would block the worker's other requests.
+/// Appends a small batch that decompresses to 20 MB, which must be left to a blocking thread so that it does not delay
+/// the async worker's other requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn inline_append_leaves_large_decompression_to_blocking_threads() {
     let fixture = Fixture::new(0);
@@ -72,7 +73,7 @@ async fn inline_append_leaves_large_decompression_to_blocking_threads() {
     let in_a_worker = tokio::spawn(async move {
         let mut jobs = Vec::from([1_000, 20_000_000, 2_000].map(|count| job(&fixture, compressed_zeros(count))));
         let (started, mut all_attempted) = (Instant::now(), try_append_inline(&mut jobs, false));
-        // Retry, because other tests may occupy the workers that are allowed to write.
+        // Retry, because other tests in this process may hold every `InlineWritePermit`.
         while jobs[0].result.is_none() && started.elapsed() < DEADLINE {
             tokio::task::yield_now().await;
             all_attempted = try_append_inline(&mut jobs, false);
@@ -101,7 +102,8 @@ async fn acks_all_waits_for_the_flush_and_acks_1_does_not() {
     assert_eq!(fixture.partition.log.flushed_offset(), 2);
 }
 
-/// If both kinds of flush shared a queue, offset commits would wait for the unflushed data of bulk producers.
+/// Blocks a background flush, and checks that the flush for an acks=all append still starts. Otherwise offset commits
+/// would wait for the unflushed data of bulk producers.
 #[tokio::test]
 async fn awaited_flush_does_not_queue_behind_a_background_flush() {
     let fixture = Fixture::new(0);
@@ -141,7 +143,7 @@ async fn failed_flush_fails_all_waiters_and_later_appends() {
         let outcome = timeout(DEADLINE, durable_rx.unwrap()).await.unwrap();
         assert_eq!(outcome, Ok(Err(ErrorCode::KAFKA_STORAGE_ERROR)));
     }
-    // The disk works again, but its contents are unknown.
+    // Appends must still fail after the disk recovers, because a failed flush leaves its contents unknown.
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     let next = try_append(&fixture, record(), true).await;
     let offline =

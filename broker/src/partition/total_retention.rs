@@ -17,12 +17,13 @@ use super::Partition;
 
 use crate::mutex::lock;
 
-/// The bytes appended between checks while the limit cannot be met.
+/// While the logs cannot be brought under the total size limit, the limit is checked again after this many appended
+/// bytes.
 const RECHECK_BYTES: u64 = 1 << 20;
 /// The minimum interval between repeats of a log message.
 const LOG_INTERVAL: Duration = Duration::from_secs(600);
 
-/// The remaining budget of all logs in one directory.
+/// Tracks how much all logs of one directory may still grow before they reach the total size limit.
 pub(crate) struct TotalRetention {
     /// The bytes that may be appended before the next check; negative once a check has been requested.
     left_bytes: AtomicI64,
@@ -121,7 +122,7 @@ impl TotalRetention {
                         freed_bytes += bytes;
                     }
                     Err(error) => {
-                        // Free the space from other logs instead.
+                        // Give up on this log's segments, and free the space from other logs instead.
                         segments.clear();
                         any_failed = true;
                         // `Closed` means that the topic was deleted in the meantime.
@@ -264,7 +265,7 @@ mod tests {
         assert_eq!(fixture.apply_limit(4)[1], 2);
     }
 
-    /// Segments of ten bytes.
+    /// Builds one 10-byte segment for each timestamp in `newest_ms`.
     fn log(newest_ms: &[i64]) -> Vec<ClosedSegment> {
         let segment = |(i, newest_ms): (usize, &i64)| ClosedSegment {
             end_offset: i as i64 + 1,

@@ -33,7 +33,8 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
     written.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
 }
 
-/// Determines for each partition whether the producer's batch needs verification.
+/// Determines for each partition whether the transaction coordinator must first confirm that the partition is part of
+/// the producer's transaction.
 pub(crate) async fn begin_verifications(
     writer_class: WriterClass,
     requests: Vec<(Arc<Partition>, VerificationRequest)>,
@@ -172,8 +173,8 @@ mod tests {
         assert_eq!(found(false), (true, 2, vec![]), "read_uncommitted gets no aborted transactions");
     }
 
-    /// Looking up aborted transactions may read the transaction index, and waits for a lock that a segment roll holds
-    /// while it flushes.
+    /// A read that overlaps an aborted transaction must not run on an async worker: looking up that transaction may
+    /// read the transaction index, and waits for a lock that a segment roll holds while it flushes.
     #[tokio::test]
     async fn read_committed_from_the_tail_cache_leaves_aborted_transactions_to_a_blocking_thread() {
         let fixture = Fixture::with_limits(0, SharedLimits::default());

@@ -13,7 +13,7 @@ use crate::mutex::lock;
 
 /// A fetch that waits for bytes in any of its partitions.
 pub(crate) struct FetchWaiter {
-    /// Bytes still missing; 0 once it has been woken.
+    /// The bytes that the fetch still waits for; 0 once the fetch has been woken.
     missing_bytes: AtomicUsize,
     woken: Notify,
 }

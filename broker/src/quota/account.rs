@@ -16,7 +16,8 @@ pub(crate) struct QuotaAccount {
 }
 
 impl QuotaAccount {
-    /// Returns `None` after one atomic load if no quotas are configured. `mute` belongs to the client's connection.
+    /// Returns `None` if no quotas are configured, at the cost of one atomic load. `mute` is used to stop reading from
+    /// the client's connection while it is throttled.
     pub(crate) fn if_active(
         quotas: &Arc<Quotas>,
         client: impl FnOnce() -> QuotaClient,

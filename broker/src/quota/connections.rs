@@ -35,7 +35,8 @@ impl ConnectionLimiter {
         }
         let limit = config.max_connections_per_ip.limit_for(ip);
         if limit == 0 {
-            // Return before inserting an entry that no slot would ever remove.
+            // Return before inserting a per-IP count. Only a dropped `ConnectionSlot` removes such an entry, and a
+            // rejected connection has no slot.
             return None;
         }
         let mut count = self.by_ip.entry(ip).or_insert(0);

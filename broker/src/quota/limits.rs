@@ -44,8 +44,8 @@ impl QuotaType {
 /// The quota key for IP entities.
 const CONNECTION_RATE: &str = "connection_creation_rate";
 
-/// Names are truncated to this length when a default quota applies, so clients whose names have the same prefix share
-/// that quota.
+/// User names and client IDs are truncated to this length when a default quota applies, so clients whose names have the
+/// same prefix share that quota.
 const NAME_MAX_BYTES: usize = 512;
 
 /// One component of a quota entity: the user, client ID or IP address.
@@ -76,7 +76,7 @@ pub(crate) struct QuotaKey {
 /// Lookup tables for all configured quotas.
 #[derive(Default)]
 pub(super) struct QuotaLimits {
-    /// In the order of [`QUOTA_TYPES`].
+    /// One table of limits per quota type, in the order of [`QUOTA_TYPES`], keyed by user and client ID.
     tables: [HashMap<(EntityPart, EntityPart), f64>; QUOTA_TYPES.len()],
     by_ip: HashMap<IpAddr, f64>,
     default_ip_rate: Option<f64>,
@@ -143,7 +143,7 @@ impl QuotaLimits {
             let limit = table.get(parts)?;
             let shared = |part: &EntityPart, name: &Arc<str>| match part {
                 EntityPart::Absent => None,
-                // The client chooses the name and each sensor stores it, so bound its length.
+                // Truncate the name, because the client chooses it and the broker stores it with the client's usage.
                 EntityPart::Default if name.len() > NAME_MAX_BYTES => {
                     Some(name[..name.floor_char_boundary(NAME_MAX_BYTES)].into())
                 }

@@ -1,8 +1,8 @@
 //! Client quotas and throttling.
 //!
 //! As in Kafka (KIP-13, 124, 219, 599, 612), usage is summed over several sample windows. A client above its quota is
-//! sent the throttle time after which its rate will be within the quota again. The response is sent immediately and
-//! the connection is muted for that time. If no quotas are configured, a request costs one relaxed load.
+//! sent the throttle time after which its rate will be within the quota again. The response is sent immediately and the
+//! connection is muted for that time. If no quotas are configured, a request costs one relaxed atomic load.
 //!
 //! `limits.rs` resolves quotas, `window.rs` measures usage, `account.rs` identifies the client to charge, and
 //! `throttle.rs` throttles a request. `connections.rs` limits the number of connections.
@@ -51,9 +51,9 @@ pub(crate) struct FetchQuotaDecision {
 /// The usage of one quota entity, for `/metrics`.
 pub(crate) struct Usage {
     pub(crate) quota_key: QuotaKey,
-    /// Per second, in the unit of the quota.
+    /// The usage per second, in the unit of the quota.
     pub(crate) rate: f64,
-    /// The remaining burst, for controller mutations only.
+    /// The balance of the token bucket. Only the controller mutation quota has such a bucket.
     pub(crate) tokens: Option<f64>,
     pub(crate) mean_delay_ms: f64,
 }
@@ -140,15 +140,16 @@ impl Quotas {
         self.record(QuotaType::Request, client, spent.as_secs_f64() * 100.0, now_ms);
     }
 
-    /// Returns the throttle time for the request quota in milliseconds, capped at one window as in Kafka.
+    /// Returns the throttle time for the `request_percentage` quota in milliseconds, capped at
+    /// `quota.window.size.seconds` as in Kafka.
     fn request_time_throttle_ms(&self, client: &QuotaClient, now_ms: u64) -> i32 {
         let max_ms = i32::try_from(self.windows.clients.window_ms).unwrap_or(i32::MAX);
         self.throttle_ms(QuotaType::Request, client, now_ms).min(max_ms)
     }
 
-    /// Records the size of a fetch response. If it exceeds the quota, its records are withheld and not charged. A
-    /// response is never withheld if the client has no usage in the sample windows; otherwise a batch larger than the
-    /// allowance of all windows together could never be read.
+    /// Charges a fetch response to the client's quota. If the response exceeds the quota, its records are left out and
+    /// not charged. Records are always sent to a client with no recent usage; otherwise a batch larger than the quota
+    /// allows over all sample windows could never be read.
     fn record_fetch(&self, client: &QuotaClient, bytes: usize, now_ms: u64) -> FetchQuotaDecision {
         let decision = self.with_sensor(QuotaType::Fetch, client, now_ms, |sensor, windows, limit| {
             let is_first = sensor.rate.sum(windows, now_ms) == 0.0;
@@ -175,8 +176,8 @@ impl Quotas {
         self.with_sensor(quota_type, client, now_ms, |sensor, _, _| sensor.record_throttle(delay_ms, now_ms));
     }
 
-    /// Records a new connection. If the address exceeds its connection rate, the connection is not charged and the
-    /// delay before a retry is returned, capped at one window.
+    /// Records a new connection. If the address exceeds its connection rate quota, the connection is not counted, and
+    /// the delay before a retry is returned, capped at `quota.window.size.seconds`.
     pub(crate) fn record_connection(&self, ip: IpAddr, now_ms: u64) -> Option<Duration> {
         if !self.has_connection_rates.load(Ordering::Relaxed) {
             return None;
@@ -210,7 +211,7 @@ impl Quotas {
         lock(&self.sensors[quota_type as usize]).iter_mut().map(to_usage).collect()
     }
 
-    /// Removes the sensors of long-idle clients.
+    /// Removes the usage records (sensors) of clients that have long been idle.
     pub(crate) fn expire(&self, now_ms: u64) {
         self.sensors.iter().for_each(|sensors| lock(sensors).expire(now_ms));
         lock(&self.addresses).expire(now_ms);
@@ -283,7 +284,8 @@ mod tests {
         assert_eq!(quotas.fetch_max_bytes(&client), 1_000);
         assert_eq!(quotas.record_fetch(&client, 900, 0), FetchQuotaDecision { throttle_ms: 0, is_withheld: false });
         for now_ms in [0, 0, 500] {
-            // 1,200 bytes take 12 s at this quota, of which 10 s count as elapsed before the first sample.
+            // 900 + 300 bytes take 12 s at 100 bytes per second. A new client counts as having been idle for 10 s,
+            // which leaves 2 s.
             let throttle_ms = 2_000 - now_ms as i32;
             assert_eq!(
                 quotas.record_fetch(&client, 300, now_ms),

@@ -9,7 +9,8 @@ use crate::clock::Clock;
 /// The mute deadline of one connection.
 #[derive(Default)]
 pub(crate) struct Mute {
-    /// On the broker's monotonic clock. 0 means not muted, so the common case costs one load.
+    /// When the mute ends, on the broker's monotonic clock. 0 means not muted, so the common case costs one atomic
+    /// load.
     until_ms: AtomicU64,
 }
 

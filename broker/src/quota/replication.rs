@@ -9,7 +9,7 @@ use crate::mutex::lock;
 
 /// Kafka's defaults for `replication.quota.window.*`.
 const WINDOWS: SampleWindows = SampleWindows { samples: 11, window_ms: 1000 };
-/// Caps a single wait, because the limit may change in the meantime.
+/// The longest single throttling pause, because the rate limit may change during a pause.
 const MAX_DELAY_MS: u64 = 1000;
 
 /// The recent throttled replication traffic in one direction.
@@ -46,7 +46,7 @@ mod tests {
                 }
             }
         }
-        // The allowance of the first sample windows may be used up in a burst.
+        // The range allows for an initial burst, because the sample windows before the first bytes count as idle.
         assert!((5_900_000..=7_100_000).contains(&replicated_bytes), "{replicated_bytes}");
         assert_eq!(quota.delay(0, now_ms), Some(Duration::from_secs(1)), "the limit is zero and bytes were replicated");
     }

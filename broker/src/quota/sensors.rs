@@ -7,7 +7,7 @@ use std::hash::Hash;
 use super::window::{Rate, TokenBucket};
 use crate::config::SampleWindows;
 
-/// Maximum number of sensors per quota type.
+/// The maximum number of sensors (usage records of one quota entity each) per quota type.
 const SENSORS_MAX: usize = 10_000;
 /// A sensor expires after this idle time, as in Kafka.
 const EXPIRY_MS: u64 = 3_600_000;
@@ -75,8 +75,8 @@ impl<K: Hash + Ord + Clone> Sensors<K> {
         sensor
     }
 
-    /// Evicts the least recently used sensor if the table is full, and returns the number of heap entries examined.
-    /// Apart from the evicted one, only entries used since they were last examined are visited, so the cost is
+    /// Evicts the least recently used sensor if the table is full, and returns the number of heap entries examined. An
+    /// entry is examined only if it is evicted or its sensor was used since its last examination, so the cost is
     /// amortized over the uses.
     fn evict_if_full(&mut self) -> usize {
         let mut examined = 0;

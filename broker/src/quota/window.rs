@@ -14,7 +14,8 @@ struct Sample {
 /// Recorded amounts, grouped into sample windows.
 #[derive(Default)]
 pub(super) struct Rate {
-    /// At most one more than the number of windows, because the oldest sample may start before the first window.
+    /// The samples. There can be one more than the configured number of sample windows, because the oldest sample may
+    /// start before the first window.
     samples: VecDeque<Sample>,
 }
 
@@ -61,7 +62,7 @@ impl Rate {
         ((rate - limit) / limit * self.span_ms(windows, now_ms) as f64).round() as i32
     }
 
-    /// The time span that the sum is divided by. A new client is treated as having been idle in the earlier sample
+    /// The time span over which the rate is averaged. A new client is treated as having been idle in the earlier sample
     /// windows.
     fn span_ms(&self, windows: SampleWindows, now_ms: u64) -> u64 {
         let elapsed_ms = self.samples.front().map_or(0, |oldest| now_ms.saturating_sub(oldest.start_ms));
@@ -76,7 +77,8 @@ impl Rate {
     }
 }
 
-/// A token bucket that refills at the quota rate, up to the amount allowed in all windows (KIP-599).
+/// A token bucket that refills at the quota rate. Its capacity is that rate times the total length of the sample
+/// windows (KIP-599).
 pub(super) struct TokenBucket {
     tokens: f64,
     filled_ms: u64,
@@ -120,12 +122,12 @@ mod tests {
     fn throttle_time_brings_the_rate_back_to_the_limit() {
         let mut rate = Rate::default();
         rate.record(KAFKA_WINDOWS, 1000.0, 5_000);
-        // Ten idle windows are assumed before the first amount.
+        // The rate is 1,000 over 10 s, because ten idle one-second windows are assumed before the first amount.
         assert_eq!(rate.per_second(KAFKA_WINDOWS, 5_000), 100.0);
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 0);
         rate.record(KAFKA_WINDOWS, 500.0, 5_000);
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 5_000);
-        // 1500 over 10 s plus a 5 s delay is 100 per second.
+        // Above, a 5 s delay spreads 1,500 over 15 s, which is 100 per second. A limit of 150 needs no delay.
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 150.0, 5_000), 0);
     }
 
@@ -172,8 +174,8 @@ mod tests {
         assert_eq!(bucket.tokens(KAFKA_WINDOWS, 2.0, 1_000_000), 22.0);
     }
 
-    /// A client that honors throttle times gets its quota. As in Kafka, only a client that sends the allowance of all
-    /// windows in one burst gets more, because its samples expire while it is throttled.
+    /// Checks that a client that honors throttle times gets its quota rate. As in Kafka, a client gets more only if one
+    /// burst uses the quota of all sample windows, because those samples expire while it is throttled.
     #[test]
     fn client_that_honors_throttle_times_gets_its_quota() {
         for (limit, amount) in [(1000.0, 10.0), (1000.0, 4_000.0), (7.5, 5.0)] {

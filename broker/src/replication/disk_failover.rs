@@ -14,7 +14,8 @@ use crate::cluster::Cluster;
 
 pub(super) const PARTITIONS_PER_COMMAND: usize = 1000;
 
-/// Checks once per heartbeat interval until `stop` changes.
+/// Once per heartbeat interval, hands the partitions that cannot be written here to other replicas. Runs until `stop`
+/// changes.
 pub(super) async fn run_disk_failover(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
     loop {
@@ -38,8 +39,8 @@ pub(super) async fn run_disk_failover(cluster: Arc<Cluster>, mut stop: watch::Re
     }
 }
 
-/// Removes this broker from the leadership and ISR of partitions that have other in-sync replicas. Returns how many it
-/// left.
+/// Removes this broker from the leadership and ISR of partitions that have other in-sync replicas. Returns the number
+/// of partitions that this broker left.
 ///
 /// # Errors
 /// Fails if no controller is available.

@@ -14,12 +14,12 @@ use super::preferred_leader::TRANSFER_BATCH_MAX;
 use crate::cluster::Cluster;
 use crate::partition::LeadershipTransfer;
 
-/// The initial backoff between step-downs, doubled each time. If all disks are full, leadership would otherwise
-/// circulate endlessly.
+/// The initial backoff between attempts to give up leadership, doubled each time. If all brokers' disks are full,
+/// leadership would otherwise circulate endlessly.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(30);
 const BACKOFF_MAX: Duration = Duration::from_secs(600);
 
-/// Checks once per heartbeat interval until `stop` changes.
+/// Once per heartbeat interval, moves leadership to other brokers if the disk is full. Runs until `stop` changes.
 pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let interval = Duration::from_millis(cluster.config().heartbeat_interval_ms);
     let (mut pause, mut next_backoff) = (interval, INITIAL_BACKOFF);
@@ -48,8 +48,8 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
     }
 }
 
-/// The led partitions that another replica can take over. Internal topics are excluded because they may use the disk
-/// reserve.
+/// The partitions that this broker leads and another replica can take over. Internal topics are excluded, because they
+/// may still write to the reserved disk space.
 fn movable_leaderships(cluster: &Cluster) -> Vec<PartitionId> {
     let image = cluster.image();
     let mut led = image.partitions_with_fallback(cluster.node_id());

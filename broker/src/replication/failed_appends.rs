@@ -1,7 +1,7 @@
-//! Takes a follower out of the ISR when it cannot append, because acks=all waits for every member.
+//! Takes a follower out of the ISR when it cannot append, because acks=all waits for every ISR member.
 //!
-//! The fetcher reports each failed attempt, not only the first: a proposal can be lost, and the leader can add the
-//! follower to the ISR again.
+//! The fetcher reports each failed append, not only the first: the proposal to leave the ISR can be lost, and the
+//! leader can add the follower to the ISR again.
 
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -30,9 +30,10 @@ impl FailedAppend {
         FailedAppend { partition: partition_id(key), is_disk_full }
     }
 
-    /// Whether this follower should leave the ISR. A replica that resigns does not join the eligible leader replicas
-    /// (ELR). A log on a full disk is intact, so that replica stays if the ISR would fall below its minimum: acks=all
-    /// fails either way, and if the leader removes the replica instead, it remains eligible.
+    /// Whether this follower should ask to leave the ISR. A replica that leaves at its own request does not join the
+    /// eligible leader replicas (ELR). If the disk is merely full, the log is intact and should stay electable. Such a
+    /// replica therefore stays if leaving would take the ISR below its minimum: acks=all fails either way, and a
+    /// replica that the leader removes does join the ELR.
     fn should_resign(&self, image: &Image, node_id: i32) -> bool {
         let Some(topic) = image.topic_by_id(self.partition.topic_id) else { return false };
         let Some(state) = topic.partition(self.partition.partition) else { return false };
@@ -48,7 +49,8 @@ pub(super) struct Resignations {
 }
 
 impl Resignations {
-    /// Proposes to leave the ISRs, without waiting. Whatever is skipped or fails is reported again by the next fetch.
+    /// Asks the controller to remove this replica from the ISRs, without waiting for the result. If a proposal is
+    /// skipped or fails, the next fetch reports the failed append again.
     pub(super) fn propose(&mut self, cluster: &Arc<Cluster>, failures: &[FailedAppend]) {
         if failures.is_empty() || self.in_flight.as_ref().is_some_and(|task| !task.is_finished()) {
             return;

@@ -1,7 +1,7 @@
 //! The replica fetcher, which replicates all partitions that this broker follows from one leader.
 //!
 //! It uses one connection with an incremental fetch session, and normally has a single long-polling fetch in flight.
-//! When a partition is added, it sends the next fetch early, so that the leader responds to the previous one.
+//! When a partition is added, the fetcher sends a second fetch, which makes the leader respond to the first at once.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::pin::Pin;
@@ -32,11 +32,11 @@ use crate::partition::{FetchPosition, FetchedPartition, Partition, PartitionKey,
 
 /// Later versions add nothing that the fetcher uses.
 const MAX_FETCH_VERSION: i16 = 17;
-/// The initial backoff. It is short because an error usually means that one broker learned of a new leader just before
-/// the other.
+/// The initial backoff after a fetch error. It is short because an error usually means only that the follower and the
+/// leader learned of a leader change at slightly different times.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(5);
-/// The fetch wait while local consumers are waiting for the high watermark. A high watermark advance alone does not
-/// make the leader respond.
+/// The fetch's `max_wait_ms` while consumers on this follower are waiting for the high watermark. It is short because a
+/// high watermark advance alone does not make the leader respond.
 const CONSUMERS_WAITING_MAX_WAIT_MS: i32 = 5;
 /// The maximum number of fetches in flight.
 const IN_FLIGHT_MAX: usize = 2;
@@ -44,7 +44,8 @@ const IN_FLIGHT_MAX: usize = 2;
 /// The fetch state of one followed partition.
 struct FollowedPartition {
     partition: Arc<Partition>,
-    /// The position last sent to the leader and the number of that request; `None` if it must be sent again.
+    /// The fetch position last sent to the leader and the sequence number of that request; `None` if the position must
+    /// be sent again.
     last_sent: Option<(FetchPosition, u64)>,
     errors: FetchFailures,
 }
@@ -55,13 +56,13 @@ struct FetchFailures {
     failures: u32,
     /// Whether fetched records could not be appended.
     has_append_failed: bool,
-    /// The fetch offset at which the damaged logs that this replica set aside were last searched for records.
+    /// The fetch offset at which `salvage` last looked for records in this replica's old, damaged logs.
     salvaged_offset: Option<i64>,
 }
 
 impl FetchFailures {
-    /// Records a failed append. Returns true only for the first one, regardless of earlier fetch errors, so that it is
-    /// logged once.
+    /// Records a failed append. Returns true only for the first failed append, even after other fetch errors, so that
+    /// the caller logs the failure once.
     fn record_append_failure(&mut self) -> bool {
         !std::mem::replace(&mut self.has_append_failed, true)
     }
@@ -110,7 +111,7 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Runs until `stop` changes. Holds no connection while there is nothing to follow.
+    /// Fetches from the leader until `stop` changes. Holds no connection while there is nothing to follow.
     pub(super) async fn run(mut self, mut stop: watch::Receiver<bool>) {
         let mut leader_changes = self.cluster.partitions().replication_queues().subscribe_leader_changes();
         let mut failures = 0;
@@ -220,8 +221,8 @@ impl ReplicaFetcher {
         retry_due.into_iter().for_each(|key| self.schedule_fetch(key));
     }
 
-    /// Builds an incremental request, or a full one if there is no session yet. A full request does not wait, because
-    /// no further fetch can be sent until the session id is known.
+    /// Builds an incremental fetch request, or a full request if there is no session yet. A full request does not
+    /// long-poll, because no further fetch can be sent until its response provides the session id.
     async fn build_request(&mut self, session: &mut FetchSession, number: u64) -> FetchRequest {
         let is_full = session.id == 0;
         if is_full {
@@ -299,7 +300,6 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Processes a fetch response.
     async fn process_response(
         &mut self,
         response: FetchResponse,
@@ -370,8 +370,8 @@ impl ReplicaFetcher {
             }
             match result {
                 Some(Ok(())) => self.on_applied(&partition, position, response),
-                // The fault is the leader's, so this replica stays in the ISR and can take over. The repeated fetch makes
-                // the leader verify its log.
+                // The leader sent a corrupt batch, so this replica stays in the ISR and can take over. Fetching the
+                // same offset again makes the leader verify its log.
                 Some(Err(error)) if is_corrupt => {
                     if self.followed.get(&partition.key()).is_some_and(|followed| followed.errors.failures == 0) {
                         let offset = position.fetch.offset;
@@ -395,8 +395,8 @@ impl ReplicaFetcher {
         self.resignations.propose(&self.cluster, &failed_appends);
     }
 
-    /// When the leader's log is damaged at `position`, tries to read the records from the damaged log that this replica
-    /// set aside. Returns whether any were appended.
+    /// When the leader's log is damaged at `position`, tries to read the records from this replica's old log, which was
+    /// moved aside during a repair. Returns whether any were appended.
     async fn salvage(&mut self, partition: &Arc<Partition>, position: FetchPosition) -> bool {
         let Some(followed) = self.followed.get_mut(&partition.key()) else { return false };
         if followed.errors.salvaged_offset.replace(position.fetch.offset) == Some(position.fetch.offset) {

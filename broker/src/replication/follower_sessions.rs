@@ -1,7 +1,7 @@
 //! Followers' fetch sessions, which track each partition's fetch position and pending changes.
 //!
-//! Each follower broker has one session, since it runs one fetcher per leader. It lists its partitions once and then
-//! sends only changes, so the cost of a fetch does not grow with the number of partitions.
+//! Each follower broker has one session, since it runs one fetcher per leader. The follower lists its partitions once
+//! and then sends only changes, so the cost of a fetch does not grow with the number of partitions.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -52,8 +52,8 @@ struct SessionPartition {
     last_sent: Option<(i64, i64)>,
     /// The read order. A partition that returned records moves to the end.
     order: u64,
-    /// The number of the fetch that set this position. Earlier fetches skip the partition, because the follower would
-    /// ignore their result.
+    /// The sequence number of the fetch request that set this position. Earlier requests skip the partition, because
+    /// the follower would ignore their result.
     set_by_request: u64,
 }
 
@@ -118,8 +118,9 @@ impl FollowerSession {
         positions.into_iter().map(|position| position.target.clone()).collect()
     }
 
-    /// Records a partition's response and returns whether it has anything new. The partition stays in the change feed
-    /// for the next response while the follower lacks records, or has records that are not committed yet.
+    /// Records what a response reports for a partition, and returns whether any of it is new to the follower. The
+    /// partition stays marked as changed for the next response while the follower lacks records, or has records that
+    /// are not committed yet.
     fn record_response(&self, partition: PartitionKey, offsets: SentOffsets, request: u64) -> bool {
         let mut locked = lock(&self.state);
         let state = &mut *locked;
@@ -148,7 +149,7 @@ impl FollowerSession {
         last_sent.is_some_and(|(_, last_sent)| last_sent != log_start)
     }
 
-    /// Ends the wait of the previous request and returns the new request's number.
+    /// Ends the long poll of the session's previous fetch, and returns the new request's sequence number.
     fn supersede_fetch(&self) -> u64 {
         let mut state = lock(&self.state);
         state.latest_request += 1;

@@ -20,7 +20,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(60);
 /// Partitions per command, to stay within the command size limit.
 const PARTITIONS_PER_COMMAND: usize = 1_000;
 
-/// Runs until `stop` changes. Sleeps while all replicas are in sync.
+/// Sends ISR proposals to the controller until `stop` changes. Sleeps while all replicas are in sync.
 pub(super) async fn run_isr_updates(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let queues = cluster.partitions().replication_queues();
     let mut next_lag_check = None;

@@ -14,7 +14,8 @@ use crate::partition::{FetchPosition, FetchedPartition, Partition};
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
 
-/// Queries both ends of each log. A partition whose query is rejected keeps its position and is fetched again.
+/// Asks the leader for each partition's log start and end offsets. A partition whose query is rejected keeps its
+/// position and is fetched again.
 ///
 /// # Errors
 /// Fails if the leader does not respond.
@@ -30,7 +31,7 @@ pub(super) async fn fetch_log_ranges(
         Some(LeaderResponse::OutOfRange { log_start: *starts.get(&key)?, log_end: *ends.get(&key)? })
     };
     let found = out_of_range.into_iter().map(|(partition, position)| {
-        // This range contains every offset, so the follower changes nothing.
+        // The fallback for a rejected query: a range that contains every offset, so that the follower changes nothing.
         let unbounded = LeaderResponse::OutOfRange { log_start: 0, log_end: i64::MAX };
         let response = response(&partition).unwrap_or(unbounded);
         FetchedPartition { partition, position, response, batches: Bytes::new(), result: None }

@@ -86,7 +86,8 @@ impl LogReporter {
         if image.is_active(node_id) {
             self.active_since.get_or_insert_with(Instant::now);
         }
-        // The next leader may be elected for records that only this log has, so they must be durable.
+        // Flush the logs before reporting. This replica may be elected because of records that only it has, so those
+        // records must be durable.
         let open = leaderless_partitions(&image, node_id)
             .filter_map(|(topic, index, _)| cluster.partitions().get_open(topic.id, index));
         flush_all(
@@ -137,7 +138,7 @@ impl LogReporter {
                 let log = partition.log_summary(state.leader_epoch, problems.implausible.get(&key).copied())?;
                 (log, partition.is_offline() || !partition.meets_durability())
             }
-            // A sole replica without files is opened only when it leads.
+            // The log is not open. A sole replica without files is opened only once it leads, so report it as empty.
             (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
         };
         let broker_id = cluster.node_id();

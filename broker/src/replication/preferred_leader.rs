@@ -11,10 +11,11 @@ use tracing::info;
 use crate::cluster::Cluster;
 use crate::partition::LeadershipTransfer;
 
-/// Partitions moved at a time. Each accepts only acks=all until its move completes.
+/// The most partitions whose leadership is moved at a time. Each accepts only acks=all until its move completes.
 pub(super) const TRANSFER_BATCH_MAX: usize = 100;
 
-/// Runs until `stop` changes. Returns at once if automatic leader rebalancing is disabled.
+/// Periodically moves leadership back to preferred replicas, until `stop` changes. Returns at once if automatic leader
+/// rebalancing is disabled.
 pub(super) async fn run_leader_rebalance(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let Some(rebalance) = cluster.config().leader_rebalance() else { return };
     loop {

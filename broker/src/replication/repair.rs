@@ -1,5 +1,5 @@
-//! Reports this broker's damaged replicas to the controller and repairs them, disputes leaders that lack committed records,
-//! and takes part in elections by log comparison.
+//! Reports this broker's damaged replicas to the controller and repairs them. Also reports leaders that lack committed
+//! records, and takes part in elections in which the controller compares the replicas' logs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,14 +18,16 @@ use crate::partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage
 /// The interval between attempts while work is pending.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Runs until `stop` changes. Sleeps while every partition of this broker is intact and has a leader.
+/// Reports and repairs damaged replicas until `stop` changes. Sleeps while every partition of this broker is intact and
+/// has a leader.
 pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let (mut images, partitions) = (cluster.applied_images(), cluster.partitions());
     let mut reporter = LogReporter::default();
     loop {
         images.mark_unchanged();
         partitions.finish_repairs();
-        // Neither a rename nor a truncation is durable in a directory whose flush has failed.
+        // Skip repairs while the log directory is offline: after a failed flush, neither a rename nor a truncation is
+        // durable.
         if partitions.log_dir().state().offline().is_none() {
             take_corrupt_replicas_offline(&cluster).await;
             repair_offline_replicas(&cluster).await;
@@ -74,16 +76,17 @@ fn may_leave_isr(image: &Image, state: &PartitionState, node_id: i32) -> bool {
         && (state.leader == node_id || !state.replicas.iter().any(is_catching_up))
 }
 
-/// Removes this replica from the ISR. The controller rejects that if no other replica is in sync, so one replica stays
-/// even if all are corrupt.
+/// Removes this replica from the ISR. The controller rejects the request if no other replica is in sync, so one replica
+/// stays even if all are corrupt.
 async fn leave_isr(cluster: &Arc<Cluster>, key: PartitionKey) -> Result<usize, ErrorCode> {
     let led = cluster.partitions().get_open(key.0, key.1).filter(|partition| partition.is_leader());
-    // Followers get the records written with acks=1 first, unless the damage prevents it.
+    // If this replica leads, first let the followers fetch the records written with acks=1. Continue even if the damage
+    // keeps them from catching up.
     let _transfer = LeadershipTransfer::start(led.into_iter().collect()).await;
     resign_partitions(cluster, &[partition_id(key)]).await
 }
 
-/// Reports new losses to the controller, and repairs the replicas whose loss it has recorded.
+/// Reports newly found data loss to the controller, and repairs the replicas whose loss the controller has recorded.
 async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
     let (image, node_id) = (cluster.image(), cluster.node_id());
     let (mut unreported, mut reported) = (Vec::new(), Vec::new());
@@ -114,8 +117,8 @@ async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
     }
 }
 
-/// Reports leaders that lack records of a local replica to the controller. A follower raises such a dispute again with
-/// every fetch, so a lost report needs no retry here.
+/// Reports to the controller each leader that lacks records of a local replica. The follower detects the problem again
+/// with every fetch, so a lost report needs no retry here.
 async fn dispute_leaders(cluster: &Arc<Cluster>) {
     let report = |(key, leader_epoch)| ReplicaReport {
         partition: partition_id(key),

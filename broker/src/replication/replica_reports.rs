@@ -1,4 +1,4 @@
-//! Sends findings about this broker's replicas to the controller.
+//! Sends reports on this broker's replicas, such as data loss or the state of a log, to the controller.
 
 use std::sync::Arc;
 

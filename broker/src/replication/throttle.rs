@@ -28,7 +28,8 @@ pub(crate) struct ReplicaThrottle<'a> {
 }
 
 impl ReplicaThrottle<'_> {
-    /// Returns the throttle, if any, on this side of `follower`'s replication of a partition.
+    /// Returns the throttle, if any, that this broker applies as leader or as follower to `follower`'s replication of a
+    /// partition.
     pub(crate) fn find<'a>(
         cluster: &'a Cluster,
         side: ReplicationSide,

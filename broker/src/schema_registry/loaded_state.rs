@@ -58,7 +58,7 @@ impl LoadedState {
         self.registry.try_read().is_ok()
     }
 
-    /// Whether a panic interrupted the application of a record. The state must then be reloaded from the topic.
+    /// Whether a panic occurred while a record was being applied. The state must then be reloaded from the topic.
     pub(super) fn is_poisoned(&self) -> bool {
         self.registry.is_poisoned()
     }

@@ -240,8 +240,8 @@ impl SchemaRegistry {
         self.wait_until_committed(partition).await?;
         loaded.catch_up(partition).await?;
         let next_offset = loaded.next_offset();
-        // Another registry may become the writer after this check. That is safe: it appends a record before it decides
-        // anything, so this broker's append at `next_offset` then fails.
+        // Check that no other Schema Registry writes to `_schemas`. It is safe if one takes over after this check: a
+        // new writer appends a record before it decides anything, so this broker's append at `next_offset` then fails.
         if let Some(other) = uncontained(self.other_writer()).await? {
             let reason = format!(
                 "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
@@ -302,8 +302,8 @@ impl SchemaRegistry {
         };
         let reason = match timeout(COMMIT_TIMEOUT, committed).await {
             Ok(Ok(Ok(()))) => return Ok(None),
-            // Retry. After a leader change, the retry finds any records that survived. With too few in-sync replicas,
-            // nothing was written.
+            // Retrying is safe. After a leader change, the retry finds any records that survived. With too few in-sync
+            // replicas, nothing was written.
             Ok(Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::NOT_ENOUGH_REPLICAS)) | Err(_)) => {
                 return Err(RetryLater);
             }
@@ -408,8 +408,8 @@ impl SchemaRegistry {
         Some(SchemaLookup(loaded))
     }
 
-    /// Returns the state for `topic`. It is reset if the topic was recreated, the log was truncated, or a panic broke
-    /// it.
+    /// Returns the registry state loaded from `topic`. The state is reset if the topic was recreated, its log was
+    /// truncated, or a panic left the state inconsistent.
     fn loaded(&self, topic: &Topic, partition: Option<&Arc<Partition>>) -> Arc<LoadedState> {
         let mut loaded = lock(&self.loaded);
         let is_valid = |old: &&Arc<LoadedState>| {

@@ -1,4 +1,4 @@
-//! Authorizes access to a subject with the ACLs of the topic that it describes.
+//! Authorizes access to a Schema Registry subject with the ACLs of the subject's topic.
 
 use registry::{Operation as Action, Permission};
 use state::acl::{Operation, Resource};

@@ -20,7 +20,7 @@ use crate::error::AppendFailure;
 use crate::memory::Memory;
 use crate::principal::Principal;
 
-/// The maximum number of records reported individually.
+/// The maximum number of rejected records that a Produce response lists individually.
 const REPORTED_RECORDS_MAX: usize = 100;
 /// The maximum number of distinct schemas in one batch.
 const SCHEMAS_MAX: usize = 1000;
@@ -125,7 +125,7 @@ impl SchemaRegistry {
         match response.status {
             200 => Ok(serde_json::from_str(&response.body).unwrap_or_default()),
             404 => Ok(Vec::new()),
-            // This error is retriable for producers.
+            // Return NOT_LEADER_OR_FOLLOWER, because producers retry after that error.
             _ => Err(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
         }
     }

@@ -24,7 +24,8 @@ pub(super) struct WorkQueues {
     submissions: Semaphore,
     /// Large schemas, and listings of all schemas.
     large: Semaphore,
-    /// Hashes of the request paths that have had a large response. Only this history can predict a response's size.
+    /// Hashes of the request paths that have had a large response. A response's size cannot be predicted in any other
+    /// way.
     large_response_paths: Mutex<HashSet<u32>>,
 }
 
@@ -43,7 +44,8 @@ impl WorkQueues {
             || lock(&self.large_response_paths).contains(&crc32c::crc32c(path.as_bytes()))
     }
 
-    /// Runs `work`, which handles `request` using `loaded`. A panic in it becomes a 500 response.
+    /// Runs `work`, which handles `request` using the registry state `loaded`. A panic in `work` becomes a 500
+    /// response.
     pub(super) async fn run(
         &self,
         loaded: &LoadedState,
@@ -73,7 +75,8 @@ impl WorkQueues {
             }
             paths.insert(crc32c::crc32c(request.path.as_bytes()));
         }
-        // Discard the response if a panic has poisoned the state: it may be wrong, such as an id that is already taken.
+        // If a panic has left the registry state inconsistent, discard the response, because it may be wrong: for
+        // example, it may assign an id that is already taken.
         outcome.ok().filter(|_| !loaded.is_poisoned()).unwrap_or_else(|| Outcome::Respond(internal_error()))
     }
 }

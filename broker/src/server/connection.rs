@@ -156,8 +156,8 @@ async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
     }
 }
 
-/// Checks that the client speaks the Kafka protocol and, if required, serves it until it has authenticated. Returns
-/// whether the connection may continue.
+/// Checks that the client speaks the Kafka protocol and, if the listener requires SASL, serves requests until the
+/// client has authenticated. Returns whether the connection may continue.
 async fn admit<R: ReadHalf, W: WriteHalf + Send>(
     broker: &Arc<Broker>,
     info: &Arc<ConnectionInfo>,
