@@ -2,8 +2,8 @@
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    // Relocations are read at startup and stay resident: 1.2 MB unpacked, a few pages when packed (RELR).
-    // Only for musl: Rust's bundled musl supports packed relocations, but the system libc may be too old.
+    // Pack the relocations (RELR). They are read at startup and stay resident: 1.2 MB unpacked, a few pages packed. Do
+    // this only for musl: Rust's bundled musl supports packed relocations, but a system libc may be too old.
     if std::env::var("TARGET").is_ok_and(|target| target == "x86_64-unknown-linux-musl") {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs");
     }

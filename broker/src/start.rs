@@ -107,7 +107,7 @@ pub struct RunningBroker {
     /// Whether this node is standalone and the only voter of a quorum that other nodes may join.
     is_joinable: bool,
     stop: watch::Sender<bool>,
-    /// None on a standalone or controller-only node.
+    /// This broker's heartbeat session with the controller; `None` on a standalone or controller-only node.
     session: Option<ControllerSession>,
     flusher: Flusher,
     flusher_thread: JoinHandle<()>,
@@ -180,7 +180,7 @@ pub(crate) async fn start_cancellable(
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
     let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
     let schema_registry = registry.as_ref().map(|server| display(server.url()));
-    // Keep this log target: scripts that wait for the line may match on it.
+    // Do not change this line's `tracing` target: scripts that wait for the line may match on the target.
     info!(
         target: "broker::broker",
         node_id, topics, ms, listeners = ?addresses, ipv6, bootstrap, console, schema_registry,
@@ -204,7 +204,7 @@ pub(crate) async fn start_cancellable(
     })
 }
 
-/// Starts accepting Kafka clients, once the keys for verifying their tokens have been fetched.
+/// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.
 async fn serve_kafka_listeners(broker: &Arc<Broker>, listeners: Vec<BoundListener>, stopped: &watch::Receiver<bool>) {
     authn::fetch_jwks(broker.authn()).await;
     let images = broker.cluster().applied_images();
@@ -379,7 +379,7 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
 }
 
 /// Rejects a data directory with partitions but no metadata log. The broker would otherwise move every partition aside
-/// as a stray, and the program that wrote the directory could no longer find them.
+/// as belonging to no known topic, and the program that wrote the directory could no longer find its partitions.
 fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
     // A cluster member may lack the metadata log, because it fetches the log from its peers. The format version file
@@ -422,8 +422,8 @@ impl RunningBroker {
         self.registry.as_ref().map(HttpServer::address)
     }
 
-    /// Resolves when another node has requested to join this standalone node. This node must then be restarted to admit
-    /// the other.
+    /// Resolves when another node has requested to join this standalone node. This node must then restart as a cluster
+    /// member, so that the other node can join.
     pub(crate) async fn join_requested(&self) {
         if !self.is_joinable {
             return pending().await;

@@ -59,7 +59,7 @@ struct BatchShape {
     value_bytes: usize,
 }
 
-/// A single test, so that no other test allocates concurrently.
+/// All measurements are in one test, so that no other test allocates concurrently.
 #[test]
 fn allocations_per_request_are_bounded_regardless_of_record_count() {
     let directory = tempfile::tempdir().unwrap();
@@ -133,7 +133,7 @@ fn fetch_frames(
 }
 
 fn fetch_request(topic_id: Uuid, offset: i64) -> FetchRequest {
-    // Small enough for the response to fit the client's buffer.
+    // Keep `partition_max_bytes` small enough for the response to fit the client's buffer.
     let partition = FetchPartition { fetch_offset: offset, partition_max_bytes: 1 << 19, ..Default::default() };
     let topic = FetchTopic { topic: TOPIC.into(), topic_id, partitions: vec![partition] };
     FetchRequest { max_wait_ms: 500, min_bytes: 1, max_bytes: 50 << 20, topics: vec![topic], ..Default::default() }
@@ -218,7 +218,8 @@ impl Client {
         response.topics[0].topic_id
     }
 
-    /// Returns the allocations per request in the lowest of several rounds, which background work disturbed least.
+    /// Measures the allocations per request several times and returns the lowest result, which background work
+    /// disturbed least.
     fn allocations_per_request(&mut self, requests: &[Bytes]) -> f64 {
         let (warm_up, measured) = requests.split_at(WARM_UP);
         let size = self.round_trip(&warm_up[0]);
@@ -238,7 +239,7 @@ impl Client {
 
     /// Returns the allocations per fetch of one batch at the end of the log.
     fn allocations_per_fetch(&mut self, version: i16, id: Uuid, batch: BatchShape) -> f64 {
-        // Fetch first, because the tail cache skips logs that have no reader.
+        // Fetch once first, because the broker caches a log's newest batches only if the log has a reader.
         self.round_trip(&encode(&FetchRequest { session_epoch: -1, ..fetch_request(id, 0) }, version));
         let size = self.round_trip(&produce_frames(13, id, batch)[0]);
         let appended = self.read::<ProduceRequest>(size, 13);

@@ -88,7 +88,7 @@ impl Simulation {
             let _ = self.run_until_failure();
             self.crash();
             while self.rng.u32(..4) == 0 {
-                // Fail again during recovery.
+                // Cut the power again during recovery.
                 self.disk.fail_power_after(self.rng.u64(..25));
                 let _ = self.open();
                 self.crash();
@@ -163,7 +163,8 @@ impl Simulation {
             builder.append(now.wall_ms, Some(&key), value.as_deref(), &[]);
         }
         if !output.records.is_empty() {
-            // From here on the batch may survive a failure.
+            // Record the new state before appending, because once the append starts, the batch may survive a power
+            // failure.
             self.history.push(after);
             open.log.append_as_leader(builder.build().freeze(), 0, AppendOrigin::Coordinator, now.wall_ms)?;
         }

@@ -1,13 +1,13 @@
 //! Splits a socket's byte stream into request frames.
 //!
-//! A buffer grows with the bytes received, never with the announced size, and growing past `FIRST_STEP_BYTES` needs a
+//! A buffer grows with the bytes received, never with the announced size. Growing past `FIRST_STEP_BYTES` needs a
 //! permit from the byte budget, which limits the memory of all request buffers. An idle connection holds no buffer.
 //!
 //! A request that exceeds the budget, or finds it exhausted, is received into a spill file (a temporary file on disk).
-//! A connection that stalls mid-request therefore delays no other.
+//! A connection that stalls mid-request therefore delays no other connection.
 //!
-//! Most requests are small and short-lived. They are sliced from a small per-thread buffer, the block, which is reused
-//! once they are dropped.
+//! Most requests are small and short-lived. They are sliced from a small per-thread buffer, called the block, which is
+//! reused once those requests are dropped.
 
 use std::cell::Cell;
 use std::future::{Future, pending, poll_fn};
@@ -23,12 +23,13 @@ use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
 use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
-/// The smallest buffer for a request that does not fit into the per-thread block. For an unauthenticated connection
-/// this buffer is not charged to the memory budget, because there is no spill file to fall back on.
+/// The smallest buffer allocated for a request that does not fit into the per-thread read buffer. For an
+/// unauthenticated connection this much is not charged to the memory budget, because such a connection may not spill to
+/// disk when the budget is full.
 const FIRST_STEP_BYTES: usize = 16 * 1024;
-/// The size of the per-thread block, which is every request's first buffer. Most requests fit.
+/// The size of the per-thread read buffer (the block) into which every request is first read. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
-/// A per-thread block with less free space than this is reclaimed or replaced.
+/// A per-thread read buffer with less free space than this is reclaimed or replaced.
 const BLOCK_MIN_FREE_BYTES: usize = 2 * 1024;
 /// A buffer may grow to this multiple of the bytes received so far.
 const GROWTH_FACTOR: usize = 8;
@@ -36,14 +37,14 @@ const GROWTH_FACTOR: usize = 8;
 const MAX_PREDICTED_BYTES: usize = 1 << 20;
 
 thread_local! {
-    /// The unused part of this thread's block.
+    /// The unused part of this thread's read buffer, from which small requests are sliced.
     static BLOCK: Cell<BytesMut> = Cell::default();
 }
 
 pub(crate) struct FrameReader<S> {
     stream: S,
     buffer: BytesMut,
-    /// Whether `buffer` is a slice of a thread's block.
+    /// Whether `buffer` is a slice of a per-thread read buffer (`BLOCK`) rather than its own allocation.
     in_block: bool,
     /// The size of the buffer's allocation, including the frames already split off.
     buffer_bytes: usize,
@@ -52,7 +53,8 @@ pub(crate) struct FrameReader<S> {
     permit: Option<BytePermit>,
     /// The size of the last frame, including its length prefix.
     last_bytes: usize,
-    /// Set once the peer has authenticated. Only then may it use spill files.
+    /// The broker's memory budgets, set once the peer has authenticated. Only then may the peer's requests spill to
+    /// disk.
     memory: Option<Arc<Memory>>,
     /// The partially received frame, if it is going to a spill file instead of `buffer`.
     spilled: Option<Box<SpilledFrame>>,
@@ -120,7 +122,7 @@ impl<S: ReadHalf> FrameReader<S> {
     /// Suspends reading until `end`. Fails early if the peer closes with nothing left to read.
     pub(crate) async fn pause(&mut self, end: Instant) -> Result<(), ReadError> {
         let has_ended = async {
-            // Pending data is read after the pause, even if the peer has closed by then.
+            // If data is pending, wait out the pause and read the data afterwards, even if the peer has closed by then.
             if !self.buffer.is_empty() || self.stream.has_more().await.map_err(ReadError::Io)? {
                 pending::<()>().await;
             }
@@ -157,7 +159,7 @@ impl<S: ReadHalf> FrameReader<S> {
         Ok(size)
     }
 
-    /// Grows the full buffer toward `frame_bytes`, or moves the frame to a spill file.
+    /// Grows the buffer, which is full, toward `frame_bytes`, or moves the frame to a spill file.
     async fn grow_buffer(&mut self, frame_bytes: usize) {
         let predicted =
             (self.buffer.len() * GROWTH_FACTOR).max(FIRST_STEP_BYTES).max(self.last_bytes.min(MAX_PREDICTED_BYTES));
@@ -177,7 +179,7 @@ impl<S: ReadHalf> FrameReader<S> {
                 return self.release_buffer();
             }
         }
-        // Without a spill file, as on a full disk, the request waits for memory.
+        // If no spill file can be used, for example on a full disk, wait for memory instead.
         permit.grow_to(target).await;
         self.allocate(target);
     }
@@ -190,7 +192,8 @@ impl<S: ReadHalf> FrameReader<S> {
     }
 
     fn allocate(&mut self, target: usize) {
-        // Always allocate a dedicated buffer, so that a frame larger than a block can be retained without a copy.
+        // Always allocate a dedicated buffer, so that a frame too large for the per-thread buffer can be retained
+        // without a copy.
         let mut own = BytesMut::with_capacity(target);
         own.extend_from_slice(&self.buffer);
         self.buffer.clear();
@@ -235,7 +238,7 @@ impl<S: ReadHalf> FrameReader<S> {
         }
     }
 
-    /// Takes the unused part of this thread's block, or a new block, as the read buffer.
+    /// Reads into the unused part of this thread's `BLOCK` from now on, or into a new block if too little is left.
     fn use_block(&mut self) {
         let mut block = BLOCK.take();
         // The block can be reused if all frames sliced from it have been dropped.
@@ -327,7 +330,7 @@ mod tests {
             sent.iter().flat_map(|frame| [&(frame.len() as u32).to_be_bytes(), &frame[..]].concat()).collect();
         let sending = tokio::spawn(async move { client.write_all(&wire).await.map(|()| client) });
         for expected in sent {
-            // The connection cancels `next` whenever it has a response to write.
+            // Cancel `next` repeatedly, as a connection does whenever it has a response to write.
             let frame = loop {
                 if let Ok(frame) = timeout(Duration::from_millis(40), frames.next(TIMEOUT)).await {
                     break frame.unwrap();

@@ -54,7 +54,7 @@ pub(crate) fn bind_tcp(listener: &Listener) -> io::Result<(SocketAddr, Vec<TcpLi
             (Ok(socket), Some((_, sockets))) => sockets.push(socket),
             (Ok(socket), None) => bound = Some((socket.local_addr()?, vec![socket])),
             (Err(error), _) if is_family_missing(&error) => missing = Some(error),
-            // Another program may hold the port for IPv6 only. IPv4 clients can still be served.
+            // Only warn: another program may hold the port for IPv6 only, and IPv4 clients can still be served.
             (Err(error), Some(_)) => {
                 warn!(
                     %address, %error,
@@ -69,17 +69,17 @@ pub(crate) fn bind_tcp(listener: &Listener) -> io::Result<(SocketAddr, Vec<TcpLi
 
 fn bind_address(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    // A restarted broker must not wait for the old one's connections to time out.
+    // Let a restarted broker bind while the previous process's connections are still in TIME_WAIT.
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
     if address.is_ipv6() {
-        // IPv4 gets its own socket where needed.
+        // Accept only IPv6 on this socket. IPv4 gets its own socket where needed.
         socket.set_only_v6(true)?;
     }
     if address.ip().is_loopback() {
-        // Use Reno congestion control, which every Linux has. Loopback has no congestion, yet BBR sets a pacing timer
-        // per packet, which is a third of the cost of serving many consumers. Set Reno before listening, because a
-        // connection that has started pacing keeps doing so.
+        // Use Reno congestion control, which every Linux kernel has. Loopback has no congestion, yet BBR sets a pacing
+        // timer per packet, and those timers are a third of the cost of serving many consumers. Set Reno before
+        // listening, because a connection that has started pacing keeps doing so.
         let _ = socket.set_tcp_congestion(b"reno");
     }
     socket.bind(&address.into())?;
@@ -139,8 +139,8 @@ async fn accept(
                 client = %peer, ms,
                 "connection refused: the client's IP address exceeded its connection_creation_rate quota"
             );
-            // Delay the close, or the client would reconnect immediately. The connection keeps its slot meanwhile,
-            // which bounds the number of delayed connections.
+            // Delay the close, or the client would reconnect immediately. Meanwhile the connection counts against
+            // `max.connections`, which bounds the number of delayed connections.
             tokio::spawn(async move {
                 tokio::time::sleep(delay).await;
                 drop((stream, slot));

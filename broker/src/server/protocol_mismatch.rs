@@ -39,7 +39,7 @@ pub(crate) fn sniff_tls(first: u8) -> Option<ProtocolMismatch> {
 }
 
 impl ProtocolMismatch {
-    /// The remedy to log.
+    /// Returns the advice to log on how to fix this mismatch.
     pub(crate) fn remedy(self, listener: &Listener, config: &BrokerConfig) -> String {
         let protocol = listener.security.protocol.name();
         let other_listener_hint = |has_tls: bool| {

@@ -20,7 +20,8 @@ pub(crate) type PendingResponse = Pin<Box<dyn Future<Output = EncodedResponse> +
 /// An entry in the response queue.
 pub(crate) enum QueuedResponse {
     Ready(EncodedResponse),
-    /// Polled only at the head of the queue, so a connection builds one large response at a time.
+    /// A response that is not ready yet. It is polled only at the head of the queue, so a connection builds one large
+    /// response at a time.
     Pending(PendingResponse),
 }
 
@@ -28,8 +29,8 @@ pub(crate) enum QueuedResponse {
 const MAX_IN_FLIGHT: usize = 16;
 /// Once this much output is buffered, it is sent before the next request starts.
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
-/// Ready responses are held back to share one write only until this many request bytes have arrived. Handling that much
-/// takes a fraction of a millisecond.
+/// Ready responses are held back so that several share one write, but only until this many request bytes have arrived.
+/// Handling that many bytes takes a fraction of a millisecond, which bounds the delay.
 const COALESCE_MAX_BYTES: usize = 256 << 10;
 
 /// A connection's outstanding responses and the write half of its socket.
@@ -69,7 +70,8 @@ impl<W: WriteHalf> ResponseQueue<W> {
     }
 
     /// Whether ready responses may be held back to share a write with the response to an already received request.
-    /// Sending small responses is a quarter of the broker's work, and receiving them costs the client as much.
+    /// Fewer writes matter: sending small responses is a quarter of the broker's work, and receiving them costs the
+    /// client as much.
     pub(crate) fn may_coalesce(&self) -> bool {
         self.queue.is_empty() && !self.out.chunks.is_empty() && self.request_bytes < COALESCE_MAX_BYTES
     }
@@ -127,8 +129,8 @@ impl<W: WriteHalf> ResponseQueue<W> {
         self.stream.finish().await;
     }
 
-    /// Moves ready responses from the head of the queue to the output, so that they share a system call. One flush
-    /// often completes many of them.
+    /// Moves ready responses from the head of the queue to the output, so that they share a system call. One disk flush
+    /// often completes many Produce responses at once.
     async fn collect_ready(&mut self) {
         while !self.out.is_full() {
             let ready = match self.queue.front_mut() {
@@ -148,7 +150,8 @@ impl<W: WriteHalf> ResponseQueue<W> {
 struct Chunks {
     chunks: VecDeque<Bytes>,
     bytes: usize,
-    /// A response was dropped, so no later one may be sent.
+    /// Whether a response was dropped. No later response may then be sent, because clients expect responses in request
+    /// order.
     is_broken: bool,
 }
 

@@ -16,7 +16,7 @@ pub(super) fn take_scratch() -> Box<[u8]> {
     if buffer.len() == SCRATCH_BYTES { buffer } else { vec![0; SCRATCH_BYTES].into() }
 }
 
-/// Returns the buffer to the current thread, which need not be the one that lent it.
+/// Stores `buffer` for reuse on the current thread, which may differ from the thread that called `take_scratch`.
 pub(super) fn return_scratch(buffer: Box<[u8]>) {
     SCRATCH.set(buffer);
 }

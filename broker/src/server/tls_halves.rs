@@ -26,7 +26,7 @@ use crate::mutex::lock;
 /// The timeout for sending close_notify, which the peer may never read.
 const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Shared by both halves. One task drives them, so the lock is never contended.
+/// The TLS stream that the read and write halves share. One task drives both, so the lock is never contended.
 type Shared = Arc<Mutex<TlsStream>>;
 
 /// The read half.

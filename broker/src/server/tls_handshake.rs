@@ -43,8 +43,9 @@ pub(crate) struct AcceptedTls {
 
 /// Performs the server handshake.
 ///
-/// The CPU-heavy signing starts only after the ClientHello, and needs one of the crypto pool's few permits. A client
-/// that sends nothing thus holds no permit, and a connection flood cannot take the CPU from established clients.
+/// The CPU-heavy signing starts only after the ClientHello, and needs one of the few permits of the crypto pool, which
+/// limits concurrent cryptographic work. A client that sends nothing thus holds no permit, and a connection flood
+/// cannot take the CPU from established clients.
 pub(crate) async fn accept_tls(tls: &ServerTls, mut socket: TcpStream) -> Result<AcceptedTls, HandshakeFailure> {
     let mut first = [0];
     if socket.peek(&mut first).await? == 0 {
@@ -55,8 +56,8 @@ pub(crate) async fn accept_tls(tls: &ServerTls, mut socket: TcpStream) -> Result
     }
     let handshake = read_client_hello(&mut socket, tls).await.map_err(|error| to_failure(error, None, tls))?;
     let sni_name = handshake.server_name.clone();
-    // Run all remaining steps under the concurrency limit, because a client can delay the server's signing until the
-    // client's second message.
+    // Run all remaining steps under the limit on concurrent cryptographic work, not only the first: a client can
+    // postpone the server's CPU-heavy signing until the client's second message.
     let completed = run_limited(complete_handshake(socket, handshake)).await.map_err(io::Error::other)?;
     completed.map_err(|error| to_failure(error, sni_name.as_deref(), tls))
 }

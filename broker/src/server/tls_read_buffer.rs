@@ -16,7 +16,8 @@ use super::scratch_buffer::{SCRATCH_BYTES, return_scratch, take_scratch};
 /// TLS overhead is estimated as the data length divided by this.
 const OVERHEAD_DIVISOR: usize = 512;
 
-/// Received but unconsumed bytes. Between reads a connection keeps only these, usually one or two records.
+/// Bytes that were received but not yet consumed. Between reads a connection keeps only these bytes, usually one or two
+/// TLS records.
 #[derive(Default)]
 pub(super) struct TlsReadBuffer {
     /// The thread's scratch buffer during a read; otherwise an exact-size copy of the remaining bytes.
@@ -45,7 +46,7 @@ impl TlsReadBuffer {
             let bytes = session.record_bytes(&self.buffer[self.ciphertext.clone()]).map_err(invalid)?;
             let Some(bytes) = bytes.filter(|bytes| *bytes <= self.ciphertext.len()) else { return Ok(false) };
             let start = self.ciphertext.start;
-            // A rejected record is not consumed, so the error repeats.
+            // A TLS record that fails to decrypt stays in the buffer, so every later read returns the error too.
             let data = session.decrypt_record(&mut self.buffer[start..start + bytes]).map_err(invalid)?;
             self.plaintext = start + data.start..start + data.end;
             self.ciphertext.start += bytes;
@@ -89,7 +90,7 @@ impl TlsReadBuffer {
         }
     }
 
-    /// Returns the scratch buffer and keeps a copy of the unconsumed bytes.
+    /// Gives the per-thread scratch buffer back for reuse, and keeps a copy of the unconsumed bytes.
     pub(super) fn release_scratch(&mut self) {
         let is_scratch = self.buffer.len() == SCRATCH_BYTES;
         let start = if self.plaintext.is_empty() { self.ciphertext.start } else { self.plaintext.start };

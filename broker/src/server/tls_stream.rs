@@ -176,7 +176,7 @@ mod tests {
         (connecting.await.unwrap(), accepted.ok().unwrap().stream)
     }
 
-    /// A random number with a roughly uniform bit length.
+    /// Returns a random size of up to `bits_max` bits, with each bit length about equally likely.
     fn random_size(random: &mut fastrand::Rng, bits_max: u8) -> usize {
         let bits = random.u8(1..=bits_max);
         random.usize(1..1 << bits)
@@ -223,7 +223,7 @@ mod tests {
         drop(client.into_inner());
         let mut received = Vec::new();
         let error = timeout(TIMEOUT, stream.read_to_end(&mut received)).await.unwrap().unwrap_err();
-        // Unread data at the client makes its kernel reset the connection.
+        // Accept a reset too: the client's kernel resets the connection if the client closes with unread data.
         assert!([io::ErrorKind::UnexpectedEof, io::ErrorKind::ConnectionReset].contains(&error.kind()), "{error}");
         assert_eq!(received, b"half");
     }

@@ -15,7 +15,7 @@ use super::ports::bind_controllers;
 use super::{BrokerError, prepare_certificates};
 use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
-/// Exists in the data directory of a sole voter once another node has requested to join it.
+/// The marker file that a quorum's only voter creates in its data directory once another node has requested to join it.
 const JOINED_FILE: &str = "ottla-joined";
 
 /// The settings that a node starts with.

@@ -17,10 +17,11 @@ use crate::config::BrokerConfig;
 use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
 
-/// Attempts before repeated registration conflicts are taken to mean a duplicate `node.id`.
+/// After this many conflicting registration attempts, the broker concludes that another broker uses its `node.id`.
 const ATTEMPTS_MAX: usize = 5;
 
-/// The maximum number of stored incarnation ids. Every start that ends before registering adds one.
+/// The maximum number of incarnation ids (one per broker start) stored in the data directory. The list grows with every
+/// start that ends before registering.
 const INCARNATIONS_MAX: usize = 64;
 
 /// Registers this broker's endpoints and returns its broker epoch. A cluster member starts fenced, so other brokers
@@ -36,13 +37,13 @@ pub(super) async fn register(
     log_dir: &LogDir,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
-    // Only a cluster member stores incarnation ids to detect lost data, because no other replica depends on a single
-    // node's records.
+    // The stored incarnation ids reveal a data directory that is out of date. Only a cluster member stores them,
+    // because no other replica depends on a single node's records.
     let is_cluster_member = config.membership.is_some();
     let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
     if is_cluster_member {
-        // Store the incarnation id before registering, because the process may die before it learns the outcome. The
-        // first stored id is the last one known to have registered.
+        // Store the incarnation id before registering, because the process may die before it learns the outcome. Always
+        // keep the first id in the list, which is the most recent id known to have registered.
         let (registered, others) = incarnations.split_at(incarnations.len().min(1));
         let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
         log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
@@ -101,8 +102,8 @@ pub(super) async fn register(
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
 }
 
-/// After a power loss, reports to the controller which of this broker's replicas may have lost records: those of topics
-/// that acknowledge before flushing. The other replicas have lost nothing that was committed.
+/// After a power loss, reports to the controller which of this broker's replicas may have lost records: the replicas of
+/// topics that acknowledge writes before flushing them. Replicas of other topics have lost nothing that was committed.
 async fn report_power_loss(
     quorum: &Quorum,
     config: &BrokerConfig,
@@ -124,11 +125,11 @@ async fn report_power_loss(
     Ok(())
 }
 
-/// Whether the data directory is older than the broker's last registered incarnation.
+/// Whether the data directory predates the broker's last registered run, as a restored backup does.
 fn is_stale_data_dir(last: &BrokerRegistration, incarnations: &[Uuid], log_dir: &LogDir) -> bool {
     let is_unknown = !incarnations.is_empty() && !incarnations.contains(&last.incarnation_id);
-    // A copy of the directory taken while the broker was running lacks the clean shutdown marker, even if the broker
-    // later shut down cleanly.
+    // If the last run shut down cleanly but the directory lacks the clean shutdown marker, the directory may be a copy
+    // taken while the broker was running.
     is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
 }
 

@@ -7,7 +7,7 @@ use protocol::{ErrorCode, Uuid};
 /// Maximum number of tracked instances, as in Kafka. Above it, the least recently seen instance is evicted and treated
 /// as new if it returns.
 pub(super) const INSTANCES_MAX: usize = 16_384;
-/// An instance expires after this many idle push intervals.
+/// A client instance expires after this many push intervals without a request.
 const EXPIRY_INTERVALS: u64 = 3;
 /// The minimum idle time before an instance expires.
 const EXPIRY_MIN_MS: u64 = 60_000;
@@ -21,7 +21,7 @@ pub(super) struct Instance {
     version: u64,
     last_get_ms: Option<u64>,
     last_push_ms: Option<u64>,
-    /// The client has announced its last push.
+    /// Whether the client has sent its final push, with the `terminating` flag.
     is_terminating: bool,
     /// The client has to fetch its subscription again and may do so immediately.
     needs_refresh: bool,

@@ -34,7 +34,7 @@ pub(crate) use subscription::{Client, Subscription};
 
 /// How long a terminating client's last push stays exported, so that a scrape can see it.
 const TERMINATING_RETENTION_MS: u64 = 120_000;
-/// Kafka reserves IDs whose first 15 bytes are zero and whose last byte is below this value.
+/// Kafka reserves the UUIDs whose first 15 bytes are zero and whose last byte is below this value.
 const RESERVED_IDS: u8 = 100;
 /// A push with more data points is rejected. This is five times the number of series stored per client.
 const POINTS_MAX: usize = 10_000;
@@ -50,7 +50,7 @@ pub(crate) struct GrantedSubscription {
     pub(crate) metrics: BTreeSet<String>,
 }
 
-/// An admitted push that has not been decoded yet.
+/// A PushTelemetry request that has passed validation, and whose payload has not been decoded yet.
 #[derive(Debug, PartialEq)]
 pub(crate) struct AdmittedPush {
     client_instance_id: Uuid,
@@ -73,7 +73,7 @@ pub(crate) struct Usage {
 /// The subscriptions in the last applied metadata image.
 #[derive(Debug, Default)]
 struct Subscriptions {
-    /// Incremented on every change.
+    /// Incremented whenever the subscriptions change.
     version: u64,
     configs: Vec<(String, Configs)>,
     parsed: Vec<Subscription>,

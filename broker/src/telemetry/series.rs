@@ -1,8 +1,8 @@
 //! Stores the latest value of each pushed series for `/metrics`, within a byte budget.
 //!
-//! A client's series expire after three idle push intervals, or shortly after its terminating push. A single gauge
-//! expires when it has not been pushed for the same time. When the budget is exhausted, the series of the client that
-//! pushed least recently are evicted. Evicted series and dropped points are counted.
+//! A client's series expire after three push intervals without a push, or shortly after its terminating push. An
+//! individual gauge expires when it has not been pushed for three intervals. When the budget is exhausted, the series
+//! of the client that pushed least recently are evicted. Evicted series and dropped points are counted.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write;
@@ -25,7 +25,8 @@ const LABEL_NAME_BYTES_MAX: usize = 64;
 const LABEL_VALUE_BYTES_MAX: usize = 256;
 /// Maximum attributes exported per series.
 const LABELS_MAX: usize = 16;
-/// Fixed overhead of a series, a family and a client besides their strings: map entries and allocator padding.
+/// The estimated bytes that a series, a metric family and a client each take besides their strings: map entries and
+/// allocator padding.
 const SERIES_BYTES: usize = 128;
 const FAMILY_BYTES: usize = 512;
 const CLIENT_BYTES: usize = 256;
@@ -233,7 +234,7 @@ impl SeriesStore {
             self.dropped.over_limit += 1;
             return;
         }
-        // The eviction may have removed the family.
+        // `evict_to_fit` may have removed this metric family together with its last series.
         if !self.families.contains_key(name) {
             self.families.insert(Arc::from(name), StoredFamily { is_counter, series: BTreeMap::new() });
             self.used_bytes += FAMILY_BYTES + name.len();
@@ -248,7 +249,8 @@ impl SeriesStore {
 
     /// Evicts the least recently active clients other than `id` until `bytes` fit. Returns whether they fit.
     fn evict_to_fit(&mut self, bytes: usize, id: Uuid) -> bool {
-        // Leave headroom for a family that is evicted with its last series and then has to be recreated.
+        // Leave space for one more metric family, in case eviction removes the family of the new series and the caller
+        // has to recreate it.
         while self.used_bytes + bytes + FAMILY_BYTES + NAME_BYTES_MAX > self.max_bytes {
             let others = self.clients.iter().filter(|(other, _)| **other != id);
             let Some((oldest, _)) = others.min_by_key(|(_, client)| client.pushed_ms) else { return false };

@@ -22,7 +22,7 @@ async fn client_without_trusted_certificate_is_rejected_when_required() {
     connection.send(&MetadataRequest::default()).await.unwrap();
     let no_keystore = [("ssl.keystore.location", ""), ("ssl.keystore.type", "")];
     assert!(fixture.connect(Protocol::Ssl, &no_keystore).await.is_err());
-    // A certificate signed by another CA.
+    // A client certificate signed by another CA is rejected.
     let other = tempfile::tempdir().unwrap();
     write_certificate(other.path(), &CertificateAuthority::create("Others", 1).unwrap(), "broker");
     let keystore = other.path().join("own.pem").display().to_string();
@@ -49,8 +49,8 @@ async fn metadata_advertises_the_host_name_the_client_used() {
     fixture.stop().await;
 }
 
-/// The files are replaced one at a time while clients connect. Every handshake must present either the old or the new
-/// certificate.
+/// Replaces the broker's certificate files one at a time while clients connect. Every handshake must present either the
+/// old or the new certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn certificate_reload_under_load_keeps_open_connections() {
     // Registering a handler keeps SIGHUP from terminating the test process.
@@ -94,7 +94,8 @@ async fn certificate_reload_under_load_keeps_open_connections() {
     Arc::into_inner(fixture).unwrap().stop().await;
 }
 
-/// The usual procedure after a renewal: the file is replaced in place and `kafka-configs` sets the same path again.
+/// Follows the usual procedure after a certificate renewal: replaces the keystore file in place, then sets the same
+/// path again, as `kafka-configs` would.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn setting_keystore_location_again_reloads_immediately() {
     let fixture = Fixture::start(&[]).await;
@@ -108,7 +109,8 @@ async fn setting_keystore_location_again_reloads_immediately() {
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
     assert_eq!(open_connection.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
     while fixture.connect(Protocol::Ssl, &[]).await.is_err() {
-        // The periodic reload would need two checks, ten seconds apart.
+        // The periodic reload takes two checks ten seconds apart, so an earlier reload must come from the config
+        // change.
         assert!(started.elapsed() < Duration::from_secs(10), "the new certificate was not loaded");
         sleep(Duration::from_millis(20)).await;
     }

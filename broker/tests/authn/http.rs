@@ -146,8 +146,8 @@ async fn https_authenticates_client_certificates_and_reloads_its_own() {
     fixture.stop().await;
 }
 
-/// A Kafka listener has its own truststore and principal mapping rules, while HTTPS presents the broker-wide
-/// certificate.
+/// Gives a Kafka listener its own truststore and principal mapping rules. HTTPS must apply them to clients, while it
+/// presents the broker-wide certificate.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn https_uses_kafka_listener_truststore_and_principal_rules() {
     let files = tempfile::tempdir().unwrap();

@@ -92,7 +92,8 @@ async fn brokers_authenticate_with_cluster_secret_and_replicate() {
     let topic = metadata.topics.iter().find(|topic| topic.name.as_deref() == Some("t")).unwrap();
     let leader = connect(topic.partitions[0].leader_id).await;
 
-    // The record commits only after each follower has fetched it over its own connection.
+    // Produce a record to exercise inter-broker authentication: it commits only after each follower has fetched it over
+    // its own connection.
     let mut batch = BatchBuilder::new(0);
     batch.append(0, None, Some(b"value"), &[]);
     let partition = PartitionProduceData { index: 0, records: Some(Records::from(batch.build().freeze())) };

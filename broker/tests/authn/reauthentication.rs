@@ -88,7 +88,8 @@ async fn deleting_credentials_closes_the_users_connections() {
         salt: SALT.into(),
         salted_password: salted.clone().into(),
     };
-    // Rejected, because the user's statically configured password would remain valid.
+    // Setting SCRAM credentials for a statically configured user is rejected, because the configured password would
+    // remain valid.
     let static_user_request =
         AlterUserScramCredentialsRequest { upsertions: vec![upsertion(USER)], ..Default::default() };
     let rejected = admin.send(&static_user_request).await.unwrap();

@@ -13,7 +13,7 @@ const UNAUTHENTICATED_PEERS: usize = 200;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_and_oversized_unauthenticated_peers_do_not_block_clients() {
     let fixture = Fixture::start(&[]).await;
-    // Peers that send nothing, that never finish a message, and that announce a 100 MB frame.
+    // Open connections that send nothing, that never finish a message, and that announce a 100 MB frame.
     let prefixes: [&[u8]; 4] = [b"", &[0x16, 3, 1], &[0, 7, 0, 0, 0, 17], &[6, 0x40, 0, 0, 0, 17]];
     let protocols = [Protocol::SaslSsl, Protocol::SaslPlaintext];
     let peers: Vec<TcpStream> = (0..UNAUTHENTICATED_PEERS)
@@ -41,7 +41,7 @@ async fn stalled_and_oversized_unauthenticated_peers_do_not_block_clients() {
 async fn wrong_protocol_is_disconnected_immediately() {
     let fixture = Fixture::start(&[]).await;
     let request = crate::fixture::encode(&MetadataRequest::default(), 1);
-    // Plaintext Kafka to a TLS listener, and TLS to a plaintext listener.
+    // Send plaintext Kafka to a TLS listener, and TLS to a plaintext listener.
     for (protocol, bytes) in [(Protocol::Ssl, &request[..]), (Protocol::Plaintext, &[0x16, 3, 1, 2, 0][..])] {
         let mut raw = RawClient::connect(fixture.address(protocol));
         raw.write(bytes);

@@ -53,7 +53,8 @@ fn denies(entry: &AccessControlEntry, operation: Operation) -> bool {
     entry.permission == Permission::DENY && (entry.operation == operation || entry.operation == Operation::ALL)
 }
 
-/// Read, Write, Delete and Alter imply Describe. AlterConfigs implies DescribeConfigs.
+/// Whether `entry` allows `operation`. Read, Write, Delete and Alter imply Describe. AlterConfigs implies
+/// DescribeConfigs.
 fn allows(entry: &AccessControlEntry, operation: Operation) -> bool {
     use Operation as O;
     let implied = match operation {

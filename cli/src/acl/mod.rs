@@ -162,8 +162,8 @@ async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
     })
 }
 
-/// Expands the arguments into ACLs. A role applies only to the resource types that it covers, as in `produce,consume
-/// topic:t group:g`.
+/// Expands the arguments into ACLs. A role (`produce` or `consume`) applies only to the resource types that it covers:
+/// in `produce,consume topic:t group:g`, the group gets only the `consume` ACLs.
 fn expand_acls(
     user: &str,
     operation_args: &[OperationOrRole],
@@ -276,7 +276,7 @@ async fn check(cluster: &Cluster, connection: &Connection, args: &AclCheckArgs) 
             Decision::NoMatch { has_no_acls: true } if settings.allows_everyone_if_no_acl => {
                 (true, format!("no ACL applies to {resource_text}, and allow.everyone.if.no.acl.found is true"))
             }
-            // Create on the cluster allows creating any topic.
+            // The Create operation on the cluster resource allows creating any topic.
             Decision::NoMatch { .. } if operation == Operation::CREATE && resource.resource_type == Resource::TOPIC => {
                 let cluster = parse_resource_pattern("cluster").map_err(Failure::Input)?;
                 let acls_for_resource = acls::describe(connection, &match_filter(&cluster)).await?;

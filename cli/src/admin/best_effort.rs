@@ -53,7 +53,7 @@ pub(crate) async fn offsets(
             }
             match list_offsets(cluster, &leader_partitions, start).await {
                 Ok(found) => offsets.found.extend(found),
-                // `list_offsets` has retried already.
+                // Report these partitions as unavailable, because `list_offsets` has already retried.
                 Err(error) if error.is_retriable() => offsets.unavailable.extend(leader_partitions),
                 Err(error) => return Err(error),
             }
@@ -125,7 +125,8 @@ pub(crate) async fn groups(cluster: &Cluster) -> Result<PartialGroups, ClientErr
 
 async fn groups_once(cluster: &Cluster) -> Result<PartialGroups, ClientError> {
     let mut groups = PartialGroups::default();
-    // No broker lists the groups of an offline partition, and none reports an error for them.
+    // Check for offline partitions of `__consumer_offsets`: no broker lists their groups, and no broker reports an
+    // error for them.
     let topic = cluster.topics(Some(&[OFFSETS_TOPIC])).await?.into_iter().next();
     match &topic {
         Some(Ok(topic)) if &*topic.name == OFFSETS_TOPIC => {

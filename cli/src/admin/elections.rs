@@ -17,8 +17,8 @@ pub(crate) enum ElectionType {
     Unclean,
 }
 
-/// Elects leaders for `selected`, or for all partitions if `None`, and returns a result per partition. In the latter
-/// case, the result covers only the partitions that needed an election.
+/// Elects leaders for `selected` and returns a result per partition. With `None`, selects all partitions, and returns
+/// results only for those that needed an election.
 pub(crate) async fn elect(
     cluster: &Cluster,
     kind: ElectionType,

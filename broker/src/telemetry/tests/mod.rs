@@ -249,7 +249,7 @@ fn series_stay_within_memory_budget() {
     let newest = (30 - usage.clients as u8..30).map(|number| id(number).to_string());
     assert_eq!(ids, newest.collect(), "the oldest are evicted");
 
-    // A greedy client gets only its share of the budget.
+    // A client that pushes too many series gets only its share of the memory budget.
     let greedy = Uuid([99; 16]);
     for round in 0..4 {
         let metrics = payload_with_gauges(1000, round * 1000);
@@ -318,7 +318,8 @@ fn names_and_labels_are_bounded_and_a_name_has_one_kind() {
     assert_eq!(subscribe_and_push(&telemetry, ID, Codec::None, &too_many, 1000), Err(ErrorCode::INVALID_RECORD));
 }
 
-/// A few kilobytes can decompress to a million points, each of which inherits the resource's labels.
+/// Checks the `POINTS_MAX` limit. Without it, a few kilobytes could decompress to a million points, each of which
+/// inherits the resource's labels.
 #[test]
 fn push_with_too_many_points_is_rejected() {
     let (telemetry, _) = subscribed(BUDGET_BYTES);
