@@ -60,7 +60,7 @@ pub enum Invocation {
     KafkaToolNames(Vec<&'static str>),
 }
 
-/// A native subcommand with its global options.
+/// A native subcommand (Ottla's own, as opposed to a Kafka-compatible tool) with its global options.
 #[derive(Debug)]
 pub struct NativeInvocation {
     /// Comma-separated `host:port` addresses, if given.
@@ -112,7 +112,7 @@ pub fn parse() -> Invocation {
     }
 }
 
-/// Returns whether a native command line, including the program name, starts a broker.
+/// Returns whether these `ottla` arguments, including the program name, start a broker.
 pub(crate) fn starts_broker(args: &[String]) -> bool {
     let invocation = CommandLine::try_parse_from(args).and_then(|line| line.into_invocation(&|_| None));
     matches!(invocation, Ok(Invocation::Broker { .. }))

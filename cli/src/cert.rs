@@ -119,7 +119,8 @@ pub(crate) fn run(subcommand: &CertCommand, settings: BrokerSettingsLoader) -> O
             issue(&args.common, &args.name, &args.name, &[])?;
             let file = args.common.dir.join(&args.name);
             let password = Some(&*args.common.password).filter(|password| *password == P12_PASSWORD);
-            // Java clients before 3.3 cannot load an unencrypted key from a PEM file.
+            // Recommend the `.p12` file for Java, because Java clients before 3.3 cannot load an unencrypted key from a
+            // PEM file.
             print_text(&format!(
                 "valid for User:CN={0}\n\nadd to the client configuration:\n  Java        \
                  ssl.keystore.type=PKCS12, ssl.keystore.location={1}.p12, ssl.keystore.password={2}\n  \

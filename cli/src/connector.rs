@@ -22,7 +22,7 @@ use crate::table::Table;
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const DEFAULT_URL: &str = "http://localhost:8083";
 const BASIC_AUTH_KEY: &str = "connect.basic.auth.user.info";
-/// The timeout is long because Connect responds slowly during a rebalance.
+/// The limits on requests to Kafka Connect. The timeout is long because Connect responds slowly during a rebalance.
 const LIMITS: HttpLimits = HttpLimits { timeout: Duration::from_secs(60), response_max_bytes: 64 << 20 };
 
 #[derive(Debug, Args)]

@@ -6,7 +6,8 @@ use declared::Source;
 
 use crate::failure::Failure;
 
-/// The maximum size of a file, or of all the files in a directory. Ten thousand topics need about a quarter of it.
+/// The maximum size of a file, or of all the files in a directory. Declaring ten thousand topics takes about a quarter
+/// of this limit.
 const BYTES_MAX: u64 = 8 << 20;
 
 /// Reads a file, the files in a directory, or standard input for `-`.

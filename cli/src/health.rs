@@ -27,13 +27,13 @@ const CONTROLLER_LIST_KEYS: [&str; 2] = ["controller.quorum.voters", "controller
 
 /// The cluster's membership.
 pub(crate) struct Membership {
-    /// Includes fenced brokers.
+    /// The DescribeCluster response, including fenced brokers.
     pub(crate) cluster: DescribeClusterResponse,
-    /// `None` while there is no active controller.
+    /// The ID of the active controller, if there is one.
     pub(crate) controller: Option<i32>,
     /// Milliseconds since the controller last heard from each node, where known.
     pub(crate) ms_since_contact: BTreeMap<i32, i64>,
-    /// Empty if the quorum could not be described.
+    /// The quorum's voters; empty if the quorum could not be described.
     pub(crate) voters: Vec<Voter>,
     /// The quorum listeners of the voters.
     pub(crate) endpoints: Vec<quorum::Node>,

@@ -1,7 +1,7 @@
 //! Checks for unknown keys in the JSON files of Kafka's tools.
 //!
-//! Kafka ignores unknown keys, and planning tools add their own. A misspelt or misplaced key changes the meaning of a
-//! plan, so it is an error. Any other unknown key causes a warning.
+//! Kafka ignores unknown keys, and planning tools add their own. A misspelt or misplaced key would change the meaning
+//! of the file, so it is an error. Any other unknown key causes a warning.
 
 use std::collections::BTreeSet;
 

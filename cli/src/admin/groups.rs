@@ -36,7 +36,7 @@ pub(crate) struct Group {
     pub(crate) assignor: String,
     /// The coordinator's address, as `host:port`.
     pub(crate) coordinator: String,
-    /// Sorted by member ID.
+    /// The members, sorted by member ID.
     pub(crate) members: Vec<Member>,
     /// Set only for consumer protocol groups (KIP-848).
     pub(crate) epochs: Option<Epochs>,
@@ -123,7 +123,8 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Clien
     let describe_either = async |coordinator: &Connection| {
         let is_not_found = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
         let first_error = match describe_consumer(coordinator, id).await {
-            // The group is a classic group or does not exist, or the broker supports only classic groups.
+            // Fall back to DescribeGroups: the group is a classic group or does not exist, or the broker supports only
+            // classic groups.
             Err(error) if is_not_found(&error) || is_unsupported(&error) => error,
             found => return found,
         };
@@ -204,7 +205,7 @@ async fn describe_classic(coordinator: &Connection, id: &str) -> Result<Group, C
 
 fn classic_member(member: DescribedGroupMember) -> Result<Member, ClientError> {
     let mut assigned = Assignment::new();
-    // Empty while the group rebalances.
+    // A member's assignment is empty while the group rebalances.
     if !member.member_assignment.is_empty() {
         let assignment: ConsumerProtocolAssignment =
             internal::decode_or_newer(member.member_assignment).map_err(|error| ClientError::Corrupt {

@@ -121,7 +121,8 @@ pub(crate) async fn describe(
             let subject = format!("topic {}", topic.name.as_deref().unwrap_or_default());
             ClientError::check(subject, topic.error_code, None)?;
             match topics.last_mut() {
-                // A page may end within a topic.
+                // A response page may end within a topic, so append these partitions to that topic from the previous
+                // page.
                 Some(last) if last.name == topic.name => last.partitions.extend(topic.partitions),
                 _ => topics.push(topic),
             }

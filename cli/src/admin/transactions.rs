@@ -75,8 +75,8 @@ async fn list_on_broker(
     }
 }
 
-/// Rejects a filter that `version` cannot encode. The encoder would drop the filter silently, and the response would be
-/// unfiltered.
+/// Rejects a filter that ListTransactions `version` cannot encode. The encoder would drop the filter silently, and the
+/// response would be unfiltered.
 fn check_filter(connection: &Connection, filter: &ListTransactionsRequest, version: i16) -> Result<(), ClientError> {
     let api = if filter.duration_filter >= 0 && version < FIRST_DURATION_VERSION {
         "ListTransactions by duration"

@@ -53,7 +53,8 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
             Some(coordinator) => Ok(decode_coordinator_record(coordinator, record)),
             None => decoder.decoded(record, scope),
         };
-        // Decode all logical types so that a filter matches the same records as in the console.
+        // Decode all of Avro's logical types, such as dates and decimals, so that a filter matches the same
+        // records as in the web console.
         if let Some(filter) = &args.filter
             && !filter.matches(&filter_input(decode(LogicalScope::All)?.as_ref().unwrap_or(record)))
         {
@@ -182,7 +183,7 @@ async fn with_deadline(
     }
 }
 
-/// The standalone or group consumer of this process, with its subscription.
+/// The source of records: a standalone or group consumer, with its subscription.
 struct Source {
     cluster: Cluster,
     subscription: Subscription,

@@ -1,7 +1,7 @@
 //! Reads a fixed range of each partition and exits: `--exit-at-end`, `--until-*` and `--newest`.
 //!
-//! With a record limit, each round reads a window of offsets from every partition and sorts the records by timestamp.
-//! The console's search does the same, so both select the same records.
+//! With a record limit, reading proceeds in rounds: each round reads a bounded offset range from every partition and
+//! sorts the records by timestamp. The web console's search does the same, so both select the same records.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
@@ -17,10 +17,12 @@ use super::subscription::Subscription;
 use crate::admin::best_effort;
 use crate::failure::{Failure, Outcome};
 
-/// The initial number of offsets read from each partition per round. The number grows while few records match.
+/// The number of offsets read from each partition in the first pass over all partitions. The number grows while few
+/// records match.
 const INITIAL_WINDOW: i64 = 500;
 const WINDOW_MAX: i64 = 100_000;
-/// The largest record limit for which output is sorted. Sorting holds a whole round in memory.
+/// The largest record limit for which output is sorted by timestamp. Sorting holds the records from one pass over all
+/// partitions in memory.
 const SORTED_RECORDS_MAX: usize = 10_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A partition that makes no progress for this long before its end offset is treated as unavailable.
@@ -183,7 +185,7 @@ impl RangeReader {
             let position = match self.consumer.next(POLL_INTERVAL).await {
                 Ok(Some(record)) if record.offset >= range.end || !on_record(&record)? => return Ok(()),
                 Ok(Some(record)) => record.offset + 1,
-                // An open transaction hides everything after its first record.
+                // With read_committed, nothing after the first record of an open transaction is readable, so stop here.
                 Ok(None) if self.isolation == Isolation::ReadCommitted && self.consumer.is_caught_up() => return Ok(()),
                 // Transaction markers advance the position without a record.
                 Ok(None) => self.consumer.positions().get(partition).copied().unwrap_or(next),

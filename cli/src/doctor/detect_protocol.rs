@@ -48,8 +48,8 @@ pub(super) enum DetectedProtocol {
     Other(Vec<u8>),
 }
 
-/// Detects the protocol using a few probes, each bounded by `probe_timeout`. If TLS is expected, it is probed first, because a
-/// broker logs non-TLS traffic on a TLS listener.
+/// Detects the protocol using a few probes, each bounded by `probe_timeout`. If TLS is expected, the TLS probe goes
+/// first, because a broker would log any other traffic on a TLS listener.
 pub(super) async fn detect(
     mut stream: TcpStream,
     peer: SocketAddr,

@@ -88,7 +88,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
     check_cluster(connected.first(), &metadata, check_timeout, report).await?;
     report.add_all(node_authentication::check(&connected).await)?;
     if connected.len() < metadata.brokers.len() {
-        // The remaining checks need every broker, so they would only time out on the same problem.
+        // Stop here: a broker is unreachable, and the remaining checks need every broker, so they would only time out.
         return Ok(());
     }
     match timeout(check_timeout, Cluster::connect_as(&address, CLIENT_ID, Arc::clone(security))).await {
@@ -120,7 +120,8 @@ async fn check_cluster(
     let risks = partition_risks(broker.map(|broker| &broker.connection), metadata, &ms_since_contact).await;
     let partition_count = metadata.topics.iter().map(|topic| topic.partitions.len()).sum();
     if members.as_ref().is_some_and(|members| members.controller.is_none()) {
-        // Leaders and ISRs may be stale. Report known problems, but do not report the partitions as healthy.
+        // Without an active controller, leaders and ISRs may be stale. Report known problems, but do not report the
+        // partitions as healthy.
         if !risks.is_empty() {
             report.add_all(partitions(risks, metadata.topics.len(), partition_count))?;
         }

@@ -16,7 +16,7 @@ fn level_label(level: Level) -> &'static str {
 
 fn format_finding(finding: &Finding) -> String {
     let remedy = finding.cure.as_ref().map(|remedy| format!("; fix: {remedy}")).unwrap_or_default();
-    // Text received from the network must not be able to inject lines.
+    // Replace line breaks and tabs, so that text received from the network cannot inject lines.
     let text = format!("{}{remedy}", finding.what).replace(['\n', '\r', '\t'], " ");
     format!("{:<4}  {:<10}  {text}\n", level_label(finding.level), finding.check)
 }

@@ -14,11 +14,13 @@ use super::report::Finding;
 use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::clock::now_ms;
 
-/// The prefix of temporary topics. The two underscores keep them out of patterns and listings.
+/// The name prefix of the temporary topic. The leading underscores keep the topic out of subscription patterns and
+/// listings.
 const TOPIC_PREFIX: &str = "__ottla-doctor";
-/// Clock skew of this size noticeably affects timestamps and retention.
+/// The clock skew that causes a warning, because it noticeably affects timestamps and retention.
 const CLOCK_WARN_MS: u64 = 2_000;
-/// A broker rejects records this far in the future (`message.timestamp.after.max.ms`).
+/// The clock skew that fails the check, because a broker rejects records this far in the future
+/// (`message.timestamp.after.max.ms`).
 const CLOCK_FAIL_MS: u64 = 3_600_000;
 
 /// The measurements of one round trip.
@@ -81,7 +83,7 @@ async fn produce_and_consume(cluster: &Cluster, topic: &str, started: Instant) -
     let after_ms = now_ms();
     let mut consumer = Consumer::new(cluster);
     consumer.assign(&[TopicPartition::new(topic, 0)], StartOffset::Earliest).await?;
-    // The caller enforces the timeout.
+    // This loop needs no deadline, because the caller applies a timeout.
     let read = loop {
         if let Some(record) = consumer.next(Duration::from_secs(1)).await? {
             break record;

@@ -28,7 +28,7 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(5);
 struct LagSample {
     time_ms: i64,
     minutes_ago: i64,
-    /// `None` if the group had not committed by then.
+    /// The lag at this sample time; `None` if the group had not committed an offset by then.
     lag: Option<i64>,
 }
 

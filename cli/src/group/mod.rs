@@ -21,7 +21,7 @@ use crate::failure::{Failure, Outcome};
 use crate::output::{OutputArgs, or_empty, print_as};
 use crate::table::Table;
 
-/// The maximum number of partitions for which the time lag is looked up.
+/// The maximum number of partitions for which the time lag (the age of the oldest unconsumed record) is looked up.
 const TIME_LAG_PARTITIONS_MAX: usize = 1000;
 
 pub(crate) async fn run(cluster: &Cluster, subcommand: &GroupCommand) -> Outcome {
@@ -206,8 +206,8 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
     Ok(owners.iter().map(position).collect())
 }
 
-/// Returns the next offset to consume in each partition. It is past the committed offset if retention has deleted
-/// unconsumed records.
+/// Returns the next offset to consume in each partition. That offset is past the committed offset if retention has
+/// deleted unconsumed records.
 async fn next_offsets<'a>(
     cluster: &Cluster,
     topic_partitions: impl Iterator<Item = &'a TopicPartition>,

@@ -167,7 +167,7 @@ fn requested_acls(parsed: &ParsedArgs) -> Result<RequestedAcls, Failure> {
     }
     let mut requested_acls = RequestedAcls::new();
     if !parsed.has("producer") && !parsed.has("consumer") {
-        // An unknown operation is rejected like one that is invalid for the resource type.
+        // Map an unknown operation name to code 0, so that it is rejected later as invalid for the resource type.
         let given = parsed.values("operation").map(|name| Operation::parse(name.trim()).unwrap_or(Operation(0)));
         let given: Vec<Operation> = given.collect();
         let entries = entries(parsed, if given.is_empty() { &[Operation::ALL] } else { &given })?;

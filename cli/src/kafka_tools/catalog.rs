@@ -17,7 +17,7 @@ const fn no_op(name: &'static str, reason: &'static str) -> KafkaTool {
     KafkaTool { name, purpose: reason, flags: &[], runner: Runner::NoOp(reason) }
 }
 
-/// Sorted by name.
+/// All Kafka-compatible tools, sorted by name.
 pub(crate) static KAFKA_TOOLS: &[KafkaTool] = &[
     stub(
         "connect-distributed",

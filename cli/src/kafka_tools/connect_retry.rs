@@ -25,7 +25,7 @@ impl ConnectRetry {
     }
 
     /// Retries `connect` while no broker responds at `bootstrap`. Fails immediately if no host name resolves, because
-    /// that indicates a mistake.
+    /// the address is then probably wrong.
     pub(super) async fn run<T>(
         &self,
         bootstrap: &str,

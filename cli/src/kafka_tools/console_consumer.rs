@@ -61,7 +61,7 @@ async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
     let file = Properties::load(parsed.value("command-config")?)?;
     let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
     let mut settings = file.add(parsed.values("command-property"))?.resolve()?;
-    // A config provider reference is resolved before it is compared with `--group`.
+    // If the file's `group.id` is a config provider reference (`${...}`), compare its resolved value with `--group`.
     let from_file = raw_group_id
         .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
     check_single_group([from_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;

@@ -49,7 +49,8 @@ fn count(parsed: &ParsedArgs) -> Result<u64, Failure> {
         let text = "Exactly one of the following arguments is required: [messages], [num-records]";
         Failure::Usage(text.into())
     };
-    // Kafka treats the older name `--messages` as a separate, mutually exclusive option.
+    // `--messages` is an alias of `--num-records` here, so giving both yields two values. Reject that, as Kafka's tool
+    // does.
     if parsed.values("num-records").nth(1).is_some() {
         return Err(usage_error());
     }

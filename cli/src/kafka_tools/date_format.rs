@@ -87,7 +87,8 @@ fn unsupported_letter_error(pattern: &str, letter: &str) -> Failure {
 
 /// Converts days since 1970-01-01 to year, month and day.
 fn date(days: i64) -> (i64, i64, i64) {
-    // chrono stops at the year 262,142, but an i64 timestamp goes further. The calendar repeats every 400 years.
+    // chrono supports dates only up to the year 262,142, but an i64 timestamp goes further. The calendar repeats every
+    // 400 years, so convert within one such cycle.
     const CYCLE_DAYS: i64 = 146_097;
     let date = DateTime::from_timestamp(days.rem_euclid(CYCLE_DAYS) * 86_400, 0).unwrap_or_default();
     (i64::from(date.year()) + days.div_euclid(CYCLE_DAYS) * 400, date.month().into(), date.day().into())

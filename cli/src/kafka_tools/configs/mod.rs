@@ -186,7 +186,7 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
         let name = match entity_types.len() {
             1 if parsed.has("entity-default") => Some(""),
             1 => parsed.value("entity-name")?,
-            // Names are paired with types by position.
+            // The nth `--entity-name` or `--entity-default` belongs to the nth `--entity-type`.
             _ => names.get(index).map(|name| name.unwrap_or_default()),
         };
         selected_entities.push(SelectedEntity { entity_type, resource_type, name });

@@ -85,8 +85,8 @@ fn table(plans: &BTreeMap<String, Plan>) -> String {
     text
 }
 
-/// Reads the reset file. Kafka's tool exits with 0 after most errors, but an invalid file exits with 1 here, so that a
-/// script does not continue as if the offsets had been reset.
+/// Reads the `--from-file` CSV file. An invalid file makes this tool exit with 1, although Kafka's tool exits with 0
+/// after most errors, so that a script does not continue as if the offsets had been reset.
 fn read_file(path: &str, only_group: Option<&str>) -> Result<BTreeMap<String, Plan>, Failure> {
     let read = read_text(path).map_err(|failure| failure.to_string());
     let read = read.and_then(|text| reset_file::read(&text, only_group).map_err(|cause| format!("{path}: {cause}")));

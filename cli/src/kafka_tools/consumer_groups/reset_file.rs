@@ -10,7 +10,8 @@ use client::TopicPartition;
 /// The target offset of each partition.
 pub(super) type Plan = BTreeMap<TopicPartition, i64>;
 
-/// Spreadsheets use semicolons where the comma is the decimal mark, and tabs on the clipboard.
+/// The accepted cell separators. Spreadsheets write semicolons in locales with a decimal comma, and tabs when copying
+/// to the clipboard.
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
 /// Parses rows of `group,topic,partition,offset`, or of `topic,partition,offset` if `only_group` is given.
