@@ -5,7 +5,8 @@ use protocol::ErrorCode;
 
 use crate::failure::Failure;
 
-/// Formats a failure for standard error. The message comes first, because scripts match its start. Any hint follows.
+/// Formats a failure for standard error. The message comes before any hint, because scripts match the start of the
+/// output.
 pub(crate) fn explain(failure: &Failure, tool: &str) -> String {
     match failure {
         Failure::AlreadyReported => String::new(),

@@ -21,7 +21,7 @@ pub(crate) struct Flag {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Arity {
     NoValue,
-    /// One value. The string is its placeholder in the help.
+    /// One value. The string is the value's placeholder in `--help`.
     Value(&'static str),
     /// One integer value.
     Number(&'static str),

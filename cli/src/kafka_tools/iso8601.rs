@@ -13,7 +13,7 @@ pub(super) fn timestamp_ms(text: &str) -> Result<i64, Failure> {
     let timestamp_ms = parse_timestamp_ms(text).map(|timestamp_ms| timestamp_ms.max(0));
     timestamp_ms.ok_or_else(|| {
         let (_, time) = text.split_once('T').unwrap_or_default();
-        // Kafka's tool appends `Z` to a timestamp without an offset before parsing it.
+        // Match the error message of Kafka's tool, which appends `Z` to a timestamp that has no time zone.
         let zone = if time.contains(['+', '-', 'Z']) { "" } else { "Z" };
         let message = match text.contains('T') {
             true => format!("Unparseable date: \"{text}{zone}\""),
@@ -105,7 +105,8 @@ mod tests {
         }
     }
 
-    /// In ListOffsets, a timestamp of -1 means the end of the log and -2 its start.
+    /// Times before 1970 must become 0, because ListOffsets would read a timestamp of -1 as the end of the log and -2
+    /// as its start.
     #[test]
     fn timestamp_before_1970_is_clamped_to_zero() {
         assert_eq!(timestamp_ms("1969-12-31T23:59:59.999Z").unwrap(), 0);

@@ -3,7 +3,7 @@
 /// The number of 1 ms buckets. Longer latencies share one overflow bucket.
 const BUCKETS: usize = 60_000;
 
-/// Record latencies in whole milliseconds, the resolution that Kafka's tool prints.
+/// A histogram of record latencies in whole milliseconds, the resolution that Kafka's tool prints.
 pub(crate) struct LatencyHistogram {
     counts: Vec<u64>,
     pub(crate) records: u64,

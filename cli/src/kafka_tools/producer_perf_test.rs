@@ -71,7 +71,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let mut report = Report::new(&workload);
     let (mut written, mut partition) = (0, 0);
     while written < workload.records {
-        // No batch mixes warm-up and steady-state records.
+        // End a batch at the end of the warm-up, so that no batch mixes warm-up and steady-state records.
         let until = if written < workload.warmup { workload.warmup } else { workload.records };
         let count = per_batch.min(until - written);
         if let Some(throughput) = workload.throughput {

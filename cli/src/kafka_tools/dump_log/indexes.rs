@@ -11,9 +11,9 @@ use super::{Problems, base_offset_from_name};
 use crate::failure::{Failure, Outcome, io_error_at};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
-/// An entry is a relative offset and a file position, 4 bytes each.
+/// The size of an offset index entry: a relative offset and a file position, 4 bytes each.
 const OFFSET_ENTRY_BYTES: usize = 8;
-/// An entry is an 8-byte timestamp and a 4-byte relative offset.
+/// The size of a time index entry: an 8-byte timestamp and a 4-byte relative offset.
 const TIME_ENTRY_BYTES: usize = 12;
 /// The maximum index size, equal to the upper bound of Kafka's `segment.index.bytes`.
 const INDEX_MAX_BYTES: u64 = i32::MAX as u64;
@@ -56,7 +56,7 @@ pub(super) fn dump_offset_index(
     let mut mismatches = Vec::new();
     let mut outcome = Ok(());
     for (entry_index, entry) in entries.iter().enumerate() {
-        // An index that was not trimmed because of a crash ends in zeros.
+        // Stop at the first zero entry: after a crash, an index file still ends in its preallocated zeros.
         if entry_index > 0 && entry.offset == base_offset {
             break;
         }
@@ -260,7 +260,8 @@ fn number(bytes: &[u8]) -> i64 {
 mod tests {
     use super::*;
 
-    /// An entry's offset is the sum of the file name's base offset and untrusted bytes, so it could overflow.
+    /// Decodes entries with extreme values. An entry's offset is the file name's base offset plus a relative offset
+    /// from the untrusted file, so the sum could overflow.
     #[test]
     fn index_offsets_saturate_instead_of_overflowing() {
         let bytes = [0x7f; OFFSET_ENTRY_BYTES + TIME_ENTRY_BYTES];

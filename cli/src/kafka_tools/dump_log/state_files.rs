@@ -6,9 +6,9 @@ use std::path::Path;
 use super::{Problems, base_offset_from_name};
 use crate::failure::{Failure, Outcome, io_error_at};
 
-/// An entry is the version, producer ID, first offset, last offset and last stable offset.
+/// The size of a `.txnindex` entry: the version, producer ID, first offset, last offset and last stable offset.
 const ABORTED_ENTRY_BYTES: usize = 34;
-/// The header is the version, CRC and producer count.
+/// The size of a producer snapshot's header: the version, CRC and producer count.
 const SNAPSHOT_HEADER_BYTES: usize = 10;
 const PRODUCER_ENTRY_BYTES: usize = 46;
 /// The only producer snapshot version that exists.

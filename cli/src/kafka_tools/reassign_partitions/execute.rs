@@ -84,8 +84,8 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     })
 }
 
-/// Rejects moves between log directories. A plan may name a replica's current directory, because the printed rollback
-/// plan does so.
+/// Rejects moves between log directories. A plan may still name a replica's current directory, as the rollback plan
+/// that this tool prints does.
 fn check_log_dirs(planned: &[PartitionAssignment], dirs: &LogDirs) -> Outcome {
     let mut chosen =
         planned.iter().flat_map(|planned| planned.log_dirs.iter().map(|chosen| (&planned.topic_partition, chosen)));
