@@ -89,7 +89,8 @@ impl Cluster {
 fn unresponsive_follower_is_fenced() {
     let mut cluster = Cluster::new();
     assert_eq!(cluster.advance_ms(2_000, &[0, 1, 2]), []);
-    // Broker 2 leads no partition, but it delays commits in every partition whose ISR contains it.
+    // Broker 2 must be fenced although it leads no partition, because it delays commits in every partition whose ISR
+    // contains it.
     let fence = Command::FenceBroker(cluster.incarnation(2));
     assert_eq!(cluster.advance_ms(450, &[0, 1]), []);
     assert_eq!(cluster.advance_ms(100, &[0, 1]), [fence]);
@@ -129,7 +130,7 @@ fn paused_controller_does_not_fence_live_brokers() {
     cluster.now_ms += 60_000;
     assert_eq!(cluster.poll_commands(), []);
     assert_eq!(cluster.advance_ms(1_000, &[0, 1, 2]), []);
-    // A broker that died during the pause is still detected.
+    // Pause the controller again while broker 2 dies. The controller must still detect that failure.
     cluster.now_ms += 60_000;
     assert_eq!(cluster.advance_ms(600, &[0, 1]).len(), 1);
 }
@@ -228,7 +229,8 @@ fn min_applied_index_covers_only_responsive_brokers() {
     assert_eq!(report_applied(&mut cluster, 1, 11), 0);
     assert_eq!(report_applied(&mut cluster, 2, 12), 11);
     assert_eq!(report_applied(&mut cluster, 1, 13), 12);
-    // A stalled broker is waited for only until its heartbeat is overdue, not until it is fenced.
+    // Broker 2 stalls. `min_applied_index` ignores it as soon as its heartbeat is overdue, without waiting until it is
+    // fenced.
     cluster.index = 20;
     cluster.advance_ms(100, &[0, 1]);
     assert_eq!(cluster.sessions.min_applied_index(), 12);

@@ -1,4 +1,5 @@
-//! Elections by log comparison, and disputes of leaders that lack records (metadata version 2).
+//! Tests of leader elections that compare replica logs, and of followers that report a leader lacking records (metadata
+//! version 2).
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -25,7 +26,7 @@ fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
     LogSummary { start: 0, high_watermark, end, epochs }
 }
 
-/// A log of epoch 0 whose high watermark was not checkpointed.
+/// A log with `end` records of leader epoch 0, whose high watermark was not checkpointed.
 fn records(end: i64) -> LogSummary {
     if end == 0 { LogSummary::default() } else { log(&[(0, 0)], 0, end) }
 }
@@ -42,7 +43,7 @@ impl Cluster {
         cluster
     }
 
-    /// Brokers 3, 2 and 1 have stopped in this order, so that 2 and 1 have all committed records.
+    /// A cluster whose brokers 3, 2 and 1 have stopped in this order, so that 2 and 1 have all committed records.
     fn stopped() -> Cluster {
         let mut cluster = Cluster::new(&[1, 2, 3], "2");
         [3, 2, 1].into_iter().for_each(|id| cluster.fence(id));
@@ -256,8 +257,8 @@ fn a_loss_takes_a_replica_out_of_the_isr_and_fences_its_earlier_fetches() {
     assert_eq!((&partition.isr[..], &partition.elr[..]), (&[1, 3][..], &[][..]));
 }
 
-/// Broker 1 was rolled back to 40 records and is elected while broker 2 is down. Broker 2 then returns with 100 records
-/// and disputes the election. Also returns broker 1's leader epoch.
+/// Returns a cluster in which broker 1 was rolled back to 40 records and elected while broker 2 was down. Broker 2 has
+/// then returned with 100 records and reported that the leader lacks records. Also returns broker 1's leader epoch.
 fn disputed_by_late_replica(isr: &[i32]) -> (Cluster, i32) {
     let mut cluster = Cluster::stopped();
     [1, 3].into_iter().for_each(|id| cluster.restart(id));

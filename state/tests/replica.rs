@@ -171,7 +171,8 @@ fn definitive_rejection_clears_the_isr_proposal() {
 #[test]
 fn follower_joins_the_isr_only_after_reaching_the_epoch_start() {
     let mut leader = leader(&[1, 2]);
-    // The high watermark is 4 because this leader is new, but the previous leader may have committed up to 10.
+    // Broker 3 must reach offset 10 to join the ISR. The high watermark is only 4 because this leader is new, but the
+    // previous leader may have committed up to 10.
     send_fetch(&mut leader, 1, 3, 9);
     assert_eq!(leader.next_isr_change(2), None);
     send_fetch(&mut leader, 2, 3, 10);
@@ -193,7 +194,8 @@ fn only_the_registered_incarnation_joins_the_isr() {
     assignment.replicas[2].incarnation = next_incarnation;
     leader.update_assignment(3, assignment.clone());
     assert_eq!(leader.next_isr_change(4).map(|change| change.isr[2]), Some(next_incarnation));
-    // A new incarnation that has not fetched yet; the recorded offset belongs to the previous one.
+    // Broker 3 restarts again and has not fetched yet. Its recorded offset belongs to the previous incarnation, so it
+    // must not be proposed for the ISR.
     assignment.replicas[2].incarnation.broker_epoch = 30;
     assignment.partition_epoch = 1;
     leader.update_assignment(5, assignment);
@@ -228,7 +230,7 @@ fn lag_on_an_idle_partition_starts_with_the_next_write() {
     leader.on_log_changed(written_ms, log(11));
     assert_eq!(leader.next_isr_change(written_ms), None, "neither follower has had time to fetch");
     send_fetch(&mut leader, written_ms + 1, 2, 11);
-    // Broker 3 has stopped fetching. Later writes do not give it more time.
+    // Broker 3 has stopped fetching. Later writes must not postpone its removal from the ISR.
     leader.on_log_changed(written_ms + MAX_LAG_MS, log(12));
     assert_eq!(leader.next_isr_change(written_ms + MAX_LAG_MS), None);
     assert_eq!(proposed_isr(leader.next_isr_change(written_ms + MAX_LAG_MS + 1)), [1, 2]);
@@ -455,7 +457,8 @@ fn idle_follower_that_gave_up_rejoins_the_isr_after_the_lag_time() {
     assert_eq!(proposed_isr(leader.next_isr_change(MAX_LAG_MS + 3)), [1, 2, 3]);
 }
 
-/// A follower with a full disk repeats its fetch, because it cannot append the response.
+/// Simulates a follower with a full disk, which leaves the ISR and repeats its fetch because it cannot append the
+/// response. The high watermark must not wait for that follower.
 #[test]
 fn follower_that_gave_up_delays_no_commit_until_it_has_caught_up() {
     let mut leader = leader(&[1, 2, 3]);

@@ -1,4 +1,5 @@
-//! Appending to a log and reading its end, on the file system of the temporary directory: `cargo bench -p storage`.
+//! Benchmarks appending to a log and reading its end, on the file system of the temporary directory. Run with `cargo
+//! bench -p storage`.
 
 #![allow(clippy::unwrap_used, reason = "whatever fails here has nothing to measure")]
 
@@ -15,7 +16,7 @@ use tempfile::TempDir;
 
 /// Name, records per batch, and bytes per record.
 const BATCHES: [(&str, usize, usize); 2] = [("1 record of 1 KB", 1, 1024), ("64 records of 1 KB", 64, 1000)];
-/// A log is replaced at this size, to bound page cache and disk usage.
+/// The benchmark starts a new log at this size, to bound page cache and disk usage.
 const LOG_MAX_BYTES: u64 = 128 << 20;
 
 criterion_group! {
@@ -81,7 +82,8 @@ fn append(criterion: &mut Criterion) {
     }
 }
 
-/// Includes validation of the compressed records. Throughput is measured in uncompressed bytes.
+/// Benchmarks appending compressed batches, including the validation of their records. Throughput is measured in
+/// uncompressed bytes.
 fn append_compressed(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("append orders");
     for records in [1, 70, 4_000] {
@@ -112,7 +114,7 @@ fn append_repeatedly(bencher: &mut Bencher<'_>, batch: &Bytes) {
     });
 }
 
-/// Reads the last batch, from the tail cache and from the file.
+/// Benchmarks reading the last batch, both from the tail cache (recent batches in memory) and from the file.
 fn read(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("read the last batch");
     for (name, records, value_bytes) in BATCHES {
@@ -121,7 +123,7 @@ fn read(criterion: &mut Criterion) {
         {
             let fixture = Fixture::new(tail_cache_bytes);
             for _ in 0..100 {
-                // The tail cache only retains batches of logs that are being read.
+                // Read once first, because the tail cache retains batches only for logs that are being read.
                 fixture.log.read(fixture.log.log_end_offset(), 1, i64::MAX, true).unwrap();
                 fixture.append(Bytes::copy_from_slice(&batch));
             }

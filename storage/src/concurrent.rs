@@ -7,7 +7,7 @@ use crate::error::StorageError;
 
 const THREADS_MAX: usize = 16;
 /// One thread is used per this many items. A short list therefore runs on the calling thread alone, which leaves the
-/// disk free for flushes that others are waiting for.
+/// disk free for concurrent flushes that have waiters.
 const ITEMS_PER_THREAD: usize = 16;
 const STACK_BYTES: usize = 256 << 10;
 
@@ -19,7 +19,7 @@ pub(crate) fn try_for_each<T: Sync>(
     let next = AtomicUsize::new(0);
     let work = || std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).try_for_each(&operation);
     std::thread::scope(|scope| {
-        // If a thread cannot be spawned, the others do its share.
+        // If a thread cannot be spawned, the other threads process its share of the items.
         let spawn = |_| std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work).ok();
         let others: Vec<_> = (1..(items.len() / ITEMS_PER_THREAD).min(THREADS_MAX)).filter_map(spawn).collect();
         let own_result = work();

@@ -68,7 +68,8 @@ impl Default for LogConfig {
             min_compaction_lag_ms: 0,
             max_compaction_lag_ms: None,
             delete_retention_ms: 24 * 60 * 60 * 1000,
-            // No delay by default, because callers that open a log directly rarely run the delayed deletion.
+            // The default is no delay, because code that opens a log directly rarely runs the step that deletes the
+            // files later.
             file_delete_delay_ms: 0,
             timestamp_type: TimestampType::CreateTime,
             timestamp_before_max_ms: None,
@@ -87,13 +88,14 @@ pub struct SharedLimits {
     pub tail_cache_bytes: usize,
     /// The maximum bytes that readers keep memory-mapped at a time. Beyond this, reads copy the data instead.
     pub mapped_bytes: usize,
-    /// Compaction decompresses a batch in memory up to this size, and into a spill file beyond it.
+    /// The size in bytes up to which compaction decompresses a batch in memory. A larger batch is decompressed into a
+    /// temporary file.
     pub decompress_bytes: usize,
     /// The maximum number of idempotent producers that one log tracks.
     pub producers_per_log: usize,
-    /// A log that has grown by this many bytes since its newest restart point (a position from which recovery can
-    /// resume) gets a new one at the next checkpoint. Crash recovery reads up to this much of a log, plus the data
-    /// appended since the last checkpoint.
+    /// The bytes that a log may grow before it gets a new restart point (a position from which crash recovery can
+    /// resume) at the next checkpoint. Crash recovery reads up to this much of a log, plus the data appended since the
+    /// last checkpoint.
     pub restart_interval_bytes: u64,
 }
 

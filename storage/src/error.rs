@@ -102,14 +102,14 @@ pub enum AppendError {
         /// The limit.
         limit: usize,
     },
-    /// The uncompressed records exceed the validation limit.
+    /// The batch's records exceed the size limit for validation once they are decompressed.
     #[error("the batch exceeds {limit} bytes uncompressed; send smaller batches")]
     UncompressedTooLarge {
         /// The limit.
         limit: usize,
     },
-    /// Validation is too expensive for this thread. The caller must retry with the returned batch on a blocking
-    /// thread.
+    /// Validating the batch would take too long for the calling thread. The caller must retry with the returned batch
+    /// on a thread that may block.
     #[error("validating the batch requires a blocking thread")]
     NeedsBlockingThread(Bytes),
     /// Larger than `segment.bytes`.
@@ -152,8 +152,8 @@ pub enum AppendError {
         /// The expected sequence number.
         expected: i32,
     },
-    /// The batch conflicts with its producer's transaction state: it starts an unverified transaction, or is
-    /// non-transactional while a transaction is open (KIP-890).
+    /// The batch conflicts with its producer's transaction state: it starts a transaction that the coordinator has not
+    /// verified, or is non-transactional while a transaction is open (KIP-890).
     #[error("producer {producer_id}: {reason}")]
     InvalidTxnState {
         /// The producer ID.

@@ -20,8 +20,8 @@ const BUFFER_BYTES: usize = 64 * 1024;
 /// Creates a directory and its parents durably.
 ///
 /// # Errors
-/// An I/O error. For directories that already existed, only real disk failures are reported: they may belong to
-/// another user and be inaccessible.
+/// An I/O error. For directories that already existed, only real disk failures are reported, because such a directory
+/// may belong to another user and be inaccessible.
 pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
     let is_missing = |dir: &Path| matches!(disk.list(dir), Err(error) if error.kind() == io::ErrorKind::NotFound);
     let ancestors: Vec<&Path> = dir.ancestors().filter(|dir| dir.file_name().is_some()).collect();
@@ -30,8 +30,8 @@ pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         disk.create_dir(dir)?;
     }
     for (i, dir) in ancestors.into_iter().enumerate().rev() {
-        // Fsync existing directories too, because a killed process may have created them without an fsync. A disk
-        // failure is reported only once: the next fsync of the directory can succeed although its entries are lost.
+        // Fsync existing directories too, because a killed process may have created them without an fsync. The kernel
+        // reports a disk failure only once: the next fsync of the directory can succeed although its entries are lost.
         match disk.sync_dir(parent(dir)) {
             Err(error) if i < missing || !is_dir_sync_unsupported(&error) => return Err(error),
             _ => {}
@@ -150,7 +150,8 @@ pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> i
     temporary.push(".unflushed.tmp");
     let temporary = Path::new(&temporary);
     let file = disk.open(temporary, true)?;
-    // ext4 starts writeback when a file is closed after a truncation to zero, even if it was empty.
+    // Skip the truncation of an empty file: ext4 starts writeback when a file is closed after a truncation to zero,
+    // even if it was already empty.
     if !file.is_empty()? {
         file.truncate(0)?;
     }

@@ -1,18 +1,18 @@
 //! The `ottla-format` file: the on-disk format version of a data directory, covering both partitions and metadata.
 //!
-//! A release opens its own version and all earlier ones, and rejects a newer one before modifying anything. A
-//! directory without the file is in version 1, because the first release did not write it. That release and Apache
-//! Kafka ignore the file. The version is not kept in `meta.properties`, so that upgrades need not rewrite the
-//! directory's identity.
+//! An Ottla release opens its own format version and all earlier ones, and rejects a newer version before modifying
+//! anything. A directory without the file is in version 1, because Ottla's first release did not write the file. That
+//! release and Apache Kafka ignore the file. The version is not kept in `meta.properties`, so that upgrades need not
+//! rewrite the file that identifies the directory.
 //!
-//! Version 2 adds metadata version 2 to the log, and the files `node.state`, `wal.checkpoint` and `peer-positions`. A
-//! version 1 directory is upgraded when it is first opened.
+//! Version 2 adds metadata version 2 to the metadata log, and the files `node.state`, `wal.checkpoint` and
+//! `peer-positions`. A version 1 directory is upgraded when it is first opened.
 //!
-//! Version 3 adds the journal. A directory is in version 3 only while it has one, so an earlier release can open it
-//! after a clean shutdown.
+//! Version 3 adds the write-ahead journal. A directory is in version 3 only while it has a journal, so an earlier
+//! release can open the directory after a clean shutdown.
 //!
-//! A release must add a version if the previous release would misread its data. If the first release would misread it,
-//! the `version` in `meta.properties` must change too, because that is the only version the first release checks.
+//! A release must add a version if the previous release would misread its data. If the first release would misread the
+//! data, the `version` in `meta.properties` must change too, because that is the only version the first release checks.
 
 use std::io;
 use std::path::Path;

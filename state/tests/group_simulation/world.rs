@@ -1,4 +1,5 @@
-//! Runs one schedule: clients, a lossy network, a log that commits late, and coordinator failovers.
+//! Runs one simulation schedule (one seed): clients, a lossy network, a log that commits late, and coordinator
+//! failovers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,14 +59,15 @@ pub(crate) struct World {
     requests: Vec<(u64, PendingRequest)>,
     /// Duplicates of requests, to be delivered late.
     duplicates: Vec<GroupRequest>,
-    /// Requests that the machine has received but not responded to.
+    /// Requests that the coordinator has received but not responded to.
     pending: BTreeMap<u64, PendingRequest>,
     /// Responses that wait for the log to commit.
     waiting: Vec<PendingResponse>,
     /// Responses in flight. `None` means that the coordinator has moved.
     replies: Vec<(usize, u64, Option<GroupResponse>)>,
     faults_enabled: bool,
-    /// The inverse fault rate; 2 gives the most faults.
+    /// Each `inject_fault` call causes a clock fault or a failover, each with probability one in this number; 2 gives
+    /// the most faults.
     inverse_fault_rate: u32,
     next_id: u64,
     next_offset: i64,
@@ -119,8 +121,8 @@ impl World {
         }
         self.faults_enabled = false;
         self.run_without_faults();
-        // Force a rebalance. A static member's new subscription takes effect only in the next generation, and rejoining
-        // after a restart does not start one.
+        // Force a rebalance. A static member's new subscription takes effect only in the next generation, and its
+        // rejoin after a restart does not start a new generation.
         self.clients.iter_mut().for_each(|client| client.phase = Phase::Unjoined);
         self.run_without_faults();
         self.check_stable();
@@ -149,7 +151,7 @@ impl World {
             }
             _ => self.non_member_step(),
         }
-        // Timers may fire late or early.
+        // Sometimes call `expire` before any deadline is due, because real timers may fire early as well as late.
         if self.rng.u8(0..4) == 0 || self.machine.next_deadline_ms().is_some_and(|at_ms| at_ms <= self.now.monotonic_ms)
         {
             self.expire();
@@ -240,7 +242,8 @@ impl World {
         self.apply_output(out, &None);
     }
 
-    /// Processes an output as the broker does: appends and applies the records, and holds back the responses.
+    /// Processes the coordinator's output as the broker does: appends and applies the records, and holds back the
+    /// responses.
     fn apply_output(&mut self, out: Output<GroupCoordinator>, cause: &Cause) {
         for record in &out.records {
             self.checker.on_append(self.log.len(), record, self.now, cause, &self.machine);
@@ -273,7 +276,7 @@ impl World {
         self.release_committed();
     }
 
-    /// Checks a response at the time it is produced.
+    /// Checks a response when the coordinator produces it, before it is sent.
     fn check_response(&mut self, request: &GroupRequest, response: &GroupResponse) {
         match (request, response) {
             (GroupRequest::Join(request), GroupResponse::Join(response)) => {

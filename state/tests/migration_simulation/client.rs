@@ -18,9 +18,10 @@ pub(crate) const TOPICS: [&str; 2] = ["a", "b"];
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RebalanceProtocol {
     Consumer,
-    /// Classic, and revokes all partitions before it rejoins.
+    /// The classic protocol with eager rebalancing: the client revokes all partitions before it rejoins.
     Eager,
-    /// Classic, and keeps its partitions until an assignment revokes them.
+    /// The classic protocol with cooperative rebalancing: the client keeps its partitions until an assignment revokes
+    /// them.
     Cooperative,
 }
 
@@ -66,7 +67,7 @@ impl Client {
         self.protocol == RebalanceProtocol::Consumer
     }
 
-    /// Handles the loss of membership.
+    /// Resets the client after it has lost its group membership.
     pub(crate) fn on_membership_lost(&mut self) {
         self.owned_partitions.clear();
         self.epoch = 0;
@@ -226,7 +227,7 @@ impl Client {
         match error {
             ErrorCode::REBALANCE_IN_PROGRESS => self.phase = Phase::Unjoined,
             ErrorCode::ILLEGAL_GENERATION => {
-                // The client keeps its ID but treats its partitions as lost.
+                // The client keeps its member ID but treats its partitions as lost.
                 let member_id = std::mem::take(&mut self.member_id);
                 self.on_membership_lost();
                 self.member_id = member_id;

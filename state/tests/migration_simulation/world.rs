@@ -1,4 +1,4 @@
-//! Runs one schedule: clients of both protocols and a coordinator that crashes.
+//! Runs one simulation schedule (one seed): clients of both group protocols and a coordinator that crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -116,7 +116,7 @@ impl World {
         self.broker.append(&out.records);
         if may_crash && records > 0 && self.random.usize(..10) == 0 {
             let lost = match migration {
-                // A migration's records are appended atomically.
+                // A migration's records are appended atomically, so a crash loses all of them or none.
                 Some(_) => self.random.choice([0, records]).expect("the list is not empty"),
                 None => self.random.usize(..=records),
             };
@@ -134,7 +134,7 @@ impl World {
         while let Some(out) = self.broker.expire_next(until_ms) {
             self.apply_output(out, false);
         }
-        // A client whose session has expired notices that itself.
+        // Simulate clients noticing on their own that their session has expired.
         let members = self.members();
         for client in &mut self.clients {
             if client.epoch > 0 && !members.contains(&client.member_id) {
@@ -301,8 +301,8 @@ enum Migration {
 }
 
 impl Migration {
-    /// Detects a migration in `records`. A classic group that never had an assignment is not logged, so its upgrade
-    /// has no tombstone.
+    /// Detects a protocol migration in `records`. A classic group that never had an assignment has no record in the
+    /// log, so its upgrade writes no tombstone.
     fn of(records: &[GroupRecord]) -> Option<Migration> {
         let becomes_classic = records.iter().any(|record| {
             matches!(record, GroupRecord::GroupMetadata { value: Some(value), .. } if !value.members.is_empty())

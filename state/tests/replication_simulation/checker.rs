@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::log::{Log, Record};
 
-/// How many records at the end of an eligible leader's log are compared with the committed records. The leader epochs
-/// imply that the earlier records match.
+/// How many records at the end of an eligible leader's log are compared with the committed records. If these match,
+/// their leader epochs imply that the earlier records match too.
 const COMPARED_RECORDS: i64 = 40;
 
 #[derive(Default)]

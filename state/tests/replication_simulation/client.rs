@@ -75,7 +75,7 @@ impl World {
         let has_wrong_leader = leader == NO_LEADER || self.rng.u8(0..8) == 0;
         let index = if has_wrong_leader { self.rng.usize(0..self.brokers.len()) } else { leader as usize };
         if self.faults_enabled && self.rng.u8(0..4) == 0 {
-            // A fire-and-forget producer.
+            // Simulate a fire-and-forget producer, which does not wait for an acknowledgement.
             self.next_record += 1;
             self.append(index, self.next_record, true);
         }

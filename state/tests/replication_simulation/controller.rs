@@ -89,7 +89,8 @@ impl World {
         }
     }
 
-    /// Notes a registration, after which the cluster knows about the broker's data loss.
+    /// Updates the simulation after a broker has registered: from now on the controller knows about any data that the
+    /// broker lost.
     fn record_registration(&mut self, image: &mut Image, new: &RegisterBroker) {
         let epoch = |image: &Image| image.broker(new.broker_id).map(|broker| broker.epoch);
         let process = self.brokers[new.broker_id as usize].process.as_ref();

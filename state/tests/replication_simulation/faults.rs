@@ -112,7 +112,8 @@ impl World {
             .is_none_or(|damaged_id| self.partition().isr.contains(&damaged_id) && !self.damaged.contains(&damaged_id))
     }
 
-    /// Allows damage to one disk at a time: another only after the last damaged replica has caught up.
+    /// Returns whether this broker's disk may be damaged now, and records the damage if so. Only one disk is damaged at
+    /// a time: the last damaged replica must catch up before a different disk is damaged.
     fn try_allow_disk_damage(&mut self, index: usize) -> bool {
         let id = self.brokers[index].id;
         let is_allowed =

@@ -65,7 +65,7 @@ impl Log {
     }
 
     /// Appends a record. Later epochs that started at this offset and wrote nothing are dropped; otherwise the log
-    /// would report that this record's epoch ended before it.
+    /// would report that this record's epoch ended before the record.
     pub(crate) fn append(&mut self, record: Record) {
         let end = self.end();
         self.epochs.retain(|(_, start)| *start < end);

@@ -57,7 +57,8 @@ fn the_same_seed_gives_the_same_run() {
     }
 }
 
-/// The killed broker may be the leader, a follower or the controller.
+/// Kills a random broker, which may be the leader, a follower or the controller, and measures the gap in
+/// acknowledgements.
 #[test]
 fn failover_after_a_broker_kill_takes_less_than_a_second() {
     for seed in 0..100 {

@@ -19,7 +19,7 @@ const FETCH_TIMEOUT_MS: u64 = 120;
 #[derive(Clone, Copy)]
 pub(crate) struct Drain {
     pub(crate) until_ms: u64,
-    /// Whether the broker then shuts down, or only yields to the preferred leader.
+    /// Whether the broker shuts down after the transfer. If false, it only hands leadership to the preferred replica.
     pub(crate) shuts_down: bool,
 }
 
@@ -68,7 +68,7 @@ pub(crate) struct Broker {
     pub(crate) id: i32,
     pub(crate) log: Log,
     pub(crate) directory: u8,
-    /// Whether the log may have lost its end since the last registration.
+    /// Whether the log may have lost its last records since the broker last registered.
     pub(crate) lost_records: bool,
     /// The offset up to which this log has been checked against the committed records.
     pub(crate) checked_offset: i64,
@@ -179,7 +179,7 @@ impl World {
         let image = &self.images[index];
         let registered_epoch = image.broker(*broker_id).map(|known| known.epoch);
         if index <= process.image_index || registered_epoch.is_none() || registered_epoch != process.broker_epoch {
-            // An image from before this registration describes an earlier incarnation.
+            // Ignore an image from before this broker's registration, because it describes an earlier incarnation.
             return;
         }
         process.image_index = index;

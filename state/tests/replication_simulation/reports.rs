@@ -8,7 +8,8 @@ use crate::controller::Proposer;
 use crate::process::{Broker, Role};
 use crate::world::{PARTITION, World};
 
-/// A broker waits this many heartbeats after its start for the reports of other replicas.
+/// The grace period, in heartbeats after a broker starts, in which an election waits for other replicas to report their
+/// logs.
 const WAIT_HEARTBEATS: u64 = 2;
 
 fn report_command(replica: BrokerIncarnation, finding: ReplicaFinding) -> Command {
@@ -24,7 +25,8 @@ impl World {
     }
 
     pub(crate) fn report_log(&mut self, index: usize) {
-        // A rollback is undetectable if the only replica with the lost records is down for longer than the others wait.
+        // Keep the election waiting until the rolled-back replica has recovered. Otherwise the only replica with the
+        // lost records could be down for longer than the election waits, and the rollback would be undetectable.
         let awaits_intact_replica = self.is_last_damaged_rolled_back && !self.has_damaged_replica_recovered();
         let (incarnation, high_watermark) = (self.brokers[index].incarnation(), self.brokers[index].high_watermark());
         let Broker { log, process: Some(process), .. } = &mut self.brokers[index] else { return };

@@ -1,4 +1,4 @@
-//! Runs one schedule: brokers, clients, the network and simulated time.
+//! Runs one simulation schedule (one seed): brokers, clients, the network and simulated time.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,8 @@ impl Setup {
     pub(crate) fn random(seed: u64) -> Setup {
         let mut rng = fastrand::Rng::with_seed(!seed);
         let is_durable = rng.bool();
-        // With a minimum ISR size of 1, one disk may hold the only copy, so it must be durable.
+        // With a minimum ISR size of 1, one disk may hold the only copy of a record. So allow that size only if
+        // replicas flush before they acknowledge.
         let min_isr = if is_durable && rng.u8(0..4) == 0 { 1 } else { 2 };
         let version = if seed.is_multiple_of(3) { MetadataVersion::V1 } else { MetadataVersion::V2 };
         Setup { brokers: rng.usize(3..6), min_isr, is_durable, version }
@@ -111,7 +112,7 @@ pub(crate) struct World {
     pub(crate) damaged: Vec<i32>,
     /// The broker whose disk was damaged last.
     pub(crate) last_damaged: Option<i32>,
-    /// Whether that disk was rolled back, which its broker cannot detect.
+    /// Whether the disk of `last_damaged` was rolled back, which its broker cannot detect.
     pub(crate) is_last_damaged_rolled_back: bool,
     pub(crate) faults_enabled: bool,
     pub(crate) is_writing: bool,

@@ -96,8 +96,8 @@ impl GroupBroker {
         self.machine.on_loaded(self.now);
     }
 
-    /// Advances the clock to the next deadline and returns its output. If no deadline is due by `until_ms`, advances
-    /// the clock to `until_ms` and returns `None`.
+    /// Advances the clock to the coordinator's next deadline and returns the output of `expire`. If no deadline is due
+    /// by `until_ms`, advances the clock to `until_ms` and returns `None`.
     pub(crate) fn expire_next(&mut self, until_ms: u64) -> Option<Output<GroupCoordinator>> {
         let deadline_ms = self.machine.next_deadline_ms().filter(|next_ms| *next_ms <= until_ms);
         let monotonic_ms = deadline_ms.unwrap_or(until_ms).max(self.now.monotonic_ms);

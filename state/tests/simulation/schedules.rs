@@ -1,4 +1,4 @@
-//! Runs a simulation's schedules and sums their event counts. Every simulation includes this file.
+//! Runs a simulation's schedules (one run per seed) and sums their event counts. Every simulation includes this file.
 
 use std::fmt::Debug;
 use std::iter::Sum;
@@ -23,8 +23,9 @@ macro_rules! event_counts {
 }
 pub(crate) use event_counts;
 
-/// Returns the summed event counts and the number of schedules, which callers use to check that the scenarios under
-/// test occurred often enough. Returns `None` if the environment selected too few schedules for that check.
+/// Runs the simulation's schedules. Returns the summed event counts and the number of schedules, which callers use to
+/// check that the scenarios under test occurred often enough. Returns `None` if environment variables selected too few
+/// schedules for that check.
 pub(crate) fn run_schedules<O: Debug + Send + Sum>(
     simulation: &Simulation,
     run: impl Fn(u64) -> O + Sync,

@@ -101,7 +101,7 @@ pub(crate) fn newest<'a>(log: &'a [TransactionRecord], transactional_id: &str) -
     log.iter().rfind(|record| record.transactional_id == transactional_id)?.value.as_ref()
 }
 
-/// The transitions of Kafka's TransactionState.
+/// Whether Kafka's TransactionState allows the transition.
 fn is_valid_transition(from: Option<TransactionState>, to: TransactionState) -> bool {
     use TransactionState::*;
     let is_idle = matches!(from, Some(Empty | CompleteCommit | CompleteAbort));
@@ -115,7 +115,7 @@ fn is_valid_transition(from: Option<TransactionState>, to: TransactionState) -> 
     }
 }
 
-/// Errors after which a producer gives up.
+/// Whether a producer gives up after this error.
 pub(crate) fn is_fatal(error: ErrorCode) -> bool {
     matches!(
         error,

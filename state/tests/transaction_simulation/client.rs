@@ -85,7 +85,8 @@ impl Client {
         Record { id, transaction: self.transaction, producer_id, producer_epoch }
     }
 
-    /// Builds the coordinator request for `operation`. Records are sent to partitions instead.
+    /// Builds the coordinator request for `operation`. The records of a write go to the partition, not into this
+    /// request.
     pub(crate) fn request(&self, operation: Operation) -> TransactionRequest {
         let (producer_id, producer_epoch) = (self.producer_id, self.producer_epoch);
         match operation {

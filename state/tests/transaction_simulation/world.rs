@@ -1,4 +1,5 @@
-//! Runs one schedule: producers, partitions, a lossy network, a log that commits late, and coordinator failovers.
+//! Runs one simulation schedule (one seed): producers, partitions, a lossy network, a log that commits late, and
+//! coordinator failovers.
 
 use std::collections::BTreeMap;
 
@@ -49,7 +50,7 @@ enum Message {
     Response(Sender, ClientResponse),
 }
 
-/// An output that is released once the log is committed far enough.
+/// A response or effect that is held back until the coordinator's log has committed the records before it.
 enum PendingOutput {
     Reply(Option<Sender>, TransactionResponse),
     Effect(TransactionEffect),
@@ -123,7 +124,7 @@ impl World {
         world
     }
 
-    /// Starts one transactional ID close to epoch exhaustion.
+    /// Starts one transactional ID with a producer epoch close to the maximum.
     fn start_near_epoch_exhaustion(&mut self) {
         let value = TransactionMetadata {
             producer_id: 7,
@@ -207,8 +208,8 @@ impl World {
             return;
         }
         if !self.clients[index].version.bumps_epoch() {
-            // Before KIP-890 the protocol has no defense against a delayed duplicate request, so drop the earlier
-            // attempt.
+            // Before KIP-890 the protocol has no defense against a delayed duplicate request, so drop this client's
+            // earlier requests from the network.
             self.network.retain(|message| !matches!(message, Message::Request(sender, _) if sender.client == index));
         }
         let operation = match self.clients[index].operation {
@@ -267,7 +268,8 @@ impl World {
         }
     }
 
-    /// Whether a message may be duplicated: those that KIP-890 protects against, and those that were always harmless.
+    /// Whether the network may duplicate a message. It duplicates only messages that KIP-890 protects against
+    /// duplication, and those whose duplicates were always harmless.
     fn may_be_duplicated(&self, message: &Message) -> bool {
         match message {
             Message::Request(sender, _) | Message::Append(sender, _, _) => {
@@ -278,7 +280,8 @@ impl World {
         }
     }
 
-    /// Drops a message. A lost marker is reported as failed; other senders have to time out.
+    /// Drops a message. A lost marker is reported to the coordinator as failed; the senders of other messages have to
+    /// time out.
     fn drop_message(&mut self, message: Message) {
         match message {
             Message::Marker(markers, partition) => {
@@ -426,7 +429,8 @@ impl World {
             (Operation::Write { record, partition }, ClientResponse::Error(ErrorCode::NONE)) => {
                 match self.clients[sender.client].version.bumps_epoch() {
                     true => self.network.push(Message::Append(sender, record, partition)),
-                    // Verify and append atomically, which a real partition's verification guard ensures.
+                    // Append immediately after the verification. In a real partition, the verification guard ensures
+                    // that no marker comes between the two.
                     false => self.append(sender, record, partition),
                 }
             }
@@ -463,7 +467,8 @@ impl World {
         if self.rng.bool() {
             self.coordinator_epoch += 1;
         } else {
-            // A reload in the same epoch first waits for the earlier marker writes to finish.
+            // A reload in the same coordinator epoch first waits for earlier marker writes to finish, so remove those
+            // from the network.
             self.network.retain(|message| !matches!(message, Message::Marker(..)));
             self.duplicates.retain(|message| !matches!(message, Message::Marker(..)));
             self.marker_writes.clear();
@@ -471,7 +476,7 @@ impl World {
         self.load();
     }
 
-    /// Loads a new machine from the encoded log.
+    /// Loads a new coordinator from the encoded log.
     fn load(&mut self) {
         let totals = self.machine.totals();
         self.outcome.commits += totals.commits;

@@ -70,14 +70,15 @@ impl Content {
     /// writes them.
     pub(crate) fn fail_sync(&mut self) {
         self.unsynced.retain(|change| !matches!(change, UnsyncedChange::Write { .. }));
-        // The length is the file system's metadata, which still reaches the disk.
+        // Keep the length change: it is file system metadata, which still reaches the disk.
         self.unsynced.push(UnsyncedChange::Truncate(self.current.len()));
     }
 
     /// Replaces the contents with one state that a power failure could leave. See the crate documentation.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng, behavior: &CrashBehavior, stale_data: &StaleData) {
         if self.unsynced.is_empty() {
-            // The current and durable contents differ after a failed fsync.
+            // Even without unsynced changes, the current contents can differ from the durable ones after a failed
+            // fsync.
             self.current.clone_from(&self.durable);
             return;
         }
@@ -186,14 +187,14 @@ impl CrashBehavior {
 
 /// Which writes reached the disk.
 enum WriteOrder {
-    /// The first `n` changes.
+    /// The first `n` changes reached the disk.
     Prefix(usize),
     /// Each sector independently kept some prefix of the changes.
     Scattered,
 }
 
-/// The sectors that unsynced changes touch. For each sector: how many changes reached it, and whether any of them was
-/// a write.
+/// The sectors that unsynced changes touch. For each sector, records how many of the changes reached the disk, and
+/// whether any of those was a write.
 struct Sectors {
     first_sector: usize,
     bytes: usize,
@@ -211,7 +212,7 @@ impl Sectors {
         Sectors { first_sector, bytes, sectors: (0..count).map(|_| (applied_changes(), false)).collect() }
     }
 
-    /// Applies change `number` to the sectors that it reached.
+    /// Applies the unsynced change with index `number` to the sectors in which it reached the disk.
     fn apply_change(&mut self, number: usize, change: &UnsyncedChange, bytes: &mut [u8]) {
         let range = match change {
             UnsyncedChange::Write { position, bytes } => *position..position + bytes.len(),

@@ -149,8 +149,8 @@ impl DirTree {
         self.unsynced.push(change);
     }
 
-    /// Makes a directory's entries durable. A real journal would also persist all earlier changes; this persists only
-    /// this directory and the directories linked to it by renames.
+    /// Makes a directory's entries durable. A journaling file system would also persist all earlier changes; this
+    /// method persists only this directory and the directories linked to it by renames.
     pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {
         let mut affected = BTreeSet::from([self.dir(path)?]);
         let mut synced = Vec::new();
@@ -182,10 +182,12 @@ impl DirTree {
         }
     }
 
-    /// Keeps a prefix of each directory's unsynced changes. Returns the inodes that are no longer reachable.
+    /// Simulates a power failure: keeps a prefix of each directory's unsynced changes. Returns the inodes that are no
+    /// longer reachable.
     pub(crate) fn lose_power(&mut self, rng: &mut Rng) -> Vec<Inode> {
         let changes = std::mem::take(&mut self.unsynced);
-        // Sometimes keep a prefix of the global order, as a single shared journal would.
+        // Sometimes keep a prefix of the changes to all directories in their global order, as a file system with a
+        // single journal would.
         let journal = (rng.u32(..3) == 0).then(|| rng.usize(..=changes.len()));
         let mut changes_to_keep: BTreeMap<Inode, usize> = BTreeMap::new();
         changes.iter().flatten().for_each(|edit| *changes_to_keep.entry(edit.dir).or_default() += 1);
@@ -196,7 +198,7 @@ impl DirTree {
                 None => change.iter().all(|edit| changes_to_keep[&edit.dir] > 0),
             };
             for edit in change {
-                // A lost change also loses all later changes in the same directory.
+                // Once a change is lost, all later changes in the same directory are lost too.
                 changes_to_keep.entry(edit.dir).and_modify(|changes_to_keep| {
                     *changes_to_keep = if is_kept { changes_to_keep.saturating_sub(1) } else { 0 }
                 });

@@ -69,7 +69,7 @@ struct Lock(SimFile);
 struct SimFileSystem(SimDisk);
 
 impl DiskState {
-    /// Counts a change towards the power failure.
+    /// Counts one change against `changes_left`, and fails if the simulated power failure has occurred.
     fn count_change(&mut self) -> io::Result<()> {
         match &mut self.changes_left {
             Some(0) => Err(io::Error::other("no power")),
@@ -81,7 +81,7 @@ impl DiskState {
         }
     }
 
-    /// Counts an fsync towards the injected failure, and returns whether it is the one that fails.
+    /// Counts one fsync against `syncs_left`, and returns whether this fsync must fail.
     fn count_sync(&mut self) -> bool {
         let syncs_left = self.syncs_left;
         self.syncs_left = syncs_left.and_then(|left| left.checked_sub(1));
@@ -97,7 +97,7 @@ impl DiskState {
 }
 
 impl SimDisk {
-    /// Ignores lock poisoning, because a panic ends the test anyway.
+    /// Locks the disk's state. Ignores lock poisoning, because a panic ends the test anyway.
     fn state(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::os::fd::{AsRawFd, BorrowedFd};
 
-/// Available since Linux 6.5. The number is the same on every architecture.
+/// The system call number of `cachestat`, available since Linux 6.5. It is the same on every architecture.
 const SYS_CACHESTAT: libc::c_long = 451;
 
 #[repr(C)]
@@ -62,7 +62,7 @@ mod tests {
         assert!(!is_cached(file.as_fd(), &(0..(1 << 20) + 1)), "the range is past the file end");
         file.sync_all().unwrap();
         fadvise(file, 0, None, Advice::DontNeed).unwrap();
-        // An in-memory file system cannot evict the pages.
+        // Check an evicted range only if the eviction worked; an in-memory file system cannot evict pages.
         if !is_cached(file.as_fd(), &(0..1 << 20)) {
             assert!(!is_cached(file.as_fd(), &(5..6)));
         }

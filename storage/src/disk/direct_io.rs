@@ -14,7 +14,7 @@ const ALIGNMENT: usize = 4096;
 /// direct I/O.
 pub(crate) fn read_direct(path: &Path, buffer: &mut [u8], position: u64) -> io::Result<Option<usize>> {
     let file = File::open(path)?;
-    // Only a file's owner may set NOATIME.
+    // Retry without `NOATIME` if the first call fails, because only a file's owner may set that flag.
     if fcntl_setfl(&file, OFlags::DIRECT | OFlags::NOATIME).or_else(|_| fcntl_setfl(&file, OFlags::DIRECT)).is_err() {
         return Ok(None);
     }

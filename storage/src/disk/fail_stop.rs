@@ -79,8 +79,8 @@ impl LogDirState {
     }
 }
 
-/// Whether a directory flush failed before the fsync, because the directory is missing or no file descriptor was
-/// available. No data is lost in that case.
+/// Whether a directory flush failed before reaching the fsync call, because the directory is missing or no file
+/// descriptor was available. No data is lost in that case.
 fn failed_before_fsync(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::NotFound
         || Errno::from_io_error(error).is_some_and(|errno| [Errno::MFILE, Errno::NFILE].contains(&errno))
@@ -187,7 +187,7 @@ impl DiskFile for FailStopFile {
         self.file.os_file()
     }
     /// A failed writeback also takes the log directory offline: the kernel reports the error only once, so a later
-    /// fsync would not see it.
+    /// fsync would succeed although data was lost.
     fn write_back(&self, range: Range<u64>) -> io::Result<()> {
         self.state.flush(&self.path, || self.file.write_back(range))
     }

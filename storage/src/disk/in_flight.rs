@@ -1,7 +1,8 @@
-//! The disk operations that have started and not returned. A hung disk reports no error, so their age is the only sign.
+//! Tracks the disk operations that have started and not returned. A hung disk reports no error, so the age of these
+//! operations is the only sign of a hang.
 //!
-//! [`crate::OsDisk`] registers every operation that changes the disk, for the partition logs and the metadata log alike.
-//! Removals are left out: deleting a large partition takes long on a healthy disk.
+//! [`crate::OsDisk`] registers every operation that changes the disk, for the partition logs and the metadata log
+//! alike. Removals are left out, because deleting a large partition takes long even on a healthy disk.
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
@@ -9,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::mutex::lock;
 
-/// On top of any timeout, an operation is allowed the time that its data takes at this throughput.
+/// The assumed throughput of a slow disk. On top of any timeout, an operation is allowed the time that writing its data
+/// takes at this rate.
 const SLOW_DISK_BYTES_PER_SECOND: f64 = 16.0 * 1024.0 * 1024.0;
 /// The maximum extra time that an operation is allowed for the size of its data.
 const ALLOWANCE_MAX: Duration = Duration::from_secs(60);
@@ -29,7 +31,7 @@ pub struct PendingOperation {
 }
 
 impl PendingOperation {
-    /// Returns how long the operation has been running, less the allowance for its size.
+    /// Returns how long the operation has been running, minus the time that a slow disk needs for its data.
     pub fn delay(&self) -> Duration {
         self.due.elapsed()
     }
@@ -40,11 +42,11 @@ pub fn slowest_disk_operation() -> Option<PendingOperation> {
     IN_FLIGHT.slowest()
 }
 
-/// The running disk operations. Each occupies one slot, so there is at most one slot per thread.
+/// The running disk operations. Each occupies one slot of the vector, so there is at most one slot per thread.
 #[derive(Debug)]
 pub(crate) struct InFlight(Mutex<Vec<Option<PendingOperation>>>);
 
-/// Keeps an operation registered until it is dropped.
+/// Keeps an operation registered as running until the guard is dropped.
 pub(crate) struct InFlightGuard<'a> {
     registry: &'a InFlight,
     slot: usize,

@@ -15,7 +15,8 @@ pub(crate) fn map_range(file: &File, position: u64, length: usize) -> io::Result
     }
     let map = map(file, position, length)?;
     match map.advise(Advice::PopulateRead) {
-        // Kernels before 5.14 lack this advice. There, pages are read on first access.
+        // Ignore `InvalidInput`: kernels before 5.14 lack `MADV_POPULATE_READ` and read the pages on first access
+        // instead.
         Err(error) if error.kind() != io::ErrorKind::InvalidInput => return Err(error),
         _ => {}
     }
@@ -27,17 +28,18 @@ fn map(file: &File, position: u64, length: usize) -> io::Result<Mmap> {
     if file.metadata()?.len() < position.saturating_add(length as u64) {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
-    // SAFETY: the map is read-only, and only the log writes to the file. The log maps only published bytes and appends
-    // only after them, so no mapped byte changes. It truncates a file only beyond its published end or before serving
-    // any of it, so no mapped page disappears. A spill file has no name and is not written after it is mapped.
+    // SAFETY: the map is read-only, and only the partition log writes to the file. The log maps only published bytes
+    // (those visible to readers) and appends only after them, so no mapped byte changes. The log truncates a file only
+    // beyond its published end or before serving any of it, so no mapped page disappears. A temporary file for
+    // decompression has no name and is not written after it is mapped.
     #[allow(unsafe_code)]
     unsafe {
         MmapOptions::new().offset(position).len(length).map(file)
     }
 }
 
-/// A lazy mapping of a file, from its first byte to beyond its end. No page is read or entered into the page tables
-/// until it is accessed.
+/// A lazy memory map that starts at a file's first byte and may extend beyond its end. No page is read or entered into
+/// the page tables until it is accessed.
 #[derive(Debug)]
 pub(crate) struct FileMap(MmapRaw);
 
@@ -82,7 +84,8 @@ impl FileMap {
     pub(crate) fn slice(&self, range: &Range<usize>) -> &[u8] {
         assert!(range.start <= range.end && range.end <= self.length(), "the range must be within the map");
         // SAFETY: the range is within the map, which outlives the slice. Published bytes are neither modified nor
-        // truncated while they are served, and the creator of a window has checked the file's length.
+        // truncated while they are served, and the code that created the range's `Window` has checked that the file is
+        // long enough.
         #[allow(unsafe_code)]
         unsafe {
             std::slice::from_raw_parts(self.0.as_ptr().add(range.start), range.len())

@@ -54,7 +54,8 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn open_uncached(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
         self.open(path, true)
     }
-    /// Whether overwriting a file and flushing it is cheaper than appending and flushing, and needs no free space.
+    /// Whether the write-ahead journal helps on this file system: overwriting a file and flushing it must be cheaper
+    /// than appending and flushing, and must need no free space.
     fn benefits_from_journal(&self, _dir: &Path) -> bool {
         true
     }
@@ -66,12 +67,13 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn remove_dir(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in a directory durable.
     fn sync_dir(&self, path: &Path) -> io::Result<()>;
-    /// Opens the file system that holds a directory. Returns `None` if it cannot be flushed reliably as a whole.
+    /// Opens a handle for flushing the whole file system that holds a directory. Returns `None` if that file system
+    /// cannot be flushed reliably as a whole.
     fn open_file_system(&self, _path: &Path) -> Option<Box<dyn FileSystem>> {
         None
     }
-    /// Takes an exclusive lock that is released when the returned value is dropped. Fails with `WouldBlock` if another
-    /// process holds it.
+    /// Takes an exclusive lock on the file `path`, which is released when the returned value is dropped. Fails with
+    /// `WouldBlock` if another process holds the lock.
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
     /// Removes all permissions for users other than the owner and the group.
     fn restrict_permissions(&self, _path: &Path) {}
@@ -91,7 +93,8 @@ pub trait DiskFile: Send + Sync + fmt::Debug {
     }
     /// Returns the modification time, in ms since the Unix epoch.
     fn modified_ms(&self) -> io::Result<i64>;
-    /// A value that survives renames and restarts, and differs for a copy of the file. `None` if the file system has none.
+    /// Returns an identifier of the file that survives renames and restarts, and differs for a copy of the file. `None`
+    /// if the file system provides no such value.
     fn identity(&self) -> Option<String> {
         None
     }
@@ -140,7 +143,7 @@ impl Disk for OsDisk {
         let mut names = Vec::new();
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            // The broker never creates names that are not UTF-8.
+            // Skip names that are not UTF-8, which the broker never creates.
             if let Ok(name) = entry.file_name().into_string() {
                 names.push((name, entry.file_type()?.is_dir()));
             }
@@ -211,9 +214,9 @@ impl Disk for OsDisk {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>> {
         let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
         flock(file.as_fd(), FlockOperation::NonBlockingLockExclusive)?;
-        // `flock` excludes every other opener, including this process. Java uses `fcntl` locks, so the second lock
-        // excludes an Apache Kafka broker that is configured with the same directory. Closing any descriptor of the
-        // file releases the `fcntl` lock, so production code must not open the file twice.
+        // The `flock` above excludes every other opener, including this process. Java uses `fcntl` locks, so take one
+        // of those too, to exclude an Apache Kafka broker that is configured with the same directory. Closing any
+        // descriptor of the file releases the `fcntl` lock, so production code must not open the file twice.
         match fcntl_lock(file.as_fd(), FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(Box::new(file)),
             Err(Errno::AGAIN | Errno::ACCESS) => Err(io::ErrorKind::WouldBlock.into()),
@@ -234,7 +237,8 @@ impl DiskFile for OsFile {
 
     fn identity(&self) -> Option<String> {
         use rustix::fs::{AtFlags, StatxFlags, fstat, statx};
-        // The birth time is preferred: inode numbers are reused, and some file systems change them at every mount.
+        // Prefer the birth time to the inode number: inode numbers are reused, and some file systems change them at
+        // every mount.
         match statx(self.file.as_fd(), "", AtFlags::EMPTY_PATH, StatxFlags::BTIME) {
             Ok(found) if found.stx_mask & StatxFlags::BTIME.bits() != 0 && found.stx_btime.tv_sec > 0 => {
                 Some(format!("born {}.{:09}", found.stx_btime.tv_sec, found.stx_btime.tv_nsec))

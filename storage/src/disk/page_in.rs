@@ -17,9 +17,9 @@ static DEV_NULL: LazyLock<Option<File>> = LazyLock::new(|| {
 
 /// Blocks until a file range is in the page cache. Returns false if this method is unsupported.
 ///
-/// The range is sent to `/dev/null`. The kernel treats that as a sequential read and reads ahead in large pages. This
-/// takes a fifth of the work of the 4 KiB pages that a map or an advice call loads, and also makes the later send
-/// cheaper.
+/// The range is sent to `/dev/null`. The kernel treats that as a sequential read and reads ahead in large pages. That
+/// takes a fifth of the work of loading 4 KiB pages through a memory map or an advice call, and also makes the later
+/// send to the client cheaper.
 pub(crate) fn page_in(file: &File, range: Range<u64>) -> io::Result<bool> {
     let Some(dev_null) = DEV_NULL.as_ref() else { return Ok(false) };
     let mut position = range.start;

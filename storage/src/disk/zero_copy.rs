@@ -3,8 +3,8 @@
 //! Records pass through the broker as ordinary bytes. The socket writer asks this module whether the bytes are part of
 //! a mapped file, and if so lets the kernel send them from the page cache. Other code can read the bytes as usual.
 //!
-//! A file is mapped once for many reads. The mapping costs address space, and memory only for the pages that are
-//! accessed.
+//! A file is mapped once and the mapping serves many reads. The mapping costs address space, and memory only for the
+//! pages that are accessed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -41,7 +41,8 @@ const READ_AHEAD_ENOUGH_BYTES: u64 = 512 << 10;
 static MAPPINGS: Mutex<BTreeMap<usize, MappedRegion>> = Mutex::new(BTreeMap::new());
 /// The most recently mapped files, kept alive while idle.
 static RECENT_MAPPINGS: Mutex<VecDeque<Arc<SendMapping>>> = Mutex::new(VecDeque::new());
-/// Whether a send ever failed with an I/O error for pages that seemed to be cached.
+/// Set once a send fails with an I/O error for pages that seemed to be cached. From then on, `is_resident` checks every
+/// page with `mincore`.
 static CHECK_EVERY_PAGE: AtomicBool = AtomicBool::new(false);
 
 struct MappedRegion {
@@ -59,8 +60,9 @@ pub struct FileLocation {
 }
 
 impl FileLocation {
-    /// Reports a failed send. After an I/O error, every page is checked before any later send, so that the next read
-    /// hits the error and reports it to the log.
+    /// Reports a failed zero-copy send. After an I/O error, every later send first checks that each of its pages is in
+    /// the page cache. The next read of the bad range then goes to the disk, and reports the error to the partition
+    /// log.
     pub fn report_send_error(&self, error: &io::Error) {
         if error.raw_os_error() == Some(libc::EIO) {
             CHECK_EVERY_PAGE.store(true, Ordering::Release);
@@ -95,7 +97,7 @@ impl SendMapping {
         let file = disk_file.os_file()?;
         let length = usize::try_from(size.max(1).next_multiple_of(MAPPING_STEP_BYTES)).ok()?;
         let map = FileMap::new(&file, length).ok()?;
-        // This doubles the kernel's read-ahead.
+        // `Sequential` advice doubles the kernel's read-ahead.
         let _ = fadvise(&file, 0, None, Advice::Sequential);
         lock(&MAPPINGS).insert(map.address(), MappedRegion { length, file: Arc::clone(&file) });
         Some(Arc::new(SendMapping { map, disk_file, file, index: OnceLock::new() }))
@@ -106,8 +108,9 @@ impl SendMapping {
     }
 
     /// Returns the mapped bytes of a file range that the log has made visible to readers, ensuring that they are in the
-    /// page cache. On a miss, reads the range and starts read-ahead up to position `size`. Returns `None` if the pages
-    /// were evicted at once or the range exceeds the mapping. The range must not be truncated afterwards.
+    /// page cache. On a cache miss, reads the range and starts read-ahead up to file position `size`. Returns `None` if
+    /// the pages were evicted again immediately or the range exceeds the mapping. The range must not be truncated
+    /// afterwards.
     pub(crate) fn window(self: &Arc<Self>, range: Range<u64>, size: u64) -> io::Result<Option<Bytes>> {
         let (Ok(start), Ok(end)) = (usize::try_from(range.start), usize::try_from(range.end)) else { return Ok(None) };
         if end > self.map.length() || self.disk_file.len()? < range.end {
@@ -130,8 +133,8 @@ impl SendMapping {
     /// Whether a file range is entirely in the page cache.
     pub(crate) fn is_resident(&self, range: &Range<usize>) -> bool {
         // Checking every page with `mincore` costs up to a tenth as much as sending the page. `cachestat` is cheap, but
-        // also counts pages that are still being read. Reads complete in order, so `mincore` is then needed only for
-        // the last page.
+        // also counts pages that are still being read. Reads complete in order, so if `cachestat` finds every page,
+        // only the last page needs a `mincore` check.
         let last_byte = range.end.saturating_sub(1)..range.end;
         let file_range = range.start as u64..range.end as u64;
         let is_cached_by_count = !CHECK_EVERY_PAGE.load(Ordering::Acquire) && is_cached(self.file.as_fd(), &file_range);
@@ -146,7 +149,7 @@ impl SendMapping {
         read_nowait(&self.file, buffer, position)
     }
 
-    /// Caches the index file from `open`, unless it is cached already.
+    /// Opens the segment's offset index with `open` and caches the file, unless it is cached already.
     pub(crate) fn cache_index_file(&self, open: impl FnOnce() -> Option<Arc<File>>) {
         if self.index.get().is_none()
             && let Some(index) = open()
@@ -161,7 +164,8 @@ impl SendMapping {
         read_nowait(self.index.get().ok_or(io::ErrorKind::WouldBlock)?, buffer, position)
     }
 
-    /// Returns a range that the caller found to be in the page cache, if the file still contains it.
+    /// Returns the mapped bytes of a range that the caller found to be in the page cache, or `None` if the file no
+    /// longer contains the range.
     pub(crate) fn resident_window(self: &Arc<Self>, range: Range<u64>) -> Option<Bytes> {
         let (start, end) = (usize::try_from(range.start).ok()?, usize::try_from(range.end).ok()?);
         let is_in_file = end <= self.map.length() && self.disk_file.len().ok()? >= range.end;

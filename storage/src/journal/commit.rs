@@ -1,5 +1,5 @@
-//! A journal commit: copies the segment bytes that are not durable yet into journal frames, and flushes them with one
-//! fsync.
+//! A journal commit: copies the segment bytes that are not durable yet into frames (checksummed blocks) of the
+//! write-ahead journal, and flushes them with one fsync.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
@@ -11,11 +11,11 @@ use crate::files::read_exact;
 use crate::mutex::lock;
 use crate::segment::Segment;
 
-/// A commit in progress. It must end with [`Commit::finish`].
+/// A journal commit in progress. It must end with [`Commit::finish`].
 pub(crate) struct Commit<'a> {
     journal: &'a Journal,
     ring: MutexGuard<'a, Option<Ring>>,
-    /// The position of the first frame.
+    /// The position of the commit's first frame in the journal's ring buffer.
     start: u64,
 }
 
@@ -32,10 +32,11 @@ impl Journal {
 }
 
 impl Commit<'_> {
-    /// Adds the bytes of `segment` from the destination's position up to `end`. Returns false if the journal's ring is
-    /// full or the bytes cannot be read.
+    /// Adds the bytes of `segment` from `destination.segment_position` up to `end` as a journal entry. Returns false if
+    /// the journal's ring buffer is full or the bytes cannot be read.
     ///
     /// On success, sets `entries_end` to a ring position just after the start of the frame that holds the new entry.
+    /// Discarding the journal up to that position discards the entry.
     pub(crate) fn add(
         &mut self,
         segment: &Arc<Segment>,
@@ -74,7 +75,7 @@ impl Commit<'_> {
         let journal = self.journal;
         let Some(ring) = self.ring.as_mut() else { return Err(StorageError::Closed) };
         write_frame(journal, ring, self.start)?;
-        // An earlier frame of this commit may have failed.
+        // If writing an earlier frame of this commit failed, the log directory is now offline.
         journal.state.check()?;
         if journal.written_bytes() == self.start {
             return Ok(());
