@@ -41,7 +41,7 @@ mod tests {
 
     #[test]
     fn round_trips_and_rejects_non_canonical_text() {
-        // RFC 4648, section 10.
+        // The test vectors are from RFC 4648, section 10.
         for (bytes, text) in
             [("", ""), ("f", "Zg=="), ("fo", "Zm8="), ("foo", "Zm9v"), ("foob", "Zm9vYg=="), ("foobar", "Zm9vYmFy")]
         {

@@ -51,7 +51,7 @@ impl CertificateAuthority {
     pub fn create(name: &str, days: u32) -> Result<CertificateAuthority, String> {
         let key = generate_key()?;
         let name = encode_common_name(name);
-        // Basic constraints CA:TRUE; key usage keyCertSign and cRLSign.
+        // The first two extensions are basic constraints (CA:TRUE) and key usage (keyCertSign and cRLSign).
         let extensions = [
             critical_extension(&[0x55, 0x1d, 19], &sequence(&[&[0x01, 1, 0xff]])),
             critical_extension(&[0x55, 0x1d, 15], &[BIT_STRING, 2, 1, 0b0000_0110]),
@@ -104,7 +104,7 @@ impl CertificateAuthority {
         let mut extensions = [
             critical_extension(&[0x55, 0x1d, 19], &sequence(&[])),
             critical_extension(&[0x55, 0x1d, 15], &[BIT_STRING, 2, 7, 0b1000_0000]),
-            // Extended key usage serverAuth and clientAuth, because brokers are also clients of each other.
+            // The extended key usage is both serverAuth and clientAuth, because brokers are also clients of each other.
             extension(
                 &[0x55, 0x1d, 37],
                 &sequence(&[&[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 1], &[0x06, 8, 0x2b, 6, 1, 5, 5, 7, 3, 2]]),

@@ -182,8 +182,8 @@ impl<'a> Certificate<'a> {
         self.version < 3 || self.has_ca_flag() && usage.is_none_or(signs)
     }
 
-    /// Whether basic constraints has CA:TRUE. `openssl req -x509` sets this on every certificate, regardless of its
-    /// signer.
+    /// Whether the basic constraints extension has CA:TRUE. `openssl req -x509` sets that flag on every certificate,
+    /// even one that a CA signs.
     pub(crate) fn has_ca_flag(&self) -> bool {
         let constraints = self.extension(BASIC_CONSTRAINTS).and_then(|value| Reader::new(value).enter(SEQUENCE));
         constraints.and_then(|mut inside| inside.take(0x01)).is_some_and(|is_ca| is_ca != [0])

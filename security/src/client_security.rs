@@ -6,9 +6,9 @@ use std::sync::Arc;
 /// The optional TLS and SASL settings of a client's connections.
 #[derive(Default)]
 pub struct ClientSecurity {
-    /// For `SSL` and `SASL_SSL`.
+    /// The TLS settings, if `security.protocol` is `SSL` or `SASL_SSL`.
     pub tls: Option<ClientTls>,
-    /// For `SASL_PLAINTEXT` and `SASL_SSL`.
+    /// The SASL settings, if `security.protocol` is `SASL_PLAINTEXT` or `SASL_SSL`.
     pub sasl: Option<SaslClient>,
 }
 

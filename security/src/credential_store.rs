@@ -15,7 +15,8 @@ pub trait CredentialStore: Send + Sync {
     /// # Errors
     /// The reason for rejection, which is logged but not sent to the client.
     fn bearer(&self, token: &str) -> Result<BearerIdentity, String>;
-    /// The salt and iteration count for a user who does not exist: stable for the name, and unpredictable to clients.
+    /// Returns a fake salt and iteration count for a user who does not exist. They are always the same for one name,
+    /// and clients cannot predict them.
     fn decoy(&self, mechanism: Mechanism, user: &str) -> ScramParameters;
 }
 

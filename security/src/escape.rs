@@ -47,21 +47,23 @@ pub(crate) fn sanitize_for_log(name: &str) -> String {
 
 /// Displays a text as one shell word.
 ///
-/// Control characters need the `$'...'` form. So do backticks, because messages put commands between backticks.
+/// Text with control characters is written in the `$'...'` form. So is text with backticks, because Ottla's messages
+/// put suggested commands between backticks.
 #[derive(Clone, Copy, Debug)]
 pub struct ShellWord<'a>(pub &'a str);
 
 impl Display for ShellWord<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let is_bare = |c: char| c.is_ascii_alphanumeric() || "-_.:,=/@%+".contains(c);
-        // zsh expands a leading `=` to the path of a command.
+        // Leave simple words unquoted, except those that start with `=`, which zsh expands to the path of a command.
         if !self.0.is_empty() && !self.0.starts_with('=') && self.0.chars().all(is_bare) {
             return f.write_str(self.0);
         }
         if !self.0.contains(|c| is_unsafe(c) || c == '`') {
             return write!(f, "'{}'", self.0.replace('\'', r"'\''"));
         }
-        // No quote or backslash is written literally, so a shell without `$'...'` still sees one inert word.
+        // Escape quotes and backslashes by their codes, so that a shell that does not support `$'...'` still sees one
+        // harmless word.
         f.write_str("$'")?;
         for byte in self.0.bytes() {
             match byte {

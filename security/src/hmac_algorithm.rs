@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn hmacs_match_rfc_4231_vectors() {
-        // RFC 4231, test case 2.
+        // The test vector is from RFC 4231, test case 2.
         let (key, message) = (Secret::new("Jefe"), b"what do ya want for nothing?");
         for (kind, length, prefix) in [
             (HmacAlgorithm::Sha256, 32, [0x5b, 0xdc, 0xc1, 0x46, 0xbf, 0x60, 0x75, 0x4e]),

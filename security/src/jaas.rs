@@ -11,7 +11,7 @@ use std::str::Chars;
 /// The class of a login module, and its options.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JaasModule {
-    /// Such as `org.apache.kafka.common.security.plain.PlainLoginModule`.
+    /// The class name, such as `org.apache.kafka.common.security.plain.PlainLoginModule`.
     pub class: String,
     /// The options, such as `username`. All are treated as secrets, because any of them may be one.
     pub options: BTreeMap<String, Secret>,
@@ -147,7 +147,8 @@ impl<'a> Parser<'a> {
             return Err(format!("{position}: expected 'required' after the class"));
         }
         let mut options = BTreeMap::new();
-        // The last item parsed, for error messages. The usual mistake is a value that ends too early.
+        // Describes the last item parsed. Error messages name it, because the usual mistake is a value that ends too
+        // early.
         let mut last = String::from("the class and 'required'");
         loop {
             let position = self.skip_whitespace()?;
@@ -296,7 +297,8 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Java parses a token that starts with a digit as a number, not as a word.
+/// Whether a word may start with this character. Digits may not, because Java parses a token that starts with a digit
+/// as a number.
 fn is_word_start(character: char) -> bool {
     character.is_ascii_alphabetic() || matches!(character, '_' | '$') || character >= '\u{a0}'
 }

@@ -89,8 +89,8 @@ impl std::error::Error for SchemaError {}
 pub struct Difference {
     /// The Java library's error type, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
     pub error_type: &'static str,
-    /// The Java library's message. The caller replaces the first `%s` with "new" or "old" for the reader, and the
-    /// second for the writer. Any further `%s` comes from a property name and must stay.
+    /// The Java library's message. The caller replaces the first `%s` with "new" or "old" to name the reader's schema,
+    /// and the second `%s` likewise for the writer's. Any further `%s` comes from a property name and must stay.
     pub description: String,
     /// The additional detail that Avro's library reports.
     pub additional_info: Option<String>,

@@ -10,7 +10,8 @@ use crate::document::Value;
 pub(crate) const TAGS_PROPERTY: &str = "confluent:tags";
 /// The maximum number of changes per request, because each requires a search.
 const CHANGES_MAX: usize = 4096;
-/// The maximum total size of the listed paths and tags. A long name is repeated in every path below it.
+/// The maximum total size of the listed paths and tags. The limit is needed because a long name is repeated in the path
+/// of every element below it.
 const PATHS_MAX_BYTES: usize = 4 * crate::TEXT_MAX_BYTES;
 
 /// The kind of element that carries tags.

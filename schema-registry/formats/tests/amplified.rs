@@ -11,7 +11,8 @@ use test_support::fuzz::schema_generators::{GENERATORS, Generator};
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread).with_block_bytes(schemas::allocation_bytes);
 
 const MIB: usize = 1 << 20;
-/// The stack size of broker threads in a release build. Stack frames are smaller there than in this test's build.
+/// The stack size of broker threads in a release build. This test's build has larger stack frames, so what fits here
+/// also fits there.
 const STACK_BYTES: usize = MIB;
 /// Depths around the various nesting limits: 32, 64, 100, 200, 256, 400 and 1000.
 const DEPTHS: [usize; 8] = [15, 31, 60, 125, 190, 248, 330, 2000];
@@ -21,12 +22,14 @@ fn allowed_bytes(input_bytes: usize) -> usize {
     16 * MIB + 24 * input_bytes
 }
 
-/// Runs every operation on an input, and returns the highest peak with its operation.
+/// Runs every schema operation on an input. Returns the highest peak memory use, and the name of the operation that
+/// caused it.
 fn exercise(generator: &Generator, text: &str, payload: &[u8]) -> (usize, &'static str) {
     let parse = |text: &str, strictness| Schema::parse(generator.kind, text, &[], strictness);
     let (bytes, _) = ALLOCATOR.peak_bytes(|| parse(text, Strictness::New).is_ok());
     let mut peaks = vec![(bytes, "parse")];
-    // Imported and previously stored schemas have not passed the checks for new schemas.
+    // Parse leniently for the other operations, because imported and previously stored schemas need not pass the checks
+    // for new schemas.
     if let Ok(schema) = parse(text, Strictness::Stored) {
         let other = parse(
             &text.replace("string", "integer").replace(r#""p"#, r#""q"#).replace("qrop", "prop"),

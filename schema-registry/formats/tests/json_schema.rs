@@ -141,7 +141,7 @@ fn unevaluated_properties_can_be_forbidden() {
     assert!(schema.encode(&[], r#"{"c":1}"#).is_err());
 }
 
-/// Schemas that would make a naive parser hang or overflow its stack.
+/// Parses schemas that would make a naive parser hang or overflow its stack.
 #[test]
 fn pathological_schemas_use_bounded_time_and_stack() {
     let started = Instant::now();
@@ -185,7 +185,8 @@ fn pathological_schemas_use_bounded_time_and_stack() {
     assert!(started.elapsed() < Duration::from_secs(600), "{:?}", started.elapsed());
 }
 
-/// Most branches are unchanged or in the same position. A pairwise comparison would take nine million steps.
+/// Compares lists of 3000 branches in which most branches are unchanged or in the same position. Comparing every pair
+/// would take nine million steps and exceed the limit.
 #[test]
 fn long_lists_of_branches_are_compared() {
     let list = |keyword: &str, indexes: &mut dyn Iterator<Item = usize>, title: &str, last: &str| {
@@ -205,7 +206,8 @@ fn long_lists_of_branches_are_compared() {
     }
 }
 
-/// The client controls the patterns, their number, and the property names that they are matched against.
+/// Pattern matching must count against the work limit, because the client controls the patterns, their number, and the
+/// property names that they are matched against.
 #[test]
 fn pattern_matching_counts_against_the_step_limit() {
     let object = |patterns: usize, properties: usize, expression: &str| {

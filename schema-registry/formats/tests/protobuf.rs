@@ -62,8 +62,9 @@ fn format_difference(difference: &Difference) -> String {
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
-/// Where protoc would reject or misread Confluent's result, the case's "ours" members override its "expected" ones.
-/// Confluent's texts must still be reproducible, because they have IDs.
+/// Compares the printed texts with Confluent's. Where protoc would reject or misread Confluent's text, the case's
+/// "ours" members override its "expected" members. Ottla must still be able to reproduce Confluent's text, because
+/// registries have assigned IDs to it.
 #[test]
 fn texts_match_confluent() {
     let mut mismatches = Vec::new();

@@ -37,7 +37,8 @@ pub(crate) fn decrypt_key(
     // A wrong password can yield valid padding by chance, so check the structure too.
     let is_key =
         |der: &Vec<u8>| Reader::new(der).enter(SEQUENCE).is_some_and(|inside| inside.next_tag() == Some(INTEGER));
-    // Some stores have an empty password, which the settings cannot distinguish from an unset one.
+    // If no password is set, try the empty one: some stores have an empty password, and the settings treat that as
+    // unset.
     for password in if passwords.is_empty() { &[""] } else { passwords } {
         if let Some(der) = decrypt(algorithm, password, ciphertext, budget)?.filter(is_key) {
             return Ok(der);

@@ -51,7 +51,8 @@ impl KeystoreError {
         )
     }
 
-    /// Formats the error for a store that no setting names. `subject` describes the store and starts the message.
+    /// Formats the error for a store that does not come from a setting. `subject` describes the store and starts the
+    /// message.
     pub(crate) fn message_for(&self, subject: &str) -> String {
         match self {
             KeystoreError::Other { problem, remedy } => format!("{subject} {problem}: {remedy}"),

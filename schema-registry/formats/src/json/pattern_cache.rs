@@ -1,14 +1,15 @@
-//! Compiled patterns. A short pattern can compile to a megabyte and a schema can have thousands, so schemas hold only the
-//! text of their patterns, and the process has one cache of bounded size.
+//! A process-wide cache of compiled regular expressions, of bounded size. A short pattern can compile to a megabyte and
+//! a schema can have thousands of patterns, so schemas hold only the patterns' text.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// The size limits that compilation tries in turn. The first that suffices bounds both memory and matching time.
+/// The limits on a compiled pattern's size, in bytes, which compilation tries in turn. The first limit that suffices
+/// serves as the estimate of the pattern's memory and matching time.
 const SIZE_LIMITS: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
-/// Matching one input byte takes at most 1 µs per this many bytes of compiled pattern.
+/// Matching one byte of input takes at most 1 µs for each this many bytes of compiled pattern.
 const BYTES_PER_MICROSECOND: usize = 16 << 10;
-/// Compiling takes about as long as matching this many bytes.
+/// Compiling a pattern takes about as long as matching it against this many bytes of text.
 const COMPILE_COST_TEXT_BYTES: usize = 16;
 const CACHE_MAX_BYTES: usize = 4 << 20;
 
@@ -67,7 +68,7 @@ impl Cache {
     }
 }
 
-/// A prepared search, which lets the caller reject it by its cost before running it.
+/// A regex search that has not run yet, so that the caller can check its estimated cost first.
 pub(super) struct Search<'a> {
     compiled: Arc<CompiledPattern>,
     text: &'a str,

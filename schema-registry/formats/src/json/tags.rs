@@ -24,7 +24,8 @@ struct TagVisitor<'a> {
 }
 
 impl TagVisitor<'_> {
-    /// `is_property` means that the schema's tags were already reported as those of a property.
+    /// Collects the tags of a schema and its subschemas. `is_property` means that the schema's own tags were already
+    /// reported as the tags of a property.
     fn visit(
         &mut self,
         id: NodeId,
@@ -164,18 +165,22 @@ pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, Schema
     Ok(document.to_string())
 }
 
-/// Resolves tag paths to routes, which are sequences of member or item indexes.
+/// Resolves tag paths to routes. A route is the sequence of member or item indexes that leads to a value in the
+/// document.
 #[derive(Default)]
 struct PathResolver<'a> {
-    /// The cached branch order of each visited combination, by route.
+    /// For each visited `allOf`, `anyOf` or `oneOf`, the order in which Confluent numbers its branches. Keyed by the
+    /// index path to it in the document.
     orders: HashMap<Vec<usize>, Vec<usize>>,
-    /// The cached member indexes of each visited object, by route and name.
+    /// For each visited object, the index of each member by name. Keyed by the index path to the object in the
+    /// document.
     names: HashMap<Vec<usize>, HashMap<&'a str, usize>>,
     /// The number of bytes parsed to compute `orders`.
     parsed_bytes: usize,
 }
 
-/// Limits `PathResolver::parsed_bytes`, because a nested combination is parsed again for each enclosing one.
+/// Limits `PathResolver::parsed_bytes`, because a nested `allOf`, `anyOf` or `oneOf` is parsed again for each one that
+/// encloses it.
 const PARSED_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
 
 /// A position in the document, and the rest of the path.
@@ -259,9 +264,11 @@ impl<'a> PathResolver<'a> {
                 "oneof" => self.enter_numbered(&mut cursor, "oneOf")?,
                 "anyof" if cursor.value.get("anyOf").is_some() => self.enter_numbered(&mut cursor, "anyOf")?,
                 "allof" if cursor.value.get("allOf").is_some() => self.enter_numbered(&mut cursor, "allOf")?,
-                // An implicit `anyOf` from a list of types, which has no counterpart in the text.
+                // The path names an `anyOf` that stands for a list in `type`. The text has no such `anyOf`, so skip the
+                // branch number.
                 "anyof" => _ = cursor.next_segment()?,
-                // An implicit `allOf` of sibling keywords, one of which may be a conditional.
+                // The path names an `allOf` that only groups sibling keywords and is not in the text. Skip the branch
+                // number, but follow the path into a conditional.
                 "allof" => {
                     cursor.next_segment()?;
                     if let Some(rest) = cursor.rest.and_then(|rest| rest.strip_prefix("conditional.")) {
@@ -297,7 +304,7 @@ impl<'a> PathResolver<'a> {
                 if self.parsed_bytes > PARSED_MAX_BYTES {
                     return None;
                 }
-                // All models are held at once, and share one budget.
+                // The parsed branches are all in memory at once, so they share one memory budget.
                 let budget = Budget::for_input(length);
                 let charged = |model: &Model| budget.spend(size_of::<Model>() + model.heap_bytes()).is_ok();
                 let models = schemas

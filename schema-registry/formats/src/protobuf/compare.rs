@@ -12,8 +12,8 @@ use std::collections::{HashMap, HashSet};
 
 /// The maximum recursion depth. Deeper messages are queued and compared later.
 const DEPTH_MAX: usize = 64;
-/// After this many fields have been compared, imported messages are queued instead of compared recursively, so that
-/// each pair of messages is compared only once more.
+/// Bounds the work of a comparison. After this many fields, imported messages are queued instead of compared
+/// recursively, so that each pair of messages is compared at most once more.
 const FIELDS_MAX: usize = 20_000;
 /// The maximum number of differences reported.
 const DIFFERENCES_MAX: usize = 1000;
@@ -247,14 +247,15 @@ impl<'a> Comparison<'a> {
             OldNew { old: &field.old.type_name, new: &field.new.type_name },
             field.new,
         );
-        // A hand-written map entry can have itself as its value, so bound the loop.
+        // Bound the loop, because a map entry message that is declared explicitly can have itself as its value type.
         for _ in 0..super::limits::DEPTH_MAX {
             let Some(field_types) = values else { break };
             values = self.field_types(scopes, OldNew { old: None, new: None }, field_types, field.new);
         }
     }
 
-    /// Compares the types of a field. If both are maps, it compares the keys and returns the types of the values.
+    /// Compares the old and the new type of a field. If both are maps, compares the key types and returns the value
+    /// types for the caller to compare.
     fn field_types(
         &mut self,
         scopes: OldNew<Scope>,
@@ -310,7 +311,7 @@ impl<'a> Comparison<'a> {
         }
         let is_local = std::ptr::eq(old.file, self.sides.old.file) && std::ptr::eq(new.file, self.sides.new.file);
         let (Some(old), Some(new)) = (old.definition.as_message(), new.definition.as_message()) else { return };
-        // Types of the schema's own file are compared where they are declared.
+        // Skip unchanged types, and types of the schema's own file, which are compared where they are declared.
         if is_local || std::ptr::eq(old, new) {
             return;
         }

@@ -12,7 +12,8 @@ use std::fmt::Write as _;
 
 /// The maximum message nesting depth, as in the Protobuf libraries.
 pub(super) const DEPTH_MAX: usize = 100;
-/// Limits the total number of declared fields over all messages in a payload, because absent fields are visited too.
+/// The maximum number of declared fields visited while decoding one payload. The payload's size does not bound this
+/// number, because absent fields are visited too.
 const FIELDS_MAX: usize = 200_000_000;
 /// The memory overhead per map key while a map is decoded.
 const MAP_ENTRY_BYTES: usize = 128;
@@ -27,7 +28,7 @@ pub(super) enum OutputStyle {
 }
 
 /// Decodes a payload of type `message` to JSON. Absent fields are shown, so a short payload can produce a long text.
-/// `max_bytes` limits both the text and the index of each message's values.
+/// `max_bytes` limits both the text and the temporary list of each message's field values.
 pub(super) fn decode(
     layouts: &Layouts,
     message: usize,
@@ -318,7 +319,7 @@ impl<'a> Decoder<'a> {
                 Some((at, _)) => self.field(&layout.fields[*at], values, depth)?,
                 None => self.text.push_str("null"),
             },
-            // These types are represented by their only field.
+            // The JSON form of these types is that of their only field.
             JsonForm::Struct | JsonForm::ListValue | JsonForm::Wrapper | JsonForm::Plain => match layout.fields.first()
             {
                 Some(field) => self.field(field, values, depth)?,
@@ -398,7 +399,7 @@ fn values<'p>(
     if !chosen.is_empty() {
         values.retain(|(at, _)| layout.fields[*at].oneof.is_none_or(|oneof| chosen.get(&oneof) == Some(at)));
     }
-    // Sorting allocates, and writers usually emit fields in order.
+    // Sort only if needed: sorting allocates, and writers usually emit fields in order.
     if !values.is_sorted_by_key(|(at, _)| *at) {
         values.sort_by_key(|(at, _)| *at);
     }

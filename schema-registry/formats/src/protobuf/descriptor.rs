@@ -21,7 +21,8 @@ const META_NUMBER: i32 = 1088;
 const OPTIONS_WITH_META: [&str; 5] =
     ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
-/// The layouts of `descriptor.proto`, with Confluent's `Meta` extensions added as fields named `meta`.
+/// The message layouts (fields and their types) of `descriptor.proto`, with Confluent's `Meta` extensions added as
+/// fields named `meta`.
 pub(super) static LAYOUTS: LazyLock<Result<Layouts, SchemaError>> = LazyLock::new(|| {
     let mut file = well_known_files::file("google/protobuf/descriptor.proto").cloned().unwrap_or_default();
     for kind in &mut file.types {
@@ -337,7 +338,8 @@ fn oneof(oneof: &Oneof) -> Json {
     object([("name", text(&oneof.name)), ("options", options.or_else(|| Some(object([]))))])
 }
 
-/// `end_offset` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
+/// Converts reserved ranges to descriptor form. `end_offset` is 1 for messages, whose range ends are exclusive in a
+/// descriptor, and 0 for enums, whose range ends are inclusive.
 fn reserved_ranges(reserved: &[Vec<Reserved>], end_offset: i32) -> Option<Json> {
     let ranges = reserved.iter().flatten().filter_map(|value| range(value, end_offset));
     list(ranges, |[start, end]| object([("start", number(start)), ("end", number(end))]))
@@ -457,7 +459,7 @@ fn json(value: &Value) -> Json {
         Value::List(items) => Json::Array(items.iter().map(json).collect()),
         Value::Map(members) => {
             let member = |(name, value): &(String, Value)| match value {
-                // An edition may be written as a string, its older form.
+                // An edition may be written in its older form, as a string such as "2023". Convert it to the enum name.
                 Value::Text(text) if name == "edition" => (name.clone(), Json::String(format!("EDITION_{text}"))),
                 _ => (name.clone(), json(value)),
             };

@@ -73,7 +73,7 @@ pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Res
         budget.limit_bytes(),
     )
     .ok()?;
-    // A field takes a dozen bytes in a descriptor and several hundred as JSON.
+    // Allow extra memory for the parsed JSON: a field takes a dozen bytes in a descriptor but several hundred as JSON.
     let json = Json::parse_with_budget(&text, &Budget::new(budget.limit_bytes() * 3 / 2));
     drop(text);
     Some(json.map_err(|error| SchemaError(error.reason)).and_then(|json| {
@@ -213,7 +213,8 @@ fn range_options(json: &Json) -> Vec<ProtoOption> {
     declarations.chain(options(json, &["features", "verification"], "")).collect()
 }
 
-/// `end_offset` is 1 for messages, whose range ends are exclusive, and 0 for enums, whose range ends are inclusive.
+/// Converts a range from descriptor form. `end_offset` is 1 for messages, whose range ends are exclusive in a
+/// descriptor, and 0 for enums, whose range ends are inclusive.
 fn range(json: &Json, end_offset: i32) -> Reserved {
     let (first, last) = (number(json, "start"), number(json, "end").wrapping_sub(end_offset));
     if first == last { Reserved::Number(first) } else { Reserved::Range(first, last) }

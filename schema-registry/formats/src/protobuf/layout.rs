@@ -162,7 +162,8 @@ impl MessageLayout {
 pub(super) struct EnumLayout {
     pub(super) full_name: String,
     pub(super) constants: Vec<(String, i32)>,
-    /// The positions of the constants, sorted by name and by number. Equal ones keep their order.
+    /// The positions of the constants, sorted by name here and by number in `by_number`. Constants with equal keys stay
+    /// in source order.
     by_name: Vec<usize>,
     by_number: Vec<usize>,
 }
@@ -220,7 +221,8 @@ impl Layouts {
         self.by_name.get(full_name).copied()
     }
 
-    /// An upper estimate: a `Vec` may have twice the capacity that it uses, and each name is also a map key.
+    /// An upper estimate of the heap memory. It assumes that each `Vec` has twice the capacity that it uses, and counts
+    /// that each name is also a map key.
     pub(super) fn heap_bytes(&self) -> usize {
         let name = |name: &str| 2 * allocation_bytes(name.len()) + 80;
         let field = |field: &FieldLayout| {
@@ -238,7 +240,8 @@ impl Layouts {
     }
 }
 
-/// Whether a message is a well-formed map entry, as protoc would generate. Any message can set `map_entry`.
+/// Whether a message is a well-formed map entry, as protoc would generate. The `map_entry` option alone does not show
+/// that, because any message can set it.
 fn is_valid_map_entry(message: &Message) -> bool {
     let is_single = |field: &Field| field.label != Some(Label::Repeated) && !field.type_name.starts_with("map<");
     let has = |number, predicate: &dyn Fn(&Field) -> bool| {

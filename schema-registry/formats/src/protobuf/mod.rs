@@ -1,10 +1,11 @@
-//! Protocol Buffers schemas as Confluent Schema Registry handles them: parsed and printed like Square's Wire, and
-//! normalized and compared by Confluent's rules. Where that would reject a file that protoc accepts, or change its
-//! meaning, protoc's interpretation applies (`model::Dialect`).
+//! Protocol Buffers schemas as Confluent Schema Registry handles them: parsed and printed like Square's Wire library,
+//! and normalized and compared by Confluent's rules. Where Confluent would reject a file that protoc accepts, or change
+//! its meaning, protoc's interpretation applies (`model::Dialect`).
 //!
-//! `tokenizer.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints them,
-//! and `compare.rs` compares them. `symbol_table.rs` resolves type names. `descriptor.rs` and `from_descriptor.rs` convert to
-//! and from binary descriptors. `decode.rs` and `encode.rs` convert payloads using the layouts of `layout.rs`.
+//! `tokenizer.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints
+//! them, and `compare.rs` compares them. `symbol_table.rs` resolves type names. `descriptor.rs` and
+//! `from_descriptor.rs` convert to and from binary descriptors. `decode.rs` and `encode.rs` convert payloads using the
+//! layouts of `layout.rs`.
 
 mod base64;
 mod compare;
@@ -53,11 +54,12 @@ struct Files {
     text: String,
     /// An upper estimate of the memory of `file` and `imports`.
     model_bytes: usize,
-    /// Built on first use.
+    /// The message layouts for encoding and decoding payloads, built on first use.
     layouts: OnceLock<Result<Layouts, SchemaError>>,
 }
 
-/// For a model larger than this, `heap_bytes` estimates the size of the layouts instead of building them.
+/// If the parsed files take more memory than this, `heap_bytes` estimates the size of the message layouts instead of
+/// building them.
 const MEASURED_MODEL_MAX_BYTES: usize = 256 * 1024;
 
 /// The canonical or normalized text that Confluent's registry and earlier releases of Ottla store for a schema. The
@@ -99,8 +101,8 @@ impl Schema {
 
     pub(crate) fn heap_bytes(&self) -> usize {
         let model_bytes = self.files.model_bytes;
-        // Measure the layouts of a small schema instead of estimating them, because they may consist mostly of
-        // well-known types.
+        // For a small schema, build the message layouts and measure them. An estimate from the schema's size could be
+        // too low, because the layouts may consist mostly of well-known types.
         let layouts_bytes = match model_bytes {
             ..=MEASURED_MODEL_MAX_BYTES => {
                 self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes)
@@ -129,9 +131,11 @@ impl Schema {
         match format.to_ascii_lowercase().as_str() {
             "ignore_extensions" => printer::print(&self.files.file, Style::WithoutExtensions).ok(),
             "serialized" => {
-                // A descriptor with unresolved types is useless.
+                // Serialize the descriptor only if all types resolve, because a descriptor with unresolved types is
+                // useless.
                 let Files { file, imports, layouts, .. } = &*self.files;
-                // Do not cache the layouts here, because the descriptor of a large schema needs the memory.
+                // Building the message layouts checks the types. Do not cache them here, because the descriptor of a
+                // large schema needs the memory.
                 let has_types = layouts.get().map_or_else(|| Layouts::new(file, imports).is_ok(), Result::is_ok);
                 let descriptor = has_types.then(|| descriptor::serialize(file, imports))?;
                 descriptor.ok().map(|descriptor| base64::encode(&descriptor))

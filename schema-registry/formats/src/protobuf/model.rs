@@ -2,13 +2,15 @@
 
 use std::collections::HashMap;
 
-/// The number that `max` stands for.
+/// The highest field number, which `max` stands for in a range.
 pub(super) const FIELD_NUMBER_MAX: i32 = (1 << 29) - 1;
 pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
-/// Members of a value in braces are indexed by name only when there are more than this.
+/// The members of a message literal (an option value in braces) are indexed by name only when there are more than this
+/// many.
 const LINEAR_SEARCH_MAX: usize = 8;
 
-/// The interpretation of a file. The two dialects agree wherever Confluent's text is valid and preserves the meaning.
+/// Whose rules are used to parse and print a file: protoc's or Confluent's. The two agree wherever the text that
+/// Confluent prints is valid and preserves the file's meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Dialect {
     /// The printed text has the same meaning to protoc as the source.
@@ -151,11 +153,11 @@ impl Label {
 #[derive(Clone, Debug)]
 pub(super) struct Field {
     pub(super) label: Option<Label>,
-    /// As written: a scalar, a name, or `map<key, value>`.
+    /// The field's type as written: a scalar, a type name, or `map<key, value>`.
     pub(super) type_name: String,
     pub(super) name: String,
     pub(super) number: i32,
-    /// Never a list or a message.
+    /// The field's default value, which is never a list or a message.
     pub(super) default: Option<Box<Value>>,
     pub(super) json_name: Option<String>,
     pub(super) options: Vec<ProtoOption>,

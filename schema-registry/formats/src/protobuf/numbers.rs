@@ -28,7 +28,7 @@ pub(super) fn normalized_exactly(text: &str) -> String {
     let digits = text.trim_start_matches('-');
     let is_integer = digits.bytes().all(|digit| digit.is_ascii_digit()) || has_hex_prefix(digits);
     if is_integer {
-        // The sign of zero matters to a floating-point field.
+        // Keep the sign of `-0`, because it matters to a floating-point field.
         return if java == "0" && text.starts_with('-') { "-0".to_owned() } else { java };
     }
     let Some(number) = text.trim_end_matches(['f', 'F']).parse::<f64>().ok().filter(|number| number.is_finite()) else {

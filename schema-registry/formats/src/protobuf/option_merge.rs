@@ -29,7 +29,7 @@ impl OptionScope<'_> {
             return Arity::Many;
         }
         // Confluent's registry resolves the field's type in the scope where the option is used, and so misses types
-        // from other packages.
+        // from other packages. protoc resolves it where the field is declared.
         let found = self.symbols.resolve(if is_protoc_dialect { declared_in } else { self.scope }, &field.type_name);
         Arity::One(found.filter(|(_, found)| matches!(found.definition, Type::Message(_))).map(|(scope, _)| scope))
     }

@@ -39,7 +39,7 @@ fn name(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
     loop {
         let first = tokenizer.peek()?;
         let word = tokenizer.name()?;
-        // A word includes dots, even a trailing one before a parenthesized part.
+        // The tokenizer includes dots in a word, so remove the trailing dot that precedes a parenthesized part.
         let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
         let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
         if matches!(first, b'(' | b'[') {
@@ -134,7 +134,8 @@ fn members(tokenizer: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResul
     Ok(Value::Map(members))
 }
 
-/// For a dotted member of a message literal, Java's library loses the value's kind and prints it quoted.
+/// Converts a number or identifier to a string. Java's library does this to the value of a message literal's member
+/// whose name has a dot, and so prints it quoted.
 fn as_quoted(value: Value) -> Value {
     match value {
         Value::Number(text) | Value::Identifier(text) => Value::Text(text),

@@ -10,7 +10,7 @@ use super::tokenizer::{ParseResult, Tokenizer};
 use crate::{Budget, SchemaError};
 use std::collections::HashSet;
 
-/// The memory of the names in a declaration, beyond their length.
+/// The memory overhead of the names in a declaration, in addition to their length.
 const NAMES_BYTES: usize = 32;
 /// The memory of a reserved or extension range. Normalization turns each range into its own declaration.
 const RANGE_BYTES: usize = 128;
@@ -197,14 +197,14 @@ impl Parser<'_> {
         self.message_body(name)
     }
 
-    /// The body of a message or of a group. All recursion of the parser passes through here.
+    /// Parses the body of a message or a group. All recursion of the parser passes through here.
     fn message_body(&mut self, name: String) -> ParseResult<Message> {
         if self.depth == DEPTH_MAX {
             return self.tokenizer.error(&format!("messages are nested more than {DEPTH_MAX} levels deep"));
         }
         self.depth += 1;
         self.tokenizer.scope_bytes += name.len() + 1;
-        // The message's layout stores the full name twice.
+        // Charge the budget for the full name twice, because the message's layout (`layout.rs`) stores it twice.
         self.tokenizer.spend(size_of::<Group>() + NAMES_BYTES + 2 * self.tokenizer.scope_bytes)?;
         let mut message = Message { name, ..Message::default() };
         self.block(BlockKind::Message, |declaration| match declaration {
@@ -374,7 +374,8 @@ impl Parser<'_> {
         let at = self.tokenizer.position();
         self.spend::<Field>()?;
         if type_name.starts_with("map<") {
-            // Descriptors and layouts expand a map to a message with two fields and an option.
+            // Charge extra for a map, because descriptors and payload layouts expand it to a message with two fields
+            // and an option.
             self.spend::<[Field; 5]>()?;
         }
         let name = self.tokenizer.name()?;
@@ -462,7 +463,8 @@ impl Parser<'_> {
                 if numbers.len() > 1 && numbers.len() * options.len() > EXTENSION_OPTIONS_MAX {
                     return self.tokenizer.error_at(at, "these extensions have too many options");
                 }
-                // Normalized texts and descriptors repeat the options for each range.
+                // Charge for the options once per range, because normalized texts and descriptors repeat them for each
+                // range.
                 let options_bytes = self.tokenizer.position() - at + self.tokenizer.spent_bytes() - spent_bytes;
                 self.tokenizer.spend(options_bytes.saturating_mul(numbers.len() - 1))?;
                 numbers.shrink_to_fit();

@@ -464,7 +464,8 @@ impl<'a> Printer<'a> {
         self.indented(|printer| {
             let options = printer.options(&enum_type.options);
             options.iter().for_each(|option| printer.option_line(option));
-            // The first constant is the default, and among aliases the first is the JSON name, so their order matters.
+            // When sorting for protoc, keep the first constant first, because it is the default. Also keep aliases in
+            // source order, because the first alias is the JSON name.
             let is_protoc_dialect = printer.is_protoc_dialect();
             let sorted = printer.sorted(&enum_type.constants, |constant| {
                 let is_default = is_protoc_dialect && std::ptr::eq(constant, &enum_type.constants[0]);

@@ -162,8 +162,8 @@ impl<'a> SymbolTable<'a> {
         self.entries[scope.0].resolved_type?.definition.as_message()
     }
 
-    /// Whether protoc would resolve the first component of `full_name`, written in `from` without a leading dot, to an
-    /// inner name.
+    /// Whether `full_name`, written in the scope `from` without a leading dot, would be misresolved by protoc because
+    /// an inner declaration shadows its first component.
     pub(super) fn is_shadowed(&self, from: Scope, full_name: &str) -> bool {
         let first = full_name.split('.').next().unwrap_or_default();
         let scopes = std::iter::successors(Some(from), |scope| self.entries[scope.0].parent);

@@ -140,7 +140,7 @@ impl<'a> Tokenizer<'a> {
         Ok(name)
     }
 
-    /// A word, or a name in parentheses or brackets. In brackets it may be the type URL of an `Any`.
+    /// Reads a word, or a name in parentheses or brackets. A name in brackets may be the type URL of an `Any`.
     pub(super) fn name(&mut self) -> ParseResult<String> {
         let close = match self.peek()? {
             b'(' => b')',
@@ -194,7 +194,7 @@ impl<'a> Tokenizer<'a> {
         Ok(matches!(self.peek()?, b'"' | b'\''))
     }
 
-    /// A string literal that is used as a name.
+    /// Reads a string literal that is used as a name.
     pub(super) fn quoted(&mut self) -> ParseResult<String> {
         Ok(String::from_utf8_lossy(&self.quoted_bytes()?).into_owned())
     }
@@ -237,7 +237,7 @@ impl<'a> Tokenizer<'a> {
                     bytes.push(code as u8);
                     return Ok(());
                 }
-                // Java's library treats the byte as a code point.
+                // Java's library treats the escaped value as a code point instead of a byte.
                 char::from_u32(code).unwrap_or_default()
             }
             _ => {

@@ -1,6 +1,6 @@
-//! The well-known files, which schemas can import without registering them.
+//! The well-known `.proto` files, which schemas can import without registering them.
 //!
-//! `known.proto` has their types, without the parts that cannot affect a schema: options, reserved numbers and
+//! `known.proto` declares their types, without the parts that cannot affect a schema: options, reserved numbers and
 //! documentation.
 
 use super::model::{Dialect, File};

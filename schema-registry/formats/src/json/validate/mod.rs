@@ -12,7 +12,8 @@ use super::pattern::Pattern;
 use crate::SchemaError;
 use crate::document::Value;
 
-/// The step limit. Schemas that refer to themselves in several branches could otherwise cause unbounded work.
+/// The work limit of one validation, in steps. Schemas that refer to themselves in several branches could otherwise
+/// cause unbounded work.
 const STEPS_MAX: usize = 5_000_000;
 /// The maximum depth of nested schemas. Bounds stack use.
 const DEPTH_MAX: usize = 400;
@@ -53,7 +54,7 @@ impl Validator<'_> {
         self.check(schema, value, location).is_ok()
     }
 
-    /// Takes a step and descends one level, unless a limit is reached.
+    /// Counts one step against the work limit and descends one nesting level. Returns false if a limit is exceeded.
     fn enter(&mut self) -> bool {
         self.steps += 1;
         self.is_too_expensive |= self.steps > STEPS_MAX || self.depth > DEPTH_MAX;
@@ -73,7 +74,7 @@ impl Validator<'_> {
         };
         let result = parts.iter().try_for_each(|part| self.check_rule(*part, value, location));
         let result = result.and_then(|()| self.check_unevaluated(parts, value, location));
-        // Charge a failed branch for formatting its error.
+        // Count the formatting of a failed branch's error message against the work limit, at one step per 128 bytes.
         self.steps += result.as_ref().err().map_or(0, |error| error.0.len() / 128);
         self.depth -= 1;
         result

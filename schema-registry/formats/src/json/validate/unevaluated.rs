@@ -52,7 +52,8 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Whether a schema that the value satisfies evaluates the given part of it.
+    /// Whether a keyword of `schema` evaluates the given property or item of `value`. The value must satisfy the
+    /// schema.
     fn evaluates(&mut self, schema: NodeId, value: &Value, member: Member<'_>, location: &Location<'_>) -> bool {
         if !self.enter() {
             return false;
