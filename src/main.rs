@@ -8,15 +8,15 @@ use std::ptr::null_mut;
 use broker::config::ConfigInput;
 use cli::Invocation;
 
-/// jemalloc returns memory to the OS after a load peak. The C library's allocator, especially musl's, either keeps the
-/// memory or needs a lock.
+/// jemalloc is the allocator because it returns memory to the OS after a load peak. The C library's allocator,
+/// especially musl's, either keeps the memory or needs a lock.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// The jemalloc configuration. Two arenas are enough for the broker's threads and waste little memory. Thread caches
-/// hold only allocations up to 4 KB, because a batch is allocated by one thread and freed by another, and each would
-/// otherwise cache dozens per size class. A background thread releases unused pages after one second; the default
-/// waits ten seconds and only runs during allocation.
+/// hold only allocations up to 4 KB: a record batch is allocated by one thread and freed by another, so each thread
+/// would otherwise cache dozens of batches per size class. A background thread releases unused pages after one second;
+/// by default, jemalloc waits ten seconds and releases pages only while allocating.
 ///
 /// Settings that save more memory cost CPU. With one arena, threads contend for it and single records cost twice as
 /// much. `dirty_decay_ms:0` doubles the cost of producing, and a separate arena for large buffers

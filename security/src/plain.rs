@@ -9,7 +9,7 @@ pub(crate) fn authenticate(message: &[u8], credentials: &dyn CredentialStore) ->
     let invalid_credentials = |reason| AuthnFailure::new("Authentication failed: Invalid username or password", reason);
     let text =
         std::str::from_utf8(message).map_err(|_| invalid_credentials("the message is not valid UTF-8".to_owned()))?;
-    // Kafka also splits into at most four tokens.
+    // Split into at most four parts, as Kafka does, so that the error message reports the same count.
     let parts: Vec<&str> = text.splitn(4, '\0').collect();
     let [authorization_id, user, password] = parts[..] else {
         let client_message = format!("Invalid SASL/PLAIN response: expected 3 tokens, got {}", parts.len());

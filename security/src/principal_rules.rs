@@ -123,9 +123,9 @@ impl Rule {
     }
 }
 
-/// Replaces every match, like Java's `replaceAll`. A rule must match the whole subject, but this can still find
-/// several matches: with a pattern that ends in a lazy quantifier, or one such as `.*` that also matches the empty
-/// string at the end. Existing ACLs depend on the exact result.
+/// Replaces every match, like Java's `replaceAll`. A rule applies only if its pattern matches the whole subject, yet
+/// there can still be several matches: if the pattern ends in a lazy quantifier, or if, like `.*`, it also matches the
+/// empty string at the end. Existing ACLs depend on the exact result.
 fn replace_all(pattern: &Regex, subject: &str, replacement: &[ReplacementPart]) -> String {
     let (mut name, mut copied, mut from) = (String::new(), 0, 0);
     while let Some(found) = pattern.captures_at(subject, from)
@@ -160,9 +160,9 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-/// Parses a replacement. `$1` and `${name}` refer to groups if those exist, and a backslash escapes the next character.
-/// Returns `None` for a group reference in a pattern without groups; Java fails on such a rule only when it maps the
-/// first client.
+/// Parses the replacement of a rule. `$1` and `${name}` refer to capture groups if those exist, and a backslash escapes
+/// the next character. Returns `None` if the replacement refers to a group but the pattern has none. Java fails on such
+/// a rule too, but only when it maps the first client.
 fn parse_replacement(replacement: &str, pattern: &Regex) -> Option<Vec<ReplacementPart>> {
     let groups = pattern.captures_len();
     let (mut parts, mut text, mut rest) = (Vec::new(), String::new(), replacement);
@@ -220,7 +220,7 @@ mod tests {
             (documented, "OU=JavaSoft,O=Sun", Some("OU=JavaSoft,O=Sun")),
             ("RULE:^CN=(.*?),.*$/$1/U", "CN=alice,O=b", Some("ALICE")),
             ("RULE:^CN=(.*?),.*$/$1/U", "CN=alice", None),
-            // Kafka returns `*` here.
+            // Ottla rejects the name `*`, whereas Kafka returns it.
             ("RULE:^CN=(.*)$/$1/", "CN=*", None),
             ("RULE:^CN=(.*)$/$1/,DEFAULT", "CN=*", Some("CN=*")),
             ("RULE:CN=(.*?),OU=(.*?)/$1/", "CN=a,OU=b", Some("ab")),

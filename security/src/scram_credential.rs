@@ -1,5 +1,5 @@
 //! Stored SCRAM credentials, which can verify a client's proof but cannot produce one, and the hash functions that
-//! derive them. Both SCRAM and PLAIN authenticate against them.
+//! derive them. Both SCRAM and PLAIN authenticate against these credentials.
 
 use crate::secret::constant_time_eq;
 use crate::{Mechanism, Secret};

@@ -4,8 +4,8 @@ use std::num::NonZeroU32;
 
 use super::KeystoreError;
 
-/// The total number of password hash iterations allowed per store, which takes a few seconds. Stores written by current
-/// tools use ten thousand per key derivation.
+/// The total number of password hash iterations allowed per key store; that many take a few seconds. Stores written by
+/// current tools use ten thousand per key derivation.
 const MAX_ITERATIONS: u64 = 10_000_000;
 
 /// The remaining hash iterations for one store.

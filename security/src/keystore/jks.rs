@@ -1,6 +1,6 @@
-//! Java's JKS stores, the `keytool` default before Java 9, and JCEKS stores. Both are big-endian, and strings have a
-//! two-byte length. They differ in the key encryption, which each key identifies, and JCEKS may also contain secret
-//! keys.
+//! Java's JKS stores, the `keytool` default before Java 9, and JCEKS stores. Both formats are big-endian, and their
+//! strings have a two-byte length. They differ in how keys are encrypted, but each key names its own scheme. JCEKS may
+//! also contain secret keys.
 
 use ring::digest::{Context, SHA1_FOR_LEGACY_USE_ONLY};
 
@@ -54,7 +54,8 @@ fn entries(content: &[u8]) -> Option<Keystore> {
         let kind = reader.number()?;
         reader.string()?; // the alias
         reader.take(8)?; // the creation time
-        // Java trusts the certificate entries of a trust store, and the leaf certificate of each key entry.
+        // Remember the entry's first certificate, which is the one that Java trusts: the certificate of a certificate
+        // entry, or the leaf of a key entry.
         let first_index = store.certificates.len();
         match kind {
             1 => {

@@ -131,7 +131,7 @@ static CIPHERS: [PemCipher; 5] = [
 pub(super) fn encrypted_pem_to_der(text: &str) -> Option<Vec<u8>> {
     let (name, rest) = text.split_once("DEK-Info:")?.1.split_once(',')?;
     let cipher = CIPHERS.iter().find(|cipher| cipher.name == name.trim())?;
-    // Split by length, because the key directly follows the IV if line breaks were lost.
+    // Split the IV off by its length, because the encrypted key follows it directly if the line breaks were lost.
     let (iv, ciphertext) = rest.trim_start().split_at_checked(cipher.iv_bytes * 2)?;
     let iv = iv.as_bytes().chunks(2).map(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok());
     let iv = iv.collect::<Option<Vec<_>>>()?;

@@ -17,7 +17,7 @@ struct PemBlock<'a> {
 }
 
 pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, KeystoreError> {
-    // Word processors replace hyphens with dashes.
+    // Restore the hyphens of the BEGIN and END lines, which word processors replace with dashes.
     let text = decode_text(bytes).replace('–', "-").replace('—', "--");
     let mut store = Keystore { format: FORMAT, ..Keystore::default() };
     let mut other_labels: Vec<String> = Vec::new();

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 /// The expected issuer, audience and scopes, and the names of the claims to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClaimRules {
-    /// `None` accepts any issuer.
+    /// The issuer that the token must name. `None` accepts any issuer.
     pub(super) issuer: Option<String>,
     /// The token must have at least one of these audiences. Empty accepts any.
     pub(super) audience: Vec<String>,

@@ -28,7 +28,8 @@ impl BearerCredentials {
             Some(url) => match ResourceLocation::parse(TOKEN_ENDPOINT_URL_KEY, &url)? {
                 ResourceLocation::File(path) => TokenSource::File(path),
                 ResourceLocation::Http(endpoint_url) => {
-                    // The token endpoint has its own TLS settings, because its CA is rarely the brokers' CA.
+                    // The token endpoint has its own TLS settings, because its certificate is rarely signed by the same
+                    // CA as the brokers'.
                     let tls_setting = |key: &str| match key {
                         "ssl.ca.location" => option(key).or_else(|| value("https.ca.location")),
                         _ => option(key),
@@ -108,7 +109,7 @@ fn unsecured_token_source(value: Lookup<'_>, module: Option<&JaasModule>) -> Res
         claims.insert(claim, number);
     }
     for (claim, text) in options_with_prefix(module, "unsecuredLoginListClaim_") {
-        // The first character is the list separator.
+        // The first character of the option's value is the list separator.
         let separator = text.chars().next().unwrap_or(',');
         let items: Vec<&str> = text.split(separator).skip(1).collect();
         claims.insert(claim, items.into());

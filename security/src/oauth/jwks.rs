@@ -4,8 +4,8 @@ use crate::base64;
 use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey};
 use serde_json::Value;
 
-/// The maximum number of keys in a key set, which is more than any issuer publishes. The limit matters because a token
-/// without a key id is tried against every key.
+/// The maximum number of keys in a key set; no issuer publishes that many. The limit matters because a token without a
+/// key id is tried against every key.
 const KEYS_MAX: usize = 100;
 
 #[derive(Debug)]

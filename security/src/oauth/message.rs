@@ -25,7 +25,7 @@ impl<'a> ClientFirst<'a> {
                     .ok_or("its authorization ID (a=) is invalid")?,
             ),
         };
-        // Each pair ends with a separator, and so does the message.
+        // Each key-value pair ends with a separator, and the message ends with one more.
         let pairs = pairs
             .strip_suffix(SEPARATOR)
             .and_then(|pairs| pairs.strip_suffix(SEPARATOR))

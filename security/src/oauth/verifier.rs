@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const NO_KEYS: &str = "it has no RSA, P-256, P-384 or Ed25519 signing key";
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// An error hint. As in Kafka, the trust store for the JWKS endpoint is a JAAS option.
+/// A hint for error messages. As in Kafka, the trust store for the JWKS endpoint is configured with a JAAS option.
 const JAAS_TRUSTSTORE_HINT: &str = "for the JWKS endpoint, set it as an option in \
      listener.name.LISTENER.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule \
      required ssl.truststore.location=\"FILE\";";

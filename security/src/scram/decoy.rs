@@ -25,7 +25,8 @@ const ALPHABETS: [&[u8]; 7] = [
 const DEFAULT_SHAPE: CredentialShape =
     CredentialShape { salt: SaltShape::Binary { bytes: 24 }, iterations: ITERATIONS_MIN, is_shared: false };
 
-/// The distinct shapes (salt format and iteration count) of the credentials stored for one mechanism.
+/// The distinct salt formats and iteration counts of the SCRAM credentials stored for one mechanism. The fake
+/// credentials (decoys) of unknown users imitate them.
 #[derive(Debug, Default)]
 pub struct ScramDecoys(BTreeSet<CredentialShape>);
 
@@ -56,10 +57,11 @@ enum SaltShape {
 }
 
 impl ScramDecoys {
-    /// Adds the shape of a stored credential. `other_salt` is the same user's salt for the other mechanism.
+    /// Records the salt format and iteration count of a stored credential. `other_salt` is the same user's salt for the
+    /// other SCRAM mechanism.
     pub fn observe(&mut self, salt: &[u8], iterations: u32, other_salt: Option<&[u8]>) {
-        // Ignore unusable credentials: accounts defined in the settings copy these salt formats and iteration counts
-        // too, and clients reject an empty salt or too few iterations.
+        // Ignore a credential that clients would reject for its empty salt or too few iterations. Accounts defined in
+        // the settings also copy the recorded salt formats and iteration counts, and must remain usable.
         if salt.is_empty() || iterations < ITERATIONS_MIN {
             return;
         }
@@ -70,13 +72,14 @@ impl ScramDecoys {
         });
     }
 
-    /// Returns the decoy salt and iteration count for `user`. They depend only on the arguments and on the set of
-    /// credential shapes observed.
+    /// Returns the fake salt and iteration count for `user`. They depend only on the arguments and on the set of salt
+    /// formats and iteration counts recorded so far.
     pub fn parameters(&self, key: &Secret, mechanism: Mechanism, user: &str) -> ScramParameters {
         // A user name may be as long as a whole request, so hash it only once and reuse the digest.
         let name = HmacAlgorithm::Sha512.sign(key, user.as_bytes());
         let hash = |label: &[u8]| HmacAlgorithm::Sha512.sign(key, &[&name, label].concat());
-        // Rendezvous hashing: adding a credential shape changes the decoys of only those user names that select it.
+        // Select a salt format and iteration count by rendezvous hashing, so that adding another changes the decoys of
+        // only those user names that select the new one.
         let shape = self.0.iter().max_by_key(|shape| hash(&shape.label())).unwrap_or(&DEFAULT_SHAPE);
         let scope = if shape.is_shared { "" } else { mechanism.name() };
         let random =
@@ -86,7 +89,8 @@ impl ScramDecoys {
 }
 
 impl CredentialShape {
-    /// Returns the bytes that identify this shape as hash input. Changing their format changes every decoy.
+    /// Returns the bytes that identify this salt format and iteration count as hash input. Changing these bytes changes
+    /// every decoy.
     fn label(&self) -> Vec<u8> {
         let salt = match self.salt {
             SaltShape::Binary { bytes } => format!("binary {bytes}"),
@@ -116,7 +120,7 @@ impl SaltShape {
         }
     }
 
-    /// Generates a salt of this shape. `random` must be infinite.
+    /// Generates a salt in this format. `random` must be infinite.
     fn generate(self, random: impl Iterator<Item = u8>) -> Vec<u8> {
         match self {
             SaltShape::Binary { bytes } => random.take(bytes).collect(),
@@ -188,7 +192,7 @@ mod tests {
     fn java_decoys_vary_in_length_as_java_salts_do() {
         let mut stored = ScramDecoys::default();
         stored.observe(JAVA, 4096, None);
-        // The expected fraction with 26 characters is 1 - 36^25 / 2^130, or 41%.
+        // The expected fraction of salts with 26 characters is 1 - 36^25 / 2^130, or 41%.
         let long = decoys(&stored, Mechanism::ScramSha256).iter().filter(|decoy| decoy.salt.len() == 26).count();
         assert!((60..105).contains(&long), "{long}");
     }

@@ -21,7 +21,8 @@ impl<'a> ClientFirst<'a> {
         let text = text(message)?;
         let (flag, rest) = text.split_once(',').ok_or("it has no comma")?;
         match flag {
-            // "y" means that the client assumes the server has no channel binding, which is true.
+            // "y" means that the client supports channel binding but assumes that the server does not, which is
+            // correct.
             "n" | "y" => {}
             _ if flag.starts_with("p=") => return Err("it requires channel binding, which is not supported"),
             _ => return Err("it does not start with n or y"),

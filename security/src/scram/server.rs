@@ -118,8 +118,8 @@ impl Server {
         if client_final.header != pending.header.as_bytes() {
             return Err("the header of the final message (c=) does not match the first message".to_owned().into());
         }
-        // librdkafka before 2.6.1, still shipped by Debian and many container images, prepends its own nonce a second
-        // time. Accepting that is safe, because the proof still covers the server's nonce.
+        // librdkafka before 2.6.1, still shipped by Debian and many container images, repeats its own nonce in front of
+        // the combined nonce. Accepting that is safe, because the proof still covers the server's nonce.
         let nonce_prefix = client_final.nonce.strip_suffix(&pending.nonce);
         if !nonce_prefix.is_some_and(|nonce_prefix| {
             nonce_prefix.is_empty() || nonce_prefix == &pending.nonce[..pending.client_nonce_bytes]

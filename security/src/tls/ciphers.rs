@@ -111,7 +111,8 @@ impl Ciphers {
             .map_err(|error| format!("ssl.enabled.protocols and ssl.cipher.suites are incompatible: {error}"))
     }
 
-    /// Returns a provider with these key exchange groups. A client tries the first group initially.
+    /// Returns a crypto provider with these key exchange groups. A client sends its initial key share for the first
+    /// group.
     fn provider(&self, groups: &[&'static dyn SupportedKxGroup]) -> CryptoProvider {
         let mut provider = CryptoProvider { kx_groups: groups.to_vec(), ..ring_provider() };
         if !self.suites.is_empty() {

@@ -7,7 +7,8 @@ use super::rejection::CertificateRejection;
 /// Returns a log message for a failed handshake, on either side. If a certificate was rejected, the message names it.
 pub fn explain_tls(error: &Error) -> String {
     let explanation = match error {
-        // This crate's own message, which rustls would print in `Debug` format.
+        // This error holds a message from this crate. Return it directly, because rustls would print it in `Debug`
+        // format.
         Error::InvalidCertificate(CertificateError::Other(OtherError(rejection))) => return rejection.to_string(),
         Error::InvalidCertificate(error) => return error.to_string(),
         Error::NoCertificatesPresented => {
@@ -23,7 +24,7 @@ pub fn explain_tls(error: &Error) -> String {
             | PeerIncompatible::SupportedVersionsExtensionRequired
             | PeerIncompatible::ServerDoesNotSupportTls12Or13
             | PeerIncompatible::ServerTlsVersionIsDisabledByOurConfig
-            // TLS 1.1 and older lack this extension.
+            // A missing signature_algorithms extension means that the peer speaks TLS 1.1 or older.
             | PeerIncompatible::SignatureAlgorithmsExtensionRequired,
         ) => "no TLS version in common with the peer: enable TLSv1.2 or TLSv1.3 in ssl.enabled.protocols on both \
              sides",
@@ -59,7 +60,7 @@ pub(crate) fn concerns_truststore_location(error: &Error) -> bool {
     }
 }
 
-/// Whether the alert means that the peer does not trust the certificate presented to it.
+/// Whether the alert means that the peer does not trust this side's certificate.
 fn is_distrust(alert: AlertDescription) -> bool {
     matches!(
         alert,

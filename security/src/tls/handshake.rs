@@ -99,7 +99,7 @@ enum NextAction {
 }
 
 impl TlsHandshake {
-    /// `incoming` must start with the ClientHello.
+    /// Starts a handshake. `incoming` must start with the ClientHello.
     pub(super) fn new(
         config: Arc<ServerConfig>,
         server_name: Option<String>,

@@ -13,7 +13,7 @@ use crate::certificate::{Certificate, CertificateInfo};
 use crate::escape::ShellWord;
 use crate::keystore::{self, IterationBudget, Keystore, KeystoreError, ProtectedPart, is_encrypted};
 
-/// The maximum number of private keys in a store, which is more than a listener needs for all its host names.
+/// The maximum number of private keys in a store. No listener needs that many, even with one key per host name.
 const MAX_KEYS: usize = 100;
 /// The maximum number of certificates in a chain. Peers reject longer chains anyway.
 const MAX_CHAIN_LENGTH: usize = 8;
@@ -183,7 +183,8 @@ fn explain_incomplete_store(
     }
 }
 
-/// Pairs a key with its certificate and the available issuers. Also returns the leaf's details and the root.
+/// Pairs a private key with its certificate and the issuer certificates that are available. Also returns the details of
+/// the leaf certificate, and the root certificate if present.
 fn certify<'a>(
     sources: &str,
     key: &PrivateKey,
@@ -217,7 +218,8 @@ fn build_chain<'a>(
     let mut chain = vec![*leaf];
     while let Some(last) = chain.last().filter(|last| !last.is_self_issued() && chain.len() < MAX_CHAIN_LENGTH) {
         let named = || all_certificates.iter().filter(|issuer| issuer.subject == last.issuer);
-        // Prefer a matching signature, because a CA may have been recreated under the same name.
+        // Among the certificates with the issuer's name, prefer the one whose key verifies the signature, because a CA
+        // may have been recreated under the same name.
         let issuer = named().find(|issuer| is_signed_with(last, &issuer.key)).or_else(|| named().next());
         match issuer.filter(|issuer| chain.iter().all(|link| link.der != issuer.der)) {
             Some(issuer) => chain.push(*issuer),

@@ -81,7 +81,7 @@ impl PrivateKey {
             Some(_) => return Err(unsupported("a key on a curve other than P-256 or P-384")),
             None => return Err(unsupported("a key with explicit curve parameters instead of a named curve")),
         };
-        // Some encoders omit leading zeros, and some add one.
+        // Bring the scalar to the curve's size: some encoders omit its leading zeros, and some add an extra one.
         let scalar = &scalar[scalar.iter().take_while(|byte| **byte == 0).count()..];
         let missing = size.checked_sub(scalar.len()).ok_or_else(unreadable)?;
         let scalar = [&vec![0; missing], scalar].concat();

@@ -117,8 +117,8 @@ impl ServerTls {
         &self.0.certificates
     }
 
-    /// The root CA that clients must trust, in PEM, if the key store contains it. A public CA need not be there,
-    /// because clients already trust it.
+    /// The root CA certificate that clients must trust, in PEM, if the key store contains it. A public CA's certificate
+    /// need not be in the key store, because clients already trust it.
     pub fn root_ca_pem(&self) -> Option<String> {
         self.0.root.as_ref().map(|der| write_pem("CERTIFICATE", der))
     }

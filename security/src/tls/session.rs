@@ -1,8 +1,9 @@
 //! The server's TLS record layer after the handshake. Incoming records are decrypted in place, and outgoing data is
 //! encrypted once, a record at a time.
 //!
-//! rustls provides the keys and the ciphers. Its own record layer copies each record several times and allocates for
-//! each; ARCHITECTURE.md has the measurement. `tests/support/src/fuzz/tls_records.rs` compares the two implementations.
+//! rustls provides the keys and the ciphers. The record layer of rustls is not used, because it copies each record
+//! several times and allocates for each; ARCHITECTURE.md has the measurement. `tests/support/src/fuzz/tls_records.rs`
+//! compares the two implementations.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -208,7 +209,8 @@ impl TlsSession {
             [] => return Ok(()),
             [update_request @ (NOT_REQUESTED | REQUESTED)] => update_request,
             [_] => return Err(InvalidMessage::InvalidKeyUpdate.into()),
-            // Data after a KeyUpdate must be in a new record, under the new keys.
+            // Reject bytes that follow a KeyUpdate in the same record: they must be in a new record, under the new
+            // keys.
             _ => return Err(PeerMisbehaved::KeyEpochWithPendingFragment.into()),
         };
         self.partial_handshake.clear();
@@ -284,7 +286,8 @@ impl TlsSession {
     }
 
     fn alert(&mut self, level: u8, description: AlertDescription) {
-        // Encryption fails only for oversized payloads, and the peer sees the connection close even without the alert.
+        // Ignore an error: encryption fails only for oversized payloads, and the peer sees the connection close even
+        // without the alert.
         let _ = self.encrypt_record(ContentType::Alert, (&[level, description.into()][..]).into());
     }
 

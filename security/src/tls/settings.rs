@@ -255,7 +255,8 @@ fn client_auth(value: Option<&str>) -> Result<ClientAuth, String> {
     }
 }
 
-/// An empty value, unlike an unset one, disables host name verification. librdkafka uses `none` for that.
+/// Parses `ssl.endpoint.identification.algorithm`. An empty value, unlike an unset one, disables host name
+/// verification. librdkafka uses `none` for that.
 fn verifies_host_name(value: Option<&str>) -> Result<bool, String> {
     match value.map(|value| value.trim().to_ascii_lowercase()).as_deref() {
         None | Some("https") => Ok(true),

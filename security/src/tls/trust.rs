@@ -16,8 +16,8 @@ use super::signatures::is_signed_with;
 use super::source::KeystoreSource;
 use crate::certificate::{CLIENT_AUTH, Certificate, SERVER_AUTH};
 
-/// The maximum number of intermediate certificates to try as the issuer. Each costs signature checks, and an
-/// unauthenticated peer chooses how many it presents.
+/// The maximum number of intermediate certificates to try as the issuer. Each one costs signature checks, and an
+/// unauthenticated peer chooses how many certificates to present.
 const INTERMEDIATES_MAX: usize = 8;
 
 pub(super) struct TrustStore {

@@ -60,7 +60,8 @@ fn corrupt_stores_are_parsed_in_bounded_memory() {
                     break;
                 }
             }
-            // Without a password the MAC check is skipped, so parsing goes deeper.
+            // Usually pass no password: the MAC check is then skipped, so the parser gets further into the corrupt
+            // store.
             let password = (mutation % 4 == 0).then_some(&password);
             check(&bytes, password, &|| format!("{name}, seed {seed}, change {mutation}"));
         }

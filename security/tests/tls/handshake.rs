@@ -41,8 +41,8 @@ fn handshake_with(
     let mut server = ServerConnection::new(server).unwrap();
     let mut client = ClientConnection::new(client, ServerName::try_from(host.to_owned()).unwrap()).unwrap();
     let mut errors = HandshakeErrors::default();
-    // In TLS 1.3, the server's verdict on the client certificate arrives after the client considers the handshake
-    // complete.
+    // Run a fixed number of rounds, because in TLS 1.3 the server's verdict on the client certificate arrives after the
+    // client considers the handshake complete.
     for _ in 0..6 {
         transfer(&mut client, &mut server).unwrap_or_else(|error| errors.broker = explain_tls(&error));
         transfer(&mut server, &mut client).unwrap_or_else(|error| errors.client = explain_tls(&error));
@@ -156,7 +156,7 @@ fn client_verifies_broker_host_name_and_issuer() {
     assert!(errors.contains("CN=kafka is signed by CN=ca"), "{errors}");
     let insecure_client = client(&[("enable.ssl.certificate.verification", "false")]).unwrap();
     assert_eq!((connect(&insecure_client, "localhost"), insecure_client.warnings().len()), (Ok(()), 1));
-    // A CA that was recreated under the same name.
+    // This client trusts a different CA with the same name, as if the CA had been recreated.
     let errors = connect(&TestCa::new("ca").anonymous_client(&[]), "kafka").unwrap_err();
     assert!(errors.contains("recreated"), "{errors}");
 }
@@ -189,7 +189,8 @@ fn certificate_validity_period_is_enforced() {
     }
 }
 
-/// Plain `openssl req -x509` creates a self-signed certificate, which users add to the trust store.
+/// Users often create a self-signed certificate with plain `openssl req -x509` and add it to the trust store. Such a
+/// certificate must be accepted.
 #[test]
 fn trusted_self_signed_certificate_is_accepted() {
     let self_signed = CertificateAuthority::create("kafka", 3).unwrap();
@@ -204,7 +205,7 @@ fn trusted_self_signed_certificate_is_accepted() {
     assert_eq!(outcome.client.as_deref(), Some("CN=kafka"));
 }
 
-/// A broker that requires client certificates from the CA in this file.
+/// Builds a broker that requires client certificates, with the file `store` as its trust store.
 fn requiring_client_auth(ca: &TestCa, store: &str) -> ServerTls {
     let trusted = ("ssl.truststore.location", &*file(store));
     let settings = ca.settings("kafka", &["kafka"], &[("ssl.client.auth", "required"), trusted]);
@@ -261,7 +262,8 @@ fn sni_selects_the_certificate() {
     let mut texts = [String::new(), String::new()];
     for host in ["one", "two", "three"] {
         let issued = ca.0.issue(host, &[host.to_owned()], 2).unwrap();
-        // The chains are out of order, and the CA appears more than once.
+        // Prepend each chain, so that the chains are in the reverse order of the keys and the CA appears more than
+        // once.
         texts[0].insert_str(0, &issued.certificate_pem);
         texts[1].push_str(issued.key_pem.reveal());
     }

@@ -257,7 +257,7 @@ fn close_notify_works_in_both_directions() {
         pair.flush_client();
         pair.server_read().unwrap();
         assert!(pair.session.has_peer_closed() && pair.received == b"last");
-        // The other direction is still open.
+        // The server can still send after the client's close_notify.
         pair.session.write(&[b"answer"]).unwrap();
         pair.session.close();
         pair.session.close();
@@ -285,7 +285,7 @@ fn renegotiation_is_declined() {
     let mut forger = connect(TLS12, None).forge();
     assert_eq!(forger.send_record(ContentType::Handshake, &hello), Ok(0));
     assert_eq!(forger.queued_record_types(), [ContentType::Alert]);
-    // A client that repeats the request without reading gets no second alert.
+    // A client that requests renegotiation again without reading gets no second alert.
     assert_eq!(forger.send_record(ContentType::ApplicationData, b"data"), Ok(4));
     assert_eq!(forger.send_record(ContentType::Handshake, &hello), Ok(0));
     assert_eq!(forger.queued_record_types(), [ContentType::Alert]);
@@ -329,7 +329,8 @@ fn invalid_record_header_is_rejected() {
     pair.session.decrypt_record(&mut [20, 3, 3, 0, 1, 1]).unwrap_err();
 }
 
-/// A panic in the TLS code aborts the broker, so no input from an unauthenticated peer may cause one.
+/// A client without the required certificate must get an alert and must not cause a panic, which would abort the
+/// broker.
 #[test]
 fn missing_client_certificate_gets_an_alert() {
     let ca = CertificateAuthority::create("town", 3).unwrap();
@@ -340,7 +341,8 @@ fn missing_client_certificate_gets_an_alert() {
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));
-    // Certificate and Finished arrive together, so the first is rejected while the second is still buffered.
+    // Deliver Certificate and Finished together, so that the server rejects Certificate while Finished is still
+    // buffered.
     while client.wants_write() {
         client.write_tls(&mut handshake.incoming).unwrap();
     }
@@ -358,7 +360,7 @@ fn truncated_handshake_message_is_rejected() {
     client.write_tls(&mut hello.incoming).unwrap();
     let mut handshake = hello.read(&tls).unwrap().unwrap();
     assert!(!advance(&mut handshake, &mut client));
-    // The start of a long handshake message, followed by a record of another type.
+    // Send the start of a long handshake message, followed by a record of another type.
     handshake.incoming.extend_from_slice(&[22, 3, 3, 0, 6, 16, 0, 1, 0, 7, 7]);
     handshake.incoming.extend_from_slice(&[23, 3, 3, 0, 1, 0]);
     assert!(handshake.advance().is_err());

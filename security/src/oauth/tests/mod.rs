@@ -127,7 +127,7 @@ fn forged_tokens_are_rejected() {
     assert_rejected(&rsa.sign_parts(r#"{"alg":"RS256","crit":["b64"],"b64":false}"#, &claims().to_string()), "crit");
     assert_rejected(&good[..good.len() - 6], "its RS256 signature");
 
-    // Modified claims with the original signature.
+    // Modify the claims but keep the original signature.
     let parts: Vec<&str> = good.split('.').collect();
     let admin_claims = base64::encode_url(claims().to_string().replace("alice", "admin").as_bytes());
     assert_rejected(&format!("{}.{admin_claims}.{}", parts[0], parts[2]), "its RS256 signature");
@@ -183,7 +183,6 @@ fn issuer_audience_subject_and_time_claims_are_validated() {
     }
 }
 
-/// A byte order mark and null claims are tolerated.
 #[test]
 fn byte_order_mark_and_null_claims_are_tolerated() {
     let rsa = Signer::rsa();
@@ -205,7 +204,7 @@ fn jwks_without_a_usable_key_revokes_cached_keys() {
         (json!({"keys": []}).to_string(), true),
         (json!({"keys": [for_encryption]}).to_string(), true),
         (json!({"keys": [{"kty": "oct", "kid": "r", "k": "AAAA"}]}).to_string(), true),
-        // Neither is a key set: a partly written file, and an error page.
+        // A partly written file and an error page are not key sets, so they must not revoke the cached keys.
         (String::new(), false),
         (json!({"error": "busy"}).to_string(), false),
     ] {

@@ -16,7 +16,8 @@ fn start_issuer(responses: Vec<String>, tls: Option<ServerTls>) -> (SocketAddr, 
     thread::spawn(move || {
         for response in responses {
             let (socket, _) = listener.accept().unwrap();
-            // The client may disconnect early, after rejecting the certificate or reaching its size limit.
+            // Ignore errors: the client may disconnect early, after rejecting the certificate or reaching its size
+            // limit.
             let request = match &tls {
                 None => reply(socket, &response),
                 Some(tls) => reply(StreamOwned::new(ServerConnection::new(tls.config()).unwrap(), socket), &response),
