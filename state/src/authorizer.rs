@@ -280,8 +280,8 @@ impl Authorizer {
         if principal_acls.is_some_and(|principal_acls| principal_acls.is_super_user) {
             return true;
         }
-        // Unless there is a wildcard ACL, some resource name has no ACL, and `allow.everyone.if.no.acl.found` allows
-        // that name.
+        // With `allow.everyone.if.no.acl.found`, any resource name without an ACL is allowed. Such a name always
+        // exists, unless there is a wildcard ACL.
         let has_no_acl = |patterns: &AclIndex| {
             patterns.for_type(kind).is_none_or(|all| all.wildcard.for_host(host) == OperationBits::NONE)
         };

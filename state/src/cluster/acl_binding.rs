@@ -89,7 +89,7 @@ pub struct AclFilter {
     pub pattern: PatternFilter,
     /// Matched exactly: `User:*` selects only the wildcard ACLs.
     pub principal: Option<String>,
-    /// Matched exactly.
+    /// The ACL's host, matched exactly.
     pub host: Option<String>,
     /// Matched exactly: `Some(All)` selects only ACLs whose operation is `All`.
     pub operation: Option<Operation>,

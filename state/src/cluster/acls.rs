@@ -29,7 +29,7 @@ impl Image {
 
     /// The ACLs that `filter` selects, sorted by resource.
     pub fn matching_acls<'a>(&'a self, filter: &'a AclFilter) -> impl Iterator<Item = &'a AclBinding> {
-        // ACLs of the same resource are adjacent, so a range scan suffices.
+        // The ACLs are sorted by resource, so a filter with a resource type and an exact name needs only a range scan.
         let name = filter.name.as_deref().filter(|_| filter.kind.is_some() && filter.pattern != PatternFilter::Match);
         let first = AclBinding {
             kind: filter.kind.unwrap_or(ResourceType::ALL[0]),

@@ -85,7 +85,7 @@ impl Image {
         };
         self.update_partitions(is_affected, |partition| {
             match retained {
-                // No other replica can have more records.
+                // The broker is the only replica, so no other replica can have more records.
                 _ if partition.replicas == [broker_id] => {}
                 RetainedData::All => {}
                 RetainedData::Partial => partition.remove_from_isr_and_elr(broker_id),
@@ -137,7 +137,8 @@ impl Image {
         let id = broker.broker_id;
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
         let is_affected = |partition: &PartitionState| {
-            // An election by log comparison no longer waits for this broker's report.
+            // Also update partitions whose election is waiting for the replicas' log reports, so that it stops waiting
+            // for this broker's.
             partition.leader == id || partition.isr.contains(&id) || !partition.log_election.reports.is_empty()
         };
         self.update_partitions(is_affected, |partition| partition.move_to_elr(id));
@@ -174,9 +175,9 @@ impl Image {
         }
     }
 
-    /// Unregisters a broker. It remains in its partitions' replica lists until they are reassigned. If it returns, a
-    /// replaced disk can no longer be detected, so its replicas are treated as lost: it can lead a replicated
-    /// partition without catching up only if an operator forces it.
+    /// Unregisters a broker. The broker remains in its partitions' replica lists until they are reassigned. If it
+    /// registers again, the controller can no longer tell whether its disk was replaced, so its replicas are treated as
+    /// lost. It can then lead a replicated partition without catching up only if an operator forces that.
     pub(super) fn unregister_broker(&mut self, broker_id: i32) -> Result<(), ApiError> {
         self.check_unregistration(broker_id)?;
         Arc::make_mut(&mut self.brokers).remove(&broker_id);

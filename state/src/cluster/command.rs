@@ -23,7 +23,7 @@ use super::serde_form;
 pub enum Command {
     /// The first command of a cluster. Repeating it with the same ID changes nothing.
     ClusterCreated {
-        /// 22 characters, see `protocol::Uuid`.
+        /// The cluster ID, 22 characters long; see `protocol::Uuid`.
         cluster_id: String,
         /// Feature levels (KIP-584).
         features: BTreeMap<String, i16>,
@@ -108,15 +108,16 @@ pub enum Command {
     },
     /// Removes delegation tokens by ID.
     RemoveDelegationTokens(Vec<String>),
-    /// A broker can no longer write to these partitions. It gives up its leadership and ISR membership where other
-    /// replicas can take over.
+    /// Reports that a broker can no longer write to these partitions. The broker gives up its leadership and ISR
+    /// membership where other replicas can take over.
     GiveUpPartitions {
         /// The broker.
         replica: BrokerIncarnation,
         /// The affected partitions.
         partitions: Vec<PartitionId>,
     },
-    /// A broker's reports on its replicas, applied independently. Requires metadata version 2.
+    /// Carries a broker's reports on the logs of its replicas, such as a loss of records. Each report is applied
+    /// independently. Requires metadata version 2.
     ReportReplicas {
         /// The broker.
         replica: BrokerIncarnation,
@@ -140,7 +141,8 @@ impl Command {
         }
     }
 
-    /// Whether the command may come from a client request. Such a client may next read the result from any node.
+    /// Whether the command may come from a client request. That client's next request may go to any node and expect to
+    /// see the change.
     pub fn is_client_initiated(&self) -> bool {
         match self {
             Command::CreateTopics(_) | Command::DeleteTopics(_) | Command::CreatePartitions(_) => true,
@@ -212,8 +214,8 @@ pub struct AlterPartition {
     pub change: IsrChange,
 }
 
-/// A leader's proposed ISR and the state it is based on. Accepting it bumps the partition epoch even if the ISR is
-/// unchanged, which fences the leader's earlier proposals.
+/// A partition leader's proposed ISR, and the epochs that the proposal is based on. Accepting the proposal bumps the
+/// partition epoch even if the ISR is unchanged, which fences the leader's earlier proposals.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IsrChange {
     /// The proposer's leader epoch.
