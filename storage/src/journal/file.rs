@@ -1,11 +1,12 @@
-//! The journal file: two copies of a header, followed by a ring of frames.
+//! The write-ahead journal's file: two copies of a header, followed by a ring buffer of frames.
 //!
 //! ```text
 //! header: crc32c u32, magic [u8; 8], salt u64, capacity u64, tail u64, boot_id_length u8, boot_id
 //! ```
 //!
-//! Each copy has its own block, and the tail has moved only when both are durable. Either copy is therefore safe to
-//! use if the other is torn or corrupt. A stale tail is not: it could replay records that were truncated since.
+//! `tail` is the position of the oldest frame that replay needs. A stale tail is unsafe, because replay could restore
+//! records that were truncated since. Each header copy has its own block, and a new tail takes effect only once both
+//! copies are durable. Either copy is therefore safe to use if the other is torn or corrupt.
 
 use std::hash::{BuildHasher, RandomState};
 use std::io;
@@ -23,16 +24,17 @@ const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];
 /// The part of a header block that the checksum covers. It is one sector, which disks write atomically.
 const HEADER_BYTES: usize = 512;
 const RING_START: u64 = 2 * BLOCK_BYTES as u64;
-/// A new file is flushed after this many bytes. One flush of the whole file would delay the flushes of running requests.
+/// While a new journal file is filled with zeros, it is flushed at intervals of this many bytes. One flush of the whole
+/// file would delay the flushes of running requests.
 const FILL_SYNC_BYTES: u64 = 2 << 20;
 
 /// The journal's parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) salt: u64,
-    /// The size of the ring in bytes. It is 0 once all entries are obsolete.
+    /// The size of the ring buffer in bytes. Set to 0 once all entries are obsolete.
     pub(super) capacity: u64,
-    /// The position of the first frame that may be needed.
+    /// The ring position of the first frame that replay may need.
     pub(super) tail: u64,
     /// The machine's boot ID when the journal was created; empty if unknown.
     pub(super) boot_id: Vec<u8>,
@@ -71,11 +73,11 @@ pub(super) struct JournalFile {
 }
 
 impl JournalFile {
-    /// Creates an empty journal of about `size_bytes` whose first frame will be at `tail`. The caller must fsync the
-    /// directory.
+    /// Creates an empty journal of about `size_bytes` whose first frame will be at ring position `tail`. The caller
+    /// must fsync the directory.
     ///
-    /// The ring is filled with zeros. Preallocation is not enough, because the first write to a preallocated block
-    /// changes file system metadata, which a flush then has to write too.
+    /// The ring buffer is filled with zeros. Preallocation is not enough, because the first write to a preallocated
+    /// block changes file system metadata, which a flush then has to write too.
     pub(super) fn create(
         disk: &dyn Disk,
         path: &Path,
@@ -98,14 +100,14 @@ impl JournalFile {
             }
         }
         file.sync()?;
-        // The keys of a `RandomState` come from the operating system's random source.
+        // Use `RandomState` to get a random salt; its keys come from the operating system's random source.
         let (salt, boot_id) = (RandomState::new().hash_one(tail), disk.boot_id().unwrap_or_default().into_bytes());
         let journal = JournalFile { file, header: Header { salt, capacity, tail, boot_id } };
         journal.move_tail(tail)?;
         Ok(journal)
     }
 
-    /// Reads the header of an existing journal. Returns `None` if neither copy is valid.
+    /// Reads the header of an existing journal. Returns `None` if neither copy of the header is valid.
     pub(super) fn open(file: Arc<dyn DiskFile>) -> io::Result<Option<JournalFile>> {
         let mut copies = Vec::new();
         for position in HEADER_POSITIONS {
@@ -113,11 +115,11 @@ impl JournalFile {
             file.read_at(&mut sector, position)?;
             copies.extend(Header::decode(&sector));
         }
-        // The first copy is written first, so it is never the older one.
+        // Prefer the first copy of the header: it is written first, so it is never older than the second.
         Ok(copies.into_iter().next().map(|header| JournalFile { file, header }))
     }
 
-    /// Whether the file is too short for its ring.
+    /// Whether the file is too short for the ring buffer that its header describes.
     pub(super) fn is_truncated(&self) -> io::Result<bool> {
         Ok(self.header.capacity > 0 && self.file.len()? < RING_START + self.header.capacity)
     }

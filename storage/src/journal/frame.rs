@@ -7,7 +7,8 @@
 //! ```
 //!
 //! A frame starts on a block boundary and is padded to the next one, so that no write can tear an acknowledged frame.
-//! The ring position rejects frames of an earlier lap, and the file's random salt rejects records that imitate a frame.
+//! Replay uses `position` to reject frames left from before the ring buffer wrapped around, and the file's random
+//! `salt` to reject record data that imitates a frame.
 
 use bytes::{Buf, BufMut};
 use protocol::Uuid;
@@ -107,8 +108,8 @@ impl FrameBuilder {
         Ok(())
     }
 
-    /// Returns the padded frame and starts the next one. `commit_start` is the position of the commit's first frame:
-    /// everything before it is durable.
+    /// Returns the padded frame and starts the next frame. `commit_start` is the ring position of the current commit's
+    /// first frame; all frames before that position are durable.
     pub(super) fn finish(&mut self, id: FrameId, commit_start: u64) -> &[u8] {
         let length = std::mem::replace(&mut self.length, HEADER_BYTES);
         let frame = &mut self.buffer.bytes()[..length.next_multiple_of(BLOCK_BYTES)];

@@ -1,17 +1,18 @@
 //! The write-ahead journal of a log directory, which makes appends to many partitions durable with one flush.
 //!
-//! The segments remain the log. A *commit* copies their unflushed ends into a ring file and flushes only that file. A
-//! *checkpoint* flushes the segments of old entries and then moves the ring's tail past them. The journal is read only
-//! after a crash (`replay.rs`), and a clean shutdown removes it.
+//! Records are still stored in the segment files. A *commit* copies the segments' unflushed bytes as entries into a
+//! ring buffer file and flushes only that file. A *checkpoint* flushes the segments of old entries and then moves the
+//! ring's *tail* (its oldest needed position) past those entries. The journal is read only after a crash (`replay.rs`),
+//! and a clean shutdown removes it.
 //!
 //! Invariants:
 //! - An entry starts where the durable part of its segment ends, so replay leaves no hole.
 //! - The tail passes an entry only after its segment is flushed, and space is reused only after the tail is durable.
 //! - A log is truncated or removed only while it has no entry after the tail (`log/journaling.rs`).
-//! - The directory is in format 3 whenever the journal may have entries, so earlier releases reject it.
+//! - The directory is in format version 3 whenever the journal may have entries, so earlier releases reject it.
 //! - Any failure to write the journal takes the log directory offline.
 //!
-//! Lock order: `maintenance`, `ring`. A checkpoint takes no lock of a log, so a log may wait for one.
+//! Lock order: `maintenance`, `ring`. A checkpoint takes no partition log's lock, so a log may wait for a checkpoint.
 
 mod commit;
 mod file;
@@ -46,17 +47,18 @@ pub struct Journal {
     state: Arc<LogDirState>,
     /// Serializes creation, checkpoints and removal.
     maintenance: Mutex<()>,
-    /// Held throughout a commit.
+    /// The ring buffer, locked for the whole duration of a commit.
     ring: Mutex<Option<Ring>>,
     /// The size of the ring while it accepts commits, and otherwise 0.
     capacity: AtomicU64,
-    /// The ring positions of the next frame and of the oldest needed one. They keep growing across journal files.
+    /// `head` is the ring position of the next frame, and `tail` that of the oldest frame that replay needs. Both keep
+    /// growing when the journal file is recreated.
     head: AtomicU64,
     tail: AtomicU64,
     is_shut_down: AtomicBool,
 }
 
-/// The file, and the segments that have entries in it.
+/// The journal file, and the segments that have entries in it.
 struct Ring {
     file: Arc<JournalFile>,
     frame: FrameBuilder,
@@ -71,7 +73,8 @@ struct Ring {
 /// Which entries a checkpoint discards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointScope {
-    /// Those from before the previous checkpoint. This is cheap if the caller has flushed the logs in between.
+    /// The entries written before the previous checkpoint. Discarding them is cheap if the caller has flushed the logs
+    /// since then.
     Older,
     /// All entries.
     All,
@@ -84,7 +87,8 @@ impl fmt::Debug for Journal {
 }
 
 impl Journal {
-    /// A log with more undurable bytes than this must flush its segment instead, so that an entry fits in a frame.
+    /// The maximum size of a journal entry, chosen so that an entry fits in a frame. A log with more bytes that are not
+    /// durable yet must flush its segment instead of using the journal.
     pub const ENTRY_MAX_BYTES: u64 = 256 << 10;
 
     pub(crate) fn new(disk: Arc<dyn Disk>, dir: &Path, state: Arc<LogDirState>) -> Journal {
@@ -132,7 +136,7 @@ impl Journal {
         self.head.load(Ordering::Acquire)
     }
 
-    /// Whether the file still exists under its name. Commits to a removed file succeed, but cannot be replayed.
+    /// Whether the journal file still exists under its name. Commits to a removed file succeed, but cannot be replayed.
     pub fn is_file_present(&self) -> bool {
         !self.disk.open(&self.path(), false).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
     }
@@ -158,7 +162,7 @@ impl Journal {
             Ok(Arc::new(file))
         });
         let file = created.map_err(|error| {
-            // If this fails too, the next start removes the file.
+            // If this cleanup fails too, the next start removes the file.
             let _ = remove_files(disk, &self.dir);
             if is_shut_down() { StorageError::Closed } else { StorageError::io("create", &path)(error) }
         })?;
@@ -169,7 +173,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Frees space in the ring, after flushing the segments that need it. Blocks on disk I/O.
+    /// Frees space in the ring buffer: flushes the segments of the entries in `scope`, then discards those entries.
+    /// Blocks on disk I/O.
     ///
     /// # Errors
     /// The log directory is offline after any error.
@@ -185,7 +190,7 @@ impl Journal {
             return Ok(());
         }
         let _maintenance = lock(&self.maintenance);
-        // Logs that wait here together share one checkpoint.
+        // Check again under the lock, so that logs that waited here together share one checkpoint.
         if is_discarded() { Ok(()) } else { self.checkpoint_locked(CheckpointScope::All) }
     }
 
@@ -222,8 +227,9 @@ impl Journal {
         self.capacity.store(0, Ordering::Release);
         self.checkpoint_locked(CheckpointScope::All)?;
         let Some(ring) = lock(&self.ring).take() else { return Ok(()) };
-        // Release the space first, because changing the format version needs some. A failure leaves a file that
-        // `create` must not overwrite while the directory is in format 3.
+        // Release the file's space first, because rewriting the format version needs free space. A failure takes the
+        // log directory offline, because it leaves a journal file that `create` must not overwrite while the directory
+        // is in format version 3.
         let cleared = ring.file.clear().map_err(StorageError::io("write", &self.path()));
         cleared.and_then(|()| remove_files(&*self.disk, &self.dir)).map_err(|error| self.fail(error))
     }
@@ -241,8 +247,8 @@ impl Journal {
     }
 }
 
-/// Removes a journal that has no entries. The format version changes first, because in format 3 a missing journal
-/// means that it was lost.
+/// Removes a journal that has no entries. The directory's format version is lowered first, because in version 3 a
+/// missing journal file counts as lost data.
 fn remove_files(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     format_version::write(disk, dir, format_version::WITHOUT_JOURNAL)
         .map_err(StorageError::io("write", &dir.join(format_version::FILE_NAME)))?;

@@ -1,10 +1,11 @@
 //! Replays the journal into the segments after a crash, before any log is opened.
 //!
-//! Replay writes each entry to its place, flushes the segments and raises their recovery points. Log recovery then
-//! reports anything that is still missing as corruption. Replay can be repeated until the journal is discarded.
+//! Replay writes each entry to its position in its segment, flushes the segments and raises their recovery points. Log
+//! recovery then reports anything that is still missing as corruption. Replay can be repeated until the journal is
+//! discarded.
 //!
-//! An invalid frame is normally the end of the journal. If a later commit follows it, however, it had been flushed, so
-//! the journal is damaged and any log may lack acknowledged records.
+//! An invalid frame is normally the end of the journal. But if a later commit follows the invalid frame, that frame had
+//! been flushed, so the journal is damaged and any log may lack acknowledged records.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -29,7 +30,7 @@ use crate::segment::intact_batches::segment_bases;
 use crate::topic_partition::TopicPartition;
 use crate::{concurrent, format_version};
 
-/// How far replay searches for a valid frame after an invalid one.
+/// How many bytes after an invalid frame replay searches for a valid frame.
 const SEARCH_BYTES: u64 = 4 * FRAME_MAX_BYTES as u64;
 
 /// The state in which replay found the journal.
@@ -65,7 +66,8 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
     concurrent::try_for_each(&logs, |(_, log)| log.sync())?;
     if let Some(reason) = damage.take_if(|_| is_same_boot) {
-        // Do not raise the recovery points, so that log recovery flushes the records of the damaged frames.
+        // The machine has not rebooted, so the records of the damaged frames are still in the page cache. Do not raise
+        // the recovery points, so that log recovery flushes those records.
         warn!(
             journal = %path.display(), reason,
             "the journal is damaged, but the page cache still has its records; check the disk"
@@ -89,8 +91,9 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
 /// Removes a journal that was replayed.
 pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE_NAME);
-    // Clear the entries first. A crash could leave the format version lowered but the journal in place, and an earlier
-    // release could then truncate logs that still have entries.
+    // Clear the entries first. Otherwise a crash could leave the format version lowered while the journal still has
+    // entries. An earlier release, which ignores the journal, could then truncate the logs that those entries belong
+    // to.
     if let (_, Some(journal)) = open(disk, &path)? {
         journal.clear().map_err(StorageError::io("write", &path))?;
     }
@@ -171,14 +174,15 @@ struct Replay<'a> {
     disk: &'a dyn Disk,
     dir: &'a Path,
     checkpoints: &'a Checkpoints,
-    /// `None` if the partition's entries must not be replayed.
+    /// The replay state of each partition; `None` if the partition's entries must not be replayed.
     logs: BTreeMap<TopicPartition, Option<ReplayedLog>>,
     conflict: Option<String>,
 }
 
 struct ReplayedLog {
     dir: PathBuf,
-    /// `None` if `partition.metadata` is damaged. The log directory restores it later.
+    /// The topic ID from `partition.metadata`, or `None` if that file is damaged. The log directory restores the file
+    /// later.
     topic_id: Option<Uuid>,
     /// The records below this offset are flushed. Their segments may have been compacted or deleted since.
     flushed_offset: i64,
@@ -211,8 +215,8 @@ impl Replay<'_> {
         };
         let Some(log) = slot.as_mut().filter(is_wanted) else { return Ok(()) };
         log.end_offset = log.end_offset.max(end_offset);
-        // If the segment is missing or too short, skip the entry. Log recovery reports the loss, because replay raises
-        // the recovery point beyond it.
+        // If the segment is missing or too short, skip the entry. Log recovery then reports the loss, because replay
+        // raises the recovery point beyond the skipped records.
         let segment = log.segment(self.disk, destination.segment_base)?;
         let Some(segment) = segment.filter(|segment| destination.segment_position <= segment.length) else {
             return Ok(());
@@ -231,14 +235,15 @@ impl Replay<'_> {
     }
 }
 
-/// Whether a partition directory's topic ID matches a journal entry's. A slightly damaged ID also matches, because the
-/// log directory restores it later, so the log must be replayed.
+/// Whether a partition directory's topic ID matches a journal entry's. A slightly damaged ID also matches: the log
+/// directory restores such an ID later and keeps the log, so the log must be replayed.
 fn is_same_topic(stored: Uuid, journaled: Uuid) -> bool {
     stored == journaled || partition_metadata::is_damaged_copy(stored, journaled)
 }
 
 impl ReplayedLog {
-    /// Returns `None` if the partition has no directory. That loss is detected later, through the partition inventory.
+    /// Prepares a partition for replay. Returns `None` if the partition has no directory. That loss is detected later
+    /// through the partition inventory, the file that lists which partitions have a directory.
     fn open(
         disk: &dyn Disk,
         log_dir: &Path,
@@ -282,8 +287,9 @@ impl ReplayedLog {
     }
 }
 
-/// Whether the file has a batch of another leader epoch where `entry` has one. The journal and the segment are then
-/// from different sides of a truncation, as in a copy of a running broker, and replay would mix two histories.
+/// Whether the segment file has a batch at the same offset as one in `entry`, but with a different leader epoch. One of
+/// the two was then written before a truncation and the other after it, as can happen in a copy of a running broker's
+/// directory. Replay would mix two histories of the log.
 fn has_other_history(file: &dyn DiskFile, position: u64, entry: &[u8]) -> io::Result<bool> {
     let mut stored = vec![0; entry.len()];
     let count = file.read_at(&mut stored, position)?;

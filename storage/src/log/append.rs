@@ -14,7 +14,7 @@ use crate::producers::{SequenceCheck, TransactionCheck};
 use crate::segment::{BatchSummary, Segment};
 use crate::validate::{self, AppendOrigin};
 
-/// The bytes that will be written to the segment and its index before the batch under consideration.
+/// The bytes that earlier batches of the same append will add to the segment and its index, but have not written yet.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct PendingWrites {
     pub(crate) data_bytes: u64,
@@ -51,11 +51,12 @@ impl PartitionLog {
         self.segments().last().is_some_and(has_capacity)
     }
 
-    /// Like [`PartitionLog::append_as_leader`], but the batch may start its producer's transaction on this partition
-    /// if `check` allows it (KIP-890).
+    /// Like [`PartitionLog::append_as_leader`], but the batch may start its producer's transaction on this partition if
+    /// `check` allows it (KIP-890).
     ///
     /// # Errors
-    /// [`AppendError::InvalidTxnState`] if `check` does not allow it. Nothing is written on error.
+    /// [`AppendError::InvalidTxnState`] if the batch would start a transaction that `check` does not allow. Nothing is
+    /// written on error.
     pub fn append(
         &self,
         bytes: Bytes,
@@ -80,8 +81,8 @@ impl PartitionLog {
         self.write(&mut writer, batch, leader_epoch, now_ms)
     }
 
-    /// Appends a coordinator's batch only if the log still ends at `offset`, that is, if the coordinator based the
-    /// batch on the whole log.
+    /// Appends a coordinator's batch only if the log still ends at `offset`, that is, if the coordinator had seen every
+    /// record in the log when it built the batch.
     ///
     /// # Errors
     /// [`AppendError::ConcurrentWrite`] if the log end offset differs. Nothing is written on error.
@@ -135,8 +136,8 @@ impl PartitionLog {
         let parsed = Batch::parse(&batch)?;
         let summary = BatchSummary::from_batch(&parsed);
         let segment = self.segment_for(writer, summary, &config, now_ms)?;
-        // The epoch is persisted by the flush that makes the batch durable. Until then, recovery derives it from the
-        // batches.
+        // Record the leader epoch in memory only; the flush that makes the batch durable also writes the epoch file.
+        // After a crash before that flush, recovery derives the epoch from the batches.
         lock(&self.epochs).assign(leader_epoch, base_offset);
         let disk = &*self.shared.disk;
         let preallocate_bytes = config.preallocate.then_some(segment_bytes(&config));
@@ -149,8 +150,8 @@ impl PartitionLog {
         Ok(LogAppendInfo { base_offset, last_offset: summary.last_offset, log_append_time_ms, duplicate: false })
     }
 
-    /// Updates producer and transaction state. Must run before the offsets are published, so that a reader of the
-    /// batch also sees its transaction as undecided.
+    /// Updates producer and transaction state. Must run before the new log end offset becomes visible to readers, so
+    /// that a reader of the batch also sees its transaction as undecided.
     pub(crate) fn update_producer_state(
         &self,
         writer: &mut WriterState,
@@ -215,7 +216,7 @@ impl PartitionLog {
         let topic_hash = crc32c::crc32c(self.partition.topic.as_bytes());
         let partition_hash = crc32c::crc32c_append(topic_hash, &self.partition.index.to_be_bytes());
         let segment_hash = crc32c::crc32c_append(partition_hash, &base_offset.to_be_bytes());
-        // The jitter must not exceed the limit.
+        // Cap the jitter at the age limit from which it is subtracted.
         let jitter = (u128::from(config.segment_jitter_ms.min(limit)) * u128::from(segment_hash)) >> 32;
         limit - jitter as u64
     }

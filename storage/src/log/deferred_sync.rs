@@ -1,14 +1,14 @@
 //! Defers the fsync of newly created files and directories to the next flush.
 //!
 //! A partition's first append creates a directory and files. Nothing depends on them until the record is reported as
-//! durable, so the flush that persists the record also persists the names, and the append does not wait for an fsync.
-//! A power failure before that flush leaves no log, or a partial directory without a trustworthy topic ID, which
-//! the log directory sets aside.
+//! durable. The flush that persists the record therefore also persists their directory entries ("names"), and the
+//! append does not wait for an fsync. A power failure before that flush leaves no log, or a partial directory without a
+//! trustworthy topic ID, which the log directory sets aside.
 //!
 //! File creation is expensive: 0.4 ms on ext4 without a journal, against 0.05 ms for other calls, because the search
 //! for a free inode skips every recently deleted inode. The first append therefore creates only the directory, the
-//! segment, and `partition.metadata`, without which a kill would leave records of an unknown topic. Index files are
-//! created when they have entries to write or when the log is closed.
+//! segment and `partition.metadata`. Without that last file, a killed process would leave records of an unknown topic.
+//! Index files are created when they have entries to write or when the log is closed.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -29,7 +29,8 @@ pub(crate) const DIRECTORY: u8 = 2;
 #[derive(Debug, Default)]
 pub(crate) struct UnsyncedNames {
     level: AtomicU8,
-    /// Incremented before and after each sync. While it is odd, `level` omits the names that are being synced.
+    /// Incremented before and after each sync. An odd value means that a sync is running; `level` then omits the fsyncs
+    /// of that sync.
     sync_sequence: AtomicU64,
 }
 
@@ -55,7 +56,8 @@ impl UnsyncedDirs {
         self.created.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Runs `flush`, unless another thread has already flushed the caller's directory.
+    /// Runs `flush` on the log directory, unless another thread's flush has already covered every partition directory
+    /// created so far.
     fn sync(&self, flush: impl FnOnce() -> Result<(), StorageError>) -> Result<(), StorageError> {
         let wanted = self.created.load(Ordering::Acquire);
         let mut durable = lock(&self.durable);
@@ -69,7 +71,7 @@ impl UnsyncedDirs {
 }
 
 impl PartitionLog {
-    /// Whether any file name or leader epoch is not durable yet. Does not wait for a flush.
+    /// Whether any of the log's directory entries or leader epochs is not durable yet. Does not wait for a flush.
     pub(super) fn has_unsynced_names(&self) -> bool {
         let names = &self.unsynced_names;
         let sequence = names.sync_sequence.load(Ordering::SeqCst);
@@ -79,7 +81,7 @@ impl PartitionLog {
             || names.sync_sequence.load(Ordering::SeqCst) != sequence
     }
 
-    /// Makes the log's file names and leader epochs durable. The caller must hold `flush_lock` and must already
+    /// Makes the log's directory entries and leader epochs durable. The caller must hold `flush_lock` and must already
     /// have read the end offset that it will flush.
     pub(crate) fn sync_names_and_epochs(&self) -> Result<(), StorageError> {
         if !self.has_unsynced_names() {

@@ -25,14 +25,15 @@ impl PartitionLog {
         })
     }
 
-    /// Returns the offset from which the end of the log is implausible, if any. No checksum covers a batch's offset
-    /// and leader epoch, so one flipped bit there can make a log look more complete than an intact replica. No valid
-    /// record has an epoch above `leader_epoch`.
+    /// Checks the last batch for a corrupt base offset or leader epoch, and returns the first offset that cannot be
+    /// trusted, if any. No checksum covers those two fields, so one flipped bit there can make a log look more complete
+    /// than an intact replica. No valid record has an epoch above `leader_epoch`.
     pub fn first_implausible_offset(&self, leader_epoch: i32) -> Result<Option<i64>, StorageError> {
         let (disk, segments) = (&*self.shared.disk, self.segments());
         let Some(segment) = segments.iter().rfind(|segment| segment.size() > 0) else { return Ok(None) };
         let file = segment.file(disk)?;
-        // Returns the end of the previous batch, and the base offset and epoch of the last one.
+        // This closure returns the end offset of the second-to-last batch, and the base offset and epoch of the last
+        // batch.
         let read_last = |from_offset: i64| {
             let (mut previous_end, mut last) = (segment.base_offset(), None);
             let range = segment.position_before(disk, from_offset)?..segment.size();

@@ -15,7 +15,7 @@ use crate::segment::index::TIME_ENTRY_BYTES;
 use crate::segment::{BatchSummary, Segment};
 
 /// A follower that receives more bytes than this in one append is lagging and has no readers at its log end, so the
-/// batches bypass the tail cache.
+/// batches are not added to the cache of recent batches.
 const CACHED_MAX_BYTES: usize = 256 << 10;
 
 /// The result of a follower append.
@@ -66,8 +66,8 @@ impl PartitionLog {
     fn valid_prefix<'a>(&self, bytes: &'a [u8], max_epoch: i32) -> Result<Vec<Batch<'a>>, AppendError> {
         let mut valid: Vec<Batch<'a>> = Vec::new();
         for batch in batches(bytes) {
-            // The CRC does not cover the base offset. If a batch follows a gap and overlaps the next batch, its base
-            // offset is corrupt.
+            // The CRC does not cover the base offset. If the previous batch both follows an offset gap and overlaps
+            // this batch, the previous batch's base offset is corrupt.
             if let (Ok(next), [earlier @ .., last]) = (&batch, &valid[..])
                 && next.base_offset() < last.next_offset()
                 && last.base_offset() > earlier.last().map_or(self.log_end_offset(), Batch::next_offset)
@@ -84,7 +84,8 @@ impl PartitionLog {
                 Ok(batch) if batch.partition_leader_epoch() > max_epoch => break,
                 Ok(batch) => valid.push(batch),
                 Err(error) if valid.is_empty() => return Err(error),
-                // The next fetch returns this batch first, and the error is reported then.
+                // Append the valid batches only. The next fetch returns the invalid batch first, and the error is
+                // reported then.
                 Err(_) => break,
             }
         }
@@ -117,15 +118,16 @@ impl PartitionLog {
     ) -> Result<Arc<Segment>, StorageError> {
         let (base, summary) = (next.base_offset(), BatchSummary::from_batch(next));
         if base < self.log_end_offset() {
-            // A segment cannot contain offsets below its base offset.
+            // The log is empty and the batch starts below its start offset. A segment cannot contain offsets below its
+            // base offset, so start a new segment at the batch's base offset.
             self.remove_all_segments(writer, self.log_start_offset())?;
             return self.roll_at(writer, base, now_ms);
         }
         let active = self.segments().last().cloned();
         match active {
             Some(active) if !active.can_hold(summary.last_offset) => {
-                // The gap is too large for a relative offset in the index. No replica has records in the gap, so skip
-                // to the batch.
+                // The batch follows an offset gap that is too large for the index's relative offsets. No replica has
+                // records in the gap, so start a new segment at the batch.
                 self.log_end_offset.store(base, Ordering::Release);
                 self.roll_at(writer, base, now_ms)
             }
@@ -141,7 +143,8 @@ impl PartitionLog {
         config: &LogConfig,
         now_ms: i64,
     ) -> Result<usize, StorageError> {
-        // The first batch determines the segment's age, so it is written alone.
+        // Write a segment's first batch alone, because it determines the segment's age, which decides whether the later
+        // batches need a new segment.
         if segment.size() == 0 {
             return Ok(1);
         }
@@ -183,8 +186,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Adds batches to the tail cache. They are copied, because their buffer is shared with other partitions of the
-    /// fetch response.
+    /// Adds batches to the cache of recent batches. The batches are copied, because their buffer is shared with other
+    /// partitions of the fetch response.
     fn add_to_tail_cache(&self, run: &BatchRun<'_>) {
         if run.bytes.len() > CACHED_MAX_BYTES.min(self.shared.limits.tail_cache_bytes) || !self.tail.has_recent_reader()
         {

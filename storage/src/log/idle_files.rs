@@ -31,7 +31,8 @@ impl PartitionLog {
     /// Closes the files of a flushed log that has had no append for `idle_ms`. Call this periodically with the time of
     /// a monotonic clock. Reads and sends in progress can finish. Blocks on disk I/O.
     pub fn close_idle_files(&self, now_ms: u64, idle_ms: u64) {
-        // The lock keeps an append from writing to a segment that is being closed. A log whose lock is taken is not idle.
+        // The writer lock keeps an append from writing to a segment that is being closed. If the lock is already held,
+        // the log is not idle.
         let Ok(mut writer) = self.writer.try_lock() else { return };
         let is_idle = !self.is_dirty() && writer.idle_timer.has_expired(self.appended_bytes(), now_ms, idle_ms);
         if !is_idle || self.check_open().is_err() {

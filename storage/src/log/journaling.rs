@@ -1,5 +1,5 @@
-//! A log's use of the journal: committing the records that are not durable yet, and preventing replay from restoring
-//! truncated records.
+//! A log's use of the write-ahead journal: copying records that are not durable yet into the journal, and preventing
+//! journal replay from restoring truncated records.
 
 use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
@@ -33,18 +33,20 @@ impl PartitionLog {
     /// Makes the appended data of `logs`, which must share a log directory, durable with one flush of the journal.
     /// Blocks on disk I/O.
     ///
-    /// Returns each log's durable offset, or `None` if the log needs [`PartitionLog::flush`] instead. That call also
-    /// reports any error.
+    /// Returns each log's durable offset, or `None` if the caller must use [`PartitionLog::flush`] for that log
+    /// instead. Errors also give `None`, and the flush then reports them.
     pub fn commit_to_journal(logs: &[&PartitionLog]) -> Vec<Option<i64>> {
         let Some(mut commit) = logs.first().and_then(|log| log.journal().begin_commit()) else {
             return vec![None; logs.len()];
         };
         let mut added = Vec::with_capacity(logs.len());
         for log in logs {
-            // The lock is held until the offset is published, so that no truncation can come in between.
+            // Hold this lock until the log's new durable offset is stored, so that the log cannot be truncated in
+            // between.
             let locked = log.journal_entries_end.try_lock().ok();
             added.push(locked.and_then(|mut entries_end| {
-                // Everything below this offset is in the segment that is read next, or in a flushed one before it.
+                // Read the end offset before the segment list. Every record below this offset is then in the active
+                // segment of that list, or in an earlier segment that is already flushed.
                 let end_offset = log.log_end_offset();
                 let segments = log.segments();
                 let active = segments.last()?;
@@ -72,8 +74,8 @@ impl PartitionLog {
         logs.iter().zip(added).map(publish).collect()
     }
 
-    /// Removes the log's entries from the journal, and prevents new ones until the guard is dropped. Call this before
-    /// removing records from the end of the log; otherwise replay would restore them.
+    /// Removes the log's entries from the journal, and prevents new entries until the guard is dropped. Call this
+    /// before removing records from the end of the log; otherwise journal replay would restore them.
     pub(super) fn suspend_journaling(&self) -> Result<MutexGuard<'_, u64>, StorageError> {
         let entries_end = lock(&self.journal_entries_end);
         self.journal().discard_until(*entries_end)?;

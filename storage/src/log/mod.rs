@@ -1,7 +1,7 @@
 //! The log of one partition.
 //!
-//! Appends are serialized. Reads never wait for an append's write or for an fsync. Offsets are published only after
-//! their bytes are written, and bytes below the published end never change.
+//! Appends are serialized. Reads never wait for an append's write or for an fsync. Offsets are published (made visible
+//! to readers) only after their bytes are written, and bytes below the published end never change.
 //!
 //! This module has the log's state, rolling, flushing and closing. Most child modules add one operation to
 //! [`PartitionLog`].
@@ -76,7 +76,7 @@ pub(crate) struct LogDirShared {
     pub(crate) state: Arc<LogDirState>,
     pub(crate) unsynced_dirs: UnsyncedDirs,
     pub(crate) pending_deletes: PendingDeletes,
-    /// Bytes that were flushed since the recovery points were written.
+    /// Bytes that all logs have flushed since the recovery points were last checkpointed.
     pub(crate) uncheckpointed_bytes: AtomicU64,
 }
 
@@ -100,7 +100,7 @@ pub struct ReadBatches {
     pub records: Records,
     /// The bytes of memory that the batches hold. Memory-mapped and zero-copy data do not count.
     pub held_bytes: usize,
-    /// Whether the size limit left out data below the upper bound.
+    /// Whether the read stopped at its size limit although more data was available below its upper bound offset.
     pub hit_size_limit: bool,
     /// The offset after the last batch, or `None` if there are no batches.
     pub(crate) next_offset: Option<i64>,
@@ -119,10 +119,10 @@ pub struct PartitionLog {
     flushed_offset: AtomicI64,
     /// The log end offset at the last journal commit.
     journaled_offset: AtomicI64,
-    /// A journal position just after the start of the last frame that holds this log's records. Lock order: after
-    /// `flush_lock`.
+    /// The position up to which the journal must be discarded to remove all of this log's entries: just after the start
+    /// of the last frame that holds the log's records. Lock order: after `flush_lock`.
     journal_entries_end: Mutex<u64>,
-    /// Bytes that were appended since the log was opened, and those that recovery had to read.
+    /// Bytes that were appended since the log was opened, plus the bytes that recovery had to read when opening it.
     appended_bytes: AtomicU64,
     /// The flushed part of `appended_bytes`.
     flushed_bytes: AtomicU64,
@@ -133,7 +133,8 @@ pub struct PartitionLog {
     writer: Mutex<WriterState>,
     /// The transactions that hold back the last stable offset.
     unstable_txns: Mutex<UnstableTxns>,
-    /// Lock order: after `writer`.
+    /// Tracks when the log needs a new restart point, a position from which crash recovery can resume. Lock order:
+    /// after `writer`.
     restart_points: Mutex<RestartPoints>,
     cleaner: CleanerState,
     segment_seqlock: SegmentSeqlock,
@@ -174,11 +175,11 @@ impl PartitionLog {
         recovered: RecoveredLog,
     ) -> PartitionLog {
         let cleaned = shared.checkpoints.cleaned_offset(&partition);
-        // Recovery has flushed everything.
+        // Recovery has flushed every segment, so mark them all as synced.
         recovered.segments.iter().for_each(|segment| segment.mark_synced());
         PartitionLog {
             journaled_offset: AtomicI64::new(0),
-            // The journal may have entries from an earlier opening of this log.
+            // If the log existed before, the journal may still have entries from the last time that it was open.
             journal_entries_end: Mutex::new(if recovered.has_dir { shared.journal.written_bytes() } else { 0 }),
             cleaner: CleanerState::new(cleaned),
             segment_seqlock: SegmentSeqlock::default(),
@@ -255,7 +256,7 @@ impl PartitionLog {
         self.appended_bytes().saturating_sub(self.flushed_bytes.load(Ordering::Acquire))
     }
 
-    /// Bytes of all logs of the directory that were flushed since recovery points were written.
+    /// Bytes that all logs of the log directory have flushed since the recovery points were last checkpointed.
     pub fn uncheckpointed_bytes(&self) -> u64 {
         self.shared.uncheckpointed_bytes.load(Ordering::Acquire)
     }
@@ -331,7 +332,8 @@ impl PartitionLog {
         if let Some(active) = segments.last() {
             active.seal(disk)?;
             {
-                // A concurrent flush of this segment must have succeeded before the roll continues.
+                // Wait for any concurrent flush of this segment, because the roll may continue only if that flush
+                // succeeded.
                 let _flush_guard = lock(&self.flush_lock);
                 self.check_open()?;
                 self.sync_names_and_epochs()?;
@@ -339,8 +341,8 @@ impl PartitionLog {
             }
             let mut restart_points = lock(&self.restart_points);
             restart_points.discard_pending();
-            // Write a snapshot even without producers. Otherwise crash recovery would scan all earlier segments for
-            // producer state.
+            // Write a producer snapshot even if there are no producers. Otherwise crash recovery would scan all earlier
+            // segments for producer state.
             writer.producers.save(disk, &snapshot_path(&self.dir, end), None)?;
         }
         let is_first = segments.is_empty();
@@ -362,8 +364,8 @@ impl PartitionLog {
         Ok(next)
     }
 
-    /// Removes the file of a segment that could not be added. A smaller batch may still fit into the active segment,
-    /// and recovery would then find two segments for its offsets.
+    /// Removes the file of a new segment after a failed roll. A smaller batch may still be appended to the old active
+    /// segment, and if the file remained, recovery would find two segments for that batch's offsets.
     fn undo_roll(&self, base: i64) {
         if self.segments().last().is_none_or(|active| active.base_offset() == base) {
             return;
@@ -375,8 +377,8 @@ impl PartitionLog {
         }
     }
 
-    /// Writes the segment manifest, which lists the current segments. Their directory entries must be durable, and the
-    /// caller must hold the writer lock.
+    /// Writes the segment manifest, the file that lists the log's current segments. The segments' directory entries
+    /// must be durable, and the caller must hold the writer lock.
     pub(crate) fn update_manifest(&self) {
         let segments = self.segments();
         if segments.len() > 1 {
@@ -386,7 +388,8 @@ impl PartitionLog {
 
     fn create_dir(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
-        // After a crash, the checkpoints of an earlier topic with this name must not be applied to this log.
+        // Remove the checkpointed offsets of any earlier topic with this name, so that recovery cannot apply them to
+        // this log after a crash.
         self.shared.checkpoints.remove_durably(disk, &self.partition)?;
         disk.create_dir(&self.dir).map_err(StorageError::io("create", &self.dir))?;
         self.shared.unsynced_dirs.record_created();
@@ -452,14 +455,15 @@ impl PartitionLog {
         let mut position = end.saturating_sub(self.unflushed_bytes());
         while position < end {
             {
-                // The kernel reports a writeback error only once. A concurrent flush would miss the error and succeed.
+                // Exclude concurrent flushes. The kernel reports a writeback error only once, so a concurrent flush
+                // would miss the error and succeed.
                 let _flush_guard = lock(&self.flush_lock);
                 if self.deleted.load(Ordering::Acquire) {
                     return Ok(());
                 }
                 let next = active.write_back(&*self.shared.disk, position)?;
                 if next <= position {
-                    // The rest of the segment was truncated.
+                    // The writeback made no progress, because the rest of the segment was truncated meanwhile.
                     return Ok(());
                 }
                 position = next;
@@ -501,7 +505,8 @@ impl PartitionLog {
         self.flushed_offset() < self.log_end_offset()
     }
 
-    /// Flushes the log and completes its files for a clean restart. Later reads and appends fail.
+    /// Flushes the log and writes the indexes, segment manifest and producer snapshot that a clean restart needs. Later
+    /// reads and appends fail.
     ///
     /// # Errors
     /// After an I/O error, the next start must recover the log.
@@ -509,8 +514,9 @@ impl PartitionLog {
         self.close_with(|| false)
     }
 
-    /// Closes the log. `defer_sync` is called if the indexes, manifest and snapshot still need to be written. If it
-    /// returns true, those files are not fsynced, and the log does not count as closed cleanly yet.
+    /// Closes the log. `defer_sync` is called if the indexes, segment manifest and producer snapshot still need to be
+    /// written. If `defer_sync` returns true, those files are not fsynced, and the log does not count as closed cleanly
+    /// yet.
     fn close_with(&self, defer_sync: impl FnOnce() -> bool) -> Result<(), StorageError> {
         // A running compaction sees this flag and aborts.
         self.closed.store(true, Ordering::Release);
@@ -533,7 +539,7 @@ impl PartitionLog {
             active.seal(disk)?;
             active.close();
             manifest::write(disk, &self.dir, &self.segments(), LastSegment::Sealed);
-            // The index files may have been created just now.
+            // Fsync the directory, because the index files may have been created just now.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))?;
         }
         if writer.has_dir {
@@ -558,16 +564,18 @@ impl PartitionLog {
         self.deleted.load(Ordering::Acquire)
     }
 
-    /// Closes the log for deletion. It is flushed only if it has journal entries. Returns whether it has a directory.
+    /// Closes the log for deletion. The log is flushed only if it has entries in the journal. Returns whether the log
+    /// has a directory.
     pub(crate) fn close_without_flush(&self) -> bool {
-        // A running compaction sees this flag and aborts. A later compaction would write into the directory of the
+        // This flag aborts a running compaction and prevents later ones, which would write into the directory of the
         // next topic with this name.
         self.closed.store(true, Ordering::Release);
         let _compacting = self.cleaner.wait();
         let writer = lock(&self.writer);
         // Wait for a running flush, which still needs the files.
         let _flushing = lock(&self.flush_lock);
-        // Ignore failure: it takes the log directory offline, so no new log can take this log's name.
+        // Remove the log's journal entries. A failure can be ignored: it takes the log directory offline, so no new log
+        // with this name can be created for those entries to be replayed into.
         drop(self.suspend_journaling());
         lock(&self.restart_points).discard_pending();
         self.deleted.store(true, Ordering::Release);

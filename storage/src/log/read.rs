@@ -1,4 +1,5 @@
-//! The read path: serves batches from the tail cache, by reading files, or as zero-copy file ranges.
+//! The read path: serves batches from the tail cache (recent batches in memory), by reading files, or as zero-copy file
+//! ranges.
 
 use std::cell::Cell;
 use std::io;
@@ -30,9 +31,9 @@ impl PartitionLog {
         self.read_with(ReadParams { offset, max_bytes, upper_bound, at_least_one }, Self::read_files)
     }
 
-    /// Like [`PartitionLog::read`], for a caller that sends the batches without inspecting them. Data in the page
-    /// cache is returned as untouched mapped bytes, and [`crate::file_location`] gives their file position for a
-    /// zero-copy send.
+    /// Like [`PartitionLog::read`], for a caller that sends the batches without inspecting them. Data in the page cache
+    /// is returned as memory-mapped bytes that have not been accessed, and [`crate::file_location`] gives their file
+    /// position for a zero-copy send.
     pub fn read_zero_copy(
         &self,
         offset: i64,
@@ -65,8 +66,8 @@ impl PartitionLog {
         is_ready.get().then_some(read)
     }
 
-    /// Reads from a segment without blocking. This also serves reads that are too small for a zero-copy send, because
-    /// they are common: the last partition of every full fetch response gets only the remaining space.
+    /// Reads from a segment without blocking. Also serves reads that are too small for a zero-copy send. Those are
+    /// common, because the last partition of every full fetch response gets only the remaining space.
     fn try_read_segment(&self, request: ReadParams) -> Option<ReadBatches> {
         let segments = self.segments();
         let index = segments.partition_point(|segment| segment.base_offset() <= request.offset);
@@ -90,7 +91,8 @@ impl PartitionLog {
         let ReadParams { offset, max_bytes, upper_bound, at_least_one } = request;
         self.tail.record_read();
         let sequence = self.segment_seqlock.sequence();
-        // Load the end first. If the start moves concurrently, the only effect is an `OutOfRange` error.
+        // Load the log end offset before the start offset. If the start moves concurrently, the only effect is an
+        // `OutOfRange` error.
         let (end, start) = (self.log_end_offset(), self.log_start_offset());
         if self.closed.load(Ordering::Acquire) {
             return Err(ReadError::Closed);
@@ -157,7 +159,8 @@ impl PartitionLog {
                 break;
             }
             let bytes = segment.read(&*self.shared.disk, &self.shared.map_budget, request)?;
-            // An empty result normally means a compaction gap, and the next segment has the following records.
+            // An empty result normally means that compaction removed the offsets here, and the next segment has the
+            // following records. Without `at_least_one`, it can also mean that the first batch exceeds the size limit.
             let hit_limit = segment.size() > 0 && bytes.is_empty() && !request.at_least_one;
             if !bytes.is_empty() || hit_limit {
                 let held_bytes = if bytes.len() <= COPY_MAX_BYTES { bytes.len() } else { 0 };
@@ -175,7 +178,7 @@ fn zero_copy_result(window: Bytes, next_offset: i64, request: ReadParams) -> Rea
     ReadBatches { records: window.into(), held_bytes: 0, hit_size_limit, next_offset: Some(next_offset) }
 }
 
-/// Copies a file range that is too short for a zero-copy send. Returns `None` unless all its batches are intact; the
+/// Copies a file range that is too short for a zero-copy send. Returns `None` if any batch in the range is damaged; the
 /// slower read path then locates the damage.
 fn copy_range(
     range: Range<u64>,

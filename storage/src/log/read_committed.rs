@@ -1,8 +1,8 @@
 //! `read_committed` fetches: batches together with the aborted transactions that overlap them.
 //!
-//! The batches and the aborted transactions are looked up separately, and compaction may replace segments in between.
-//! A reader could then get aborted records from the old segments, but no matching index entry from the new segments. A
-//! result is therefore valid only if no segment was replaced during the read.
+//! The batches and the aborted transactions are looked up separately, and compaction may replace segments in between. A
+//! reader could then get aborted records from the old segments, but no matching transaction index entry from the new
+//! segments. A result is therefore valid only if no segment was replaced during the read.
 
 use std::sync::atomic::{self, AtomicU64, Ordering};
 use std::thread;
@@ -22,9 +22,10 @@ impl SegmentSeqlock {
         self.0.load(Ordering::Acquire)
     }
 
-    /// Runs `replace`, which replaces segments in memory, with the counter odd.
+    /// Runs `replace`, which replaces segments in memory. The counter is odd while `replace` runs.
     pub(crate) fn write(&self, replace: impl FnOnce()) {
-        /// Readers wait for the second increment, so it must happen even if `replace` panics.
+        /// Increments the counter a second time on drop. Readers wait for that increment, so it must happen even if
+        /// `replace` panics.
         struct WriteGuard<'a>(&'a AtomicU64);
 
         impl Drop for WriteGuard<'_> {
@@ -38,8 +39,8 @@ impl SegmentSeqlock {
         replace();
     }
 
-    /// Retries `attempt` until no replacement overlaps it. Retries are rare, because each takes another segment
-    /// replacement.
+    /// Retries `attempt` until it runs without a concurrent segment replacement. Retries are rare, because each retry
+    /// needs a new replacement to occur.
     fn read<T>(&self, attempt: impl Fn() -> T) -> T {
         loop {
             let before = self.0.load(Ordering::Acquire);
@@ -79,8 +80,8 @@ impl PartitionLog {
     }
 
     /// The `read_committed` variant of [`PartitionLog::try_read`]. `upper_bound` must not exceed the last stable
-    /// offset. Returns `None` unless it is known without blocking that no aborted transaction is involved, as in most
-    /// logs.
+    /// offset. Succeeds only if it can tell without blocking that no aborted transaction overlaps the read, which is
+    /// true of most logs; otherwise returns `None`.
     pub fn try_read_committed(
         &self,
         offset: i64,
@@ -95,7 +96,8 @@ impl PartitionLog {
         let sequence = self.segment_seqlock.sequence();
         let segments = self.segments();
         let first = segments.partition_point(|segment| segment.base_offset() <= offset).saturating_sub(1);
-        // A transaction that aborts later starts at or after the last stable offset.
+        // Checking the known aborts is enough: a transaction that aborts after this check starts at or after the last
+        // stable offset, beyond this read.
         if !sequence.is_multiple_of(2) || !segments[first..].iter().all(|segment| segment.has_no_aborts_from(offset)) {
             return None;
         }
@@ -197,7 +199,8 @@ mod tests {
                 (has_aborted, aborted.len())
             };
             assert_eq!(aborted_after(&|_| ()), (true, 1));
-            // The first pass drops the records, and the second drops the index entry.
+            // Compact twice: the first pass drops the aborted records, and the second drops their transaction index
+            // entry.
             let compact = |log: &PartitionLog| {
                 log.compact(NOW_MS, 1 << 20, &Unthrottled).unwrap().unwrap();
                 (0..4).for_each(|_| append(log, false));

@@ -1,8 +1,9 @@
-//! Decides when a log takes a restart point (`segment/restart_point.rs`), and writes it.
+//! Decides when a log takes a restart point, and writes it. A restart point is a position from which crash recovery can
+//! resume (`segment/restart_point.rs`).
 //!
 //! A restart point is written only after all data below its offset is flushed, so it also proves that the data was
-//! durable. It is not fsynced itself: a process crash loses no files, and after a power failure, falling back to an
-//! older point or the segment's start only lengthens recovery.
+//! durable. The restart point itself is not fsynced: a process crash loses no files, and after a power failure, falling
+//! back to an older point or the segment's start only lengthens recovery.
 
 use super::PartitionLog;
 use crate::error::StorageError;
@@ -11,7 +12,8 @@ use crate::mutex::lock;
 use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
 use crate::segment::RestartPoint;
 
-/// The minimum distance between restart points, as a multiple of the snapshot's size.
+/// The minimum number of appended bytes between restart points, as a multiple of the size of the producer snapshot that
+/// stores the point.
 const MIN_INTERVAL_SNAPSHOT_MULTIPLE: u64 = 8;
 
 /// A log's restart point bookkeeping.
@@ -21,13 +23,15 @@ pub(crate) struct RestartPoints {
     taken_at_bytes: u64,
     /// The minimum bytes to append before the next restart point.
     min_interval_bytes: u64,
-    /// A restart point and its encoded snapshot, held until its data is flushed.
+    /// A restart point and the encoded producer snapshot that stores it, held until the log is flushed up to that
+    /// point.
     pending: Option<Box<(RestartPoint, Vec<u8>)>>,
 }
 
 impl PartitionLog {
-    /// Takes a restart point if enough data was appended since the last one. This or a later call writes the point,
-    /// once the data before it is flushed. Does not flush. An error only means that recovery has more to read.
+    /// Takes a restart point if enough data was appended since the last one. The point is written by this call or a
+    /// later call, once the data before it is flushed. Does not flush. An error only means that crash recovery has more
+    /// to read.
     pub(crate) fn update_restart_point(&self) -> Result<(), StorageError> {
         if self.is_restart_point_due(&lock(&self.restart_points)) {
             let writer = lock(&self.writer);
@@ -45,8 +49,8 @@ impl PartitionLog {
         if restart_points.pending.as_ref().is_none_or(|pending| pending.0.offset > self.flushed_offset()) {
             return Ok(());
         }
-        // Closing or rolling the log takes this lock too. Either it discards the pending point first, or it runs after
-        // this write.
+        // Closing or rolling the log also takes the `restart_points` lock. A close or roll therefore either discards
+        // the pending point before this write, or runs after it.
         match restart_points.pending.take() {
             Some(pending) if !self.is_closed() => self.write_restart_point(&pending.0, &pending.1),
             _ => Ok(()),
@@ -71,7 +75,8 @@ impl PartitionLog {
         remove_old_snapshots(disk, self.path(), point.base_offset)
     }
 
-    /// Writes the snapshot for a closed log. Producer state is written durably; a restart point alone needs no fsync.
+    /// Writes the producer snapshot for a closed log. The snapshot is fsynced if it has producer state, but not if it
+    /// holds only a restart point.
     pub(crate) fn write_final_snapshot(&self, producers: &ProducerStates) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let segments = self.segments();
@@ -87,12 +92,13 @@ impl PartitionLog {
         remove_old_snapshots(disk, self.path(), active.base_offset())
     }
 
-    /// Like `write_final_snapshot`, but as an ordinary restart point, which the caller must make durable.
+    /// Like `write_final_snapshot`, but writes the snapshot without an fsync, like an ordinary restart point. The
+    /// caller must make it durable.
     pub(super) fn write_final_snapshot_without_sync(&self, producers: &ProducerStates) -> Result<(), StorageError> {
         match self.segments().last().and_then(|active| active.restart_point(self.log_end_offset())) {
             Some(point) => self.write_restart_point(&point, &producers.encode(Some(&point))),
-            // Write durably: this snapshot replaces the one at the start of an empty segment, and recovery relies on
-            // that one being durable.
+            // Without a restart point, write durably: this snapshot replaces the snapshot at the start of an empty
+            // segment, which recovery expects to be durable.
             None => self.write_final_snapshot(producers),
         }
     }

@@ -117,7 +117,8 @@ impl PartitionLog {
         Ok(segments[..delete_count].iter().map(|segment| segment.size()).sum())
     }
 
-    /// Returns the number of segments entirely below the high watermark. Other replicas may still need the rest.
+    /// Returns the number of segments entirely below the high watermark. Other replicas may still need the later
+    /// segments.
     fn count_committed_segments(&self, segments: &[Arc<Segment>]) -> usize {
         match self.high_watermark() {
             Some(high_watermark) if high_watermark < self.log_end_offset() => self.count_segments_below(high_watermark),

@@ -1,9 +1,9 @@
 //! Closes many logs with few writes and fsyncs.
 //!
 //! A log that is unchanged since a clean shutdown writes nothing. Any other log flushes its records as usual, and then
-//! completes its indexes, manifest and snapshot. Only a start that finds the clean shutdown marker trusts those files;
-//! crash recovery validates or rebuilds them. One flush of the file system before the marker can therefore replace
-//! their fsyncs.
+//! writes its indexes, segment manifest and producer snapshot. The next start trusts those files only if it finds the
+//! clean shutdown marker; crash recovery validates or rebuilds them. One flush of the whole file system before the
+//! marker is written can therefore replace their individual fsyncs.
 
 use std::path::Path;
 use std::sync::Mutex;
@@ -24,9 +24,9 @@ pub struct LogCloser<'a> {
     /// errors of later writes.
     file_system: Option<Box<dyn FileSystem>>,
     fsynced_logs_max: usize,
-    /// The number of logs so far that had files to complete.
+    /// The number of logs so far whose indexes, manifest and snapshot had to be written.
     changed_logs: AtomicUsize,
-    /// The logs whose completed files are not durable yet.
+    /// The logs whose indexes, manifest and snapshot are written but not durable yet.
     unsynced: Mutex<Vec<&'a PartitionLog>>,
 }
 
@@ -71,8 +71,9 @@ impl<'a> LogCloser<'a> {
 }
 
 impl PartitionLog {
-    /// Whether the files are still as the last clean shutdown left them. Apart from appends, every change to the
-    /// segments or snapshots removes or rewrites the manifest, or makes the segments differ from it.
+    /// Whether the log's files are still as the last clean shutdown left them. Checking for appends and comparing with
+    /// the segment manifest is enough: every other change to the segments or producer snapshots removes or rewrites the
+    /// manifest, or makes the segments differ from it.
     pub(super) fn has_complete_files(&self, writer: &WriterState) -> bool {
         let segments = self.segments();
         writer.was_opened_sealed

@@ -1,10 +1,10 @@
 //! An in-memory cache of recent batches, because most readers are at the log end.
 //!
-//! All logs share one budget. Batches are evicted in arrival order regardless of their log, so a quiet log's batches
-//! stay cached as long as a busy log's.
+//! All logs share one memory budget. Batches are evicted in arrival order regardless of their log, so a quiet log's
+//! batches stay cached as long as a busy log's.
 //!
-//! A log without readers is not cached. Its next produce request can then reuse the previous request's memory, which
-//! is still in the CPU cache.
+//! A log without readers is not cached. The buffer of its produce request is then freed at once, and the next request
+//! can reuse that memory while it is still in the CPU cache.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -34,15 +34,15 @@ pub(crate) struct CachedTail {
     unread_bytes: AtomicUsize,
 }
 
-/// The budget that all tails share.
+/// The memory budget that the cached tails of all logs share.
 #[derive(Debug)]
 pub(crate) struct TailCache {
     limit_bytes: usize,
     queue: Mutex<EvictionQueue>,
 }
 
-/// The eviction queue: each batch's tail, base offset and size, in arrival order. A tail may already have dropped some
-/// of these batches.
+/// The eviction queue: for each batch, the `CachedTail` that holds it, its base offset and its size, in arrival order.
+/// A `CachedTail` may already have dropped some of these batches.
 #[derive(Debug, Default)]
 struct EvictionQueue {
     batches: VecDeque<(Weak<CachedTail>, i64, usize)>,
@@ -55,8 +55,8 @@ impl TailCache {
         TailCache { limit_bytes, queue: Mutex::default() }
     }
 
-    /// Appends a batch to a log's tail and evicts batches beyond the budget. A batch that does not continue the tail
-    /// replaces it.
+    /// Appends a batch to a log's cached tail and evicts the oldest batches beyond the memory budget. If the batch does
+    /// not directly follow the tail's last batch, it replaces the whole tail.
     pub(crate) fn push(&self, tail: &Arc<CachedTail>, base_offset: i64, next_offset: i64, bytes: Bytes) {
         let size = bytes.len();
         if size > self.limit_bytes || !tail.has_recent_reader() {
@@ -138,7 +138,7 @@ impl CachedTail {
         }
     }
 
-    /// Evicts all batches, when the next batch will not continue the tail or the log is deleted.
+    /// Evicts all batches. Used when the next batch will not directly follow the cached ones, or the log is deleted.
     pub(crate) fn clear(&self) {
         lock(&self.batches).clear();
     }

@@ -38,8 +38,8 @@ impl PartitionLog {
         self.retry_if_segments_change(|start| self.max_timestamp_from(start))
     }
 
-    /// Calls `lookup` with the log start offset. Retries a failure if a concurrent deletion, truncation or compaction
-    /// may have removed files.
+    /// Calls `lookup` with the log start offset. If `lookup` fails and a concurrent deletion, truncation or compaction
+    /// may have removed files, calls it again.
     fn retry_if_segments_change<T>(&self, lookup: impl Fn(i64) -> Result<T, ReadError>) -> Result<T, ReadError> {
         loop {
             let (start, sequence) = (self.log_start_offset(), self.segment_seqlock.sequence());
@@ -104,8 +104,8 @@ impl PartitionLog {
         Ok(found)
     }
 
-    /// Calls `visit` with each batch, starting with the batch that contains `from`, until it breaks. Transaction
-    /// markers are included, because Kafka's timestamp lookup can return them too.
+    /// Calls `visit` with each batch, starting with the batch that contains `from`, until `visit` returns `Break`.
+    /// Transaction markers are included, because Kafka's timestamp lookup can return them too.
     fn for_each_batch(&self, from: i64, mut visit: impl FnMut(&Batch<'_>) -> ControlFlow<()>) -> Result<(), ReadError> {
         let end = self.log_end_offset();
         let mut offset = from;

@@ -14,7 +14,7 @@ use crate::mutex::lock;
 use crate::producers::{ProducerState, TxnMarker, Verification, VerificationRequest, check_marker};
 use crate::segment::txn_index::AbortedTxn;
 
-/// The maximum number of completed transactions tracked while their markers are not below the high watermark. Beyond
+/// The maximum number of entries for completed transactions whose markers are not below the high watermark yet. Beyond
 /// this limit, adjacent entries are merged.
 const UNREPLICATED_TXNS_MAX: usize = 1_000;
 
@@ -75,8 +75,8 @@ impl PartitionLog {
         lock(&self.unstable_txns).first_open
     }
 
-    /// Makes all markers written so far durable. Otherwise compaction could drop records based on a marker that a
-    /// power failure then loses, and a later marker could decide differently.
+    /// Makes all transaction markers written so far durable. Otherwise compaction could drop records based on a marker
+    /// that a power failure then loses, and a later marker could give that transaction a different outcome.
     pub(crate) fn flush_markers(&self) -> Result<(), StorageError> {
         let last_marker = lock(&self.unstable_txns).last_marker;
         if last_marker.is_some_and(|offset| offset >= self.flushed_offset()) {
@@ -96,7 +96,8 @@ impl PartitionLog {
             return Err(ReadError::Closed);
         }
         let (start, end) = (self.log_start_offset(), self.log_end_offset());
-        // The caller may already have read the records, but their index entries were deleted with the segments.
+        // Fail if the log start offset has passed `from`: the caller may already have read those records, but their
+        // transaction index entries were deleted with the segments.
         if from < start {
             return Err(ReadError::OutOfRange { offset: from, start, end });
         }
@@ -114,7 +115,8 @@ impl PartitionLog {
                 if txn.first_offset < upper_bound {
                     found.push(txn);
                 }
-                // All later aborted transactions start at or after this last stable offset.
+                // Stop once an entry's last stable offset reaches `upper_bound`, because all later aborted transactions
+                // start at or after that offset.
                 if txn.last_stable_offset >= upper_bound { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
             })?;
             if flow.is_break() {
@@ -171,7 +173,8 @@ impl UnstableTxns {
         let Some(txn) = completed else { return };
         self.last_marker = Some(txn.last_offset);
         let mut first_offset = txn.first_offset;
-        // Transactions nested within this one no longer affect the last stable offset.
+        // Drop the transactions that started and ended within the one just completed, because they no longer affect the
+        // last stable offset.
         while self.unreplicated.back().is_some_and(|(earlier_first_offset, _)| *earlier_first_offset >= first_offset) {
             self.unreplicated.pop_back();
         }
@@ -183,7 +186,8 @@ impl UnstableTxns {
         self.unreplicated.push_back((first_offset, txn.last_offset));
     }
 
-    /// Applies a truncation to `end`. Transactions whose markers were truncated are open again or gone.
+    /// Updates the state after the log was truncated to `end`. Transactions whose markers were truncated are open again
+    /// or gone.
     pub(crate) fn truncate(&mut self, first_open: Option<i64>, end: i64) {
         self.first_open = first_open;
         self.unreplicated.retain(|(_, last_offset)| *last_offset < end);

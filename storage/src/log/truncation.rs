@@ -1,9 +1,10 @@
 //! Log truncation, by which a follower drops records that its leader does not have.
 //!
 //! After a power failure at any point, recovery finds the old log, the new log, or a log that ends in between. No
-//! metadata may claim more than what remains, so journal entries, recovery points, restart points and their snapshots
-//! are durably invalidated first. Segments are then removed newest first, and finally the last retained segment is truncated.
-//! Nothing is appended until all of that is durable; otherwise old batches could reappear after new batches.
+//! metadata may refer to records that are gone, so journal entries, recovery points, restart points and their producer
+//! snapshots are durably invalidated first. Segments are then removed newest first, and finally the last retained
+//! segment is truncated. Nothing is appended until all of that is durable; otherwise old batches could reappear after
+//! new batches.
 //!
 //! A running compaction is aborted first. Retention, flushes and appends wait for the truncation.
 
@@ -22,9 +23,9 @@ use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond};
 use crate::segment::{Segment, TruncationPlan};
 
 impl PartitionLog {
-    /// Removes every batch with an offset at or above `offset`. If any is removed, the log then ends after the last
-    /// remaining batch and is flushed; it is reset to empty if no batch remains above the log start offset. Blocks on
-    /// disk I/O.
+    /// Removes every batch with an offset at or above `offset`. If any batch is removed, the log then ends after the
+    /// last remaining batch and is flushed. If no batch remains above the log start offset, the log is reset to empty.
+    /// Blocks on disk I/O.
     ///
     /// # Errors
     /// [`StorageError::IsLeader`] on the leader. After an I/O error, the log may reject writes until a restart.
@@ -44,7 +45,7 @@ impl PartitionLog {
             segments.split_at(segments.partition_point(|segment| segment.base_offset() <= offset));
         let Some(active) = retained.last() else { return self.reset_locked(&mut writer, start) };
         let plan = active.plan_truncation(&*self.shared.disk, offset)?;
-        // The caller knows the cause, and logs it at a higher level.
+        // Log only at debug level: the caller knows why the log is truncated, and logs that at a higher level.
         debug!(partition = %self.partition, from = end, to = plan.end_offset.max(start), "truncating segments");
         if plan.end_offset < start {
             return self.reset_locked(&mut writer, start);
@@ -88,7 +89,8 @@ impl PartitionLog {
         self.shared.checkpoints.truncate(disk, &self.partition, end)?;
         manifest::remove(disk, &self.dir)?;
         lock(&self.restart_points).discard_pending();
-        // The removal becomes durable with the next directory fsync, which precedes the removal of any batch.
+        // Removing the snapshots needs no fsync here: the next directory fsync makes it durable, and that fsync
+        // precedes the removal of any batch.
         remove_snapshots_beyond(disk, &self.dir, end)
     }
 
@@ -120,7 +122,7 @@ impl PartitionLog {
         self.flushed_offset.store(end, Ordering::Release);
         self.flushed_bytes.store(self.appended_bytes(), Ordering::Release);
         self.update_manifest();
-        // The restart point counts index entries, so they must be written first.
+        // Write the indexes first, because the restart point in the snapshot records their lengths.
         let written = active.write_indexes(disk).and_then(|()| self.write_final_snapshot(&writer.producers));
         if let Err(error) = written {
             warn!(

@@ -11,8 +11,8 @@ use crate::files::{read_file, write_file};
 
 const FILE: &str = ".machine-start";
 
-/// Whether unflushed data may have been lost, given an unclean shutdown. Without a recorded boot ID, this is assumed
-/// if the directory has partitions.
+/// Whether the machine has rebooted since the directory was last used, so that an unclean shutdown may have lost
+/// unflushed data. Without a recorded boot ID, a reboot is assumed if the directory has partitions.
 pub(crate) fn has_rebooted(disk: &dyn Disk, dir: &Path, has_partitions: bool) -> Result<bool, StorageError> {
     let path = dir.join(FILE);
     let recorded = read_file(disk, &path).map_err(StorageError::io("read", &path))?;

@@ -49,7 +49,7 @@ pub trait Throttler {
 pub struct CompactionStats {
     /// All offsets below this one are now compacted.
     pub end_offset: i64,
-    /// Keys in the map.
+    /// The number of distinct keys that the pass read into its key-to-offset map.
     pub keys: usize,
     /// Bytes of the segments that were rewritten.
     pub before_bytes: u64,
@@ -60,7 +60,7 @@ pub struct CompactionStats {
 /// A log's compaction state.
 #[derive(Debug)]
 pub(crate) struct CleanerState {
-    /// Held for the duration of a pass. Closing the log waits for this lock.
+    /// Held for the duration of a compaction pass. Closing the log waits for this lock.
     running: Mutex<()>,
     /// All offsets below this one are compacted.
     pub(crate) cleaned_offset: AtomicI64,
@@ -77,12 +77,12 @@ impl CleanerState {
         }
     }
 
-    /// Waits for a running pass to finish.
+    /// Waits for a running compaction pass to finish.
     pub(crate) fn wait(&self) -> MutexGuard<'_, ()> {
         lock(&self.running)
     }
 
-    /// Aborts a running pass. No new pass starts while the guard is held.
+    /// Aborts a running compaction pass. No new pass starts while the guard is held.
     pub(crate) fn abort(&self) -> MutexGuard<'_, ()> {
         self.abort_waiters.fetch_add(1, Ordering::AcqRel);
         let guard = self.wait();
@@ -115,14 +115,14 @@ impl PartitionLog {
         self.cleaner.cleaned_offset.load(Ordering::Acquire)
     }
 
-    /// Runs one compaction pass with an offset map of at most `map_bytes`. Blocks on disk I/O.
+    /// Runs one compaction pass with a key-to-offset map of at most `map_bytes`. Blocks on disk I/O.
     ///
     /// Returns `None` if there is nothing to compact, the log is closed meanwhile, or `throttler` cancels the pass.
     /// Segments that were already replaced stay replaced.
     ///
     /// # Errors
-    /// An I/O error, or [`StorageError::Corrupt`] if a segment is damaged. The log remains intact unless it is
-    /// poisoned.
+    /// An I/O error, or [`StorageError::Corrupt`] if a segment is damaged. The log remains intact, unless replacing
+    /// segments failed partway; the log then rejects writes until a restart.
     pub fn compact(
         &self,
         now_ms: i64,
@@ -134,7 +134,7 @@ impl PartitionLog {
             return Ok(None);
         }
         match self.compact_pass(now_ms, map_bytes, &PassThrottle { log: self, throttler }) {
-            // The log's files were removed during the pass.
+            // The log was closed and its files were removed during the pass, so ignore the error.
             Err(_) if self.is_closed() => Ok(None),
             other => other,
         }
@@ -164,7 +164,7 @@ impl PartitionLog {
         while from < count {
             if self.is_segment_deleted(&segments[from]) {
                 from += 1;
-                // All earlier segments are deleted too, so their transaction state is obsolete.
+                // Retention has deleted this segment and all earlier ones, so their transaction state is obsolete.
                 transactions = CleanerTransactions::default();
                 continue;
             }
@@ -183,13 +183,14 @@ impl PartitionLog {
         Ok(Some(stats))
     }
 
-    /// Whether retention has deleted a segment since the pass began. A pass never revisits segments that it replaced
-    /// itself.
+    /// Whether retention has deleted a segment since the compaction pass began. The pass's own replacements cannot be
+    /// mistaken for deletions, because it never revisits segments that it has replaced.
     fn is_segment_deleted(&self, segment: &Segment) -> bool {
         self.segments().first().is_none_or(|first| first.base_offset() > segment.base_offset())
     }
 
-    /// Replaces all of `segments` except the last with one new segment. Returns false if the pass must abort.
+    /// Replaces all of `segments` except the last, which only supplies the end offset, with one new segment. Returns
+    /// false if the compaction pass must abort.
     fn compact_group(
         &self,
         rewriter: &Rewriter<'_>,

@@ -1,8 +1,8 @@
-//! A bounded map from key to latest offset, for the dirty part of a log.
+//! A bounded map from key to latest offset, for the dirty (not yet compacted) part of a log.
 //!
-//! Keys are stored as 16-byte hashes keyed with a per-pass secret (see `siphash.rs`), so an entry takes 24 bytes
-//! regardless of key size. The table grows while the old and new tables together fit within the limit. Once the map is
-//! full, the pass covers only the offsets read so far.
+//! Keys are stored as 16-byte hashes, computed with a new secret for each compaction pass (see `siphash.rs`), so an
+//! entry takes 24 bytes regardless of key size. The hash table grows as long as the old and the new table together fit
+//! within the memory limit. Once the map is full, the pass covers only the offsets read so far.
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
@@ -91,7 +91,8 @@ impl OffsetMap {
     }
 
     fn grow(&mut self) -> bool {
-        // Both tables exist during the rehash. Growth by less than a quarter is not worth the cost.
+        // The old and the new table both exist during the rehash, so they must fit in the limit together. Growing by
+        // less than a quarter is not worth a rehash.
         let available = (self.limit_bytes / SLOT_BYTES).saturating_sub(self.slots.len());
         let count = available.min(self.slots.len() * 2);
         if count < self.slots.len() / 4 * 5 {
@@ -108,8 +109,9 @@ impl OffsetMap {
 }
 
 impl PartitionLog {
-    /// Reads dirty segments into the map until it is full. Returns the end of the covered range, or `None` if the pass
-    /// must abort. The last of `segments` only supplies the end offset of its predecessor.
+    /// Reads dirty segments into the map until it is full. Returns the end of the covered offset range, or `None` if
+    /// the compaction pass must abort. The last of `segments` is not read; it only supplies the end offset of the
+    /// segment before it.
     pub(super) fn build_map(
         &self,
         map: &mut OffsetMap,
@@ -162,8 +164,9 @@ enum StopReason {
     Cancelled,
     /// The map is full, or the cleanable range ends, at this offset.
     Full(i64),
-    /// A batch could not be decompressed to a spill file. The batch may be valid, so the pass fails instead of skipping
-    /// it: otherwise compaction could remove its tombstones and keep the records that they delete.
+    /// A batch could not be decompressed to a temporary file. The batch may be valid, so the compaction pass fails
+    /// instead of skipping it. Otherwise compaction could remove the batch's tombstones and keep the records that they
+    /// delete.
     Failed(StorageError),
 }
 

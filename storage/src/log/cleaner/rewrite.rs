@@ -19,19 +19,20 @@ use crate::segment::scan::scan;
 use crate::segment::{BatchSummary, Segment};
 use crate::spill::{DecompressError, decompress};
 
-/// The maximum number of segments merged into one. Their files are held open during the swap.
+/// The maximum number of segments that compaction merges into one, because their files are all held open while they are
+/// replaced.
 const GROUP_MAX_SEGMENTS: usize = 64;
 /// The size of the write buffer.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
 /// A batch whose uncompressed size exceeds this is compressed as a stream, which takes two passes over its records.
 const BUFFERED_MAX_BYTES: usize = 1 << 20;
 
-/// The context for the rewrite phase of a pass.
+/// The context for rewriting segments in one compaction pass.
 pub(super) struct Rewriter<'a> {
     pub(super) log: &'a PartitionLog,
     pub(super) config: Arc<LogConfig>,
     pub(super) map: &'a OffsetMap,
-    /// The exclusive end of the offsets that the map covers.
+    /// The exclusive end of the offsets that the key-to-offset map covers.
     pub(super) end: i64,
     pub(super) now_ms: i64,
     /// The last batch of each active producer, which must be retained.
@@ -58,8 +59,8 @@ enum BatchRetention {
 }
 
 impl Rewriter<'_> {
-    /// Returns how many leading `segments` fit into one segment. The last of `segments` only supplies the end offset
-    /// of its predecessor.
+    /// Returns how many leading `segments` fit into one segment. The last of `segments` is not counted; it only
+    /// supplies the end offset of the segment before it.
     pub(super) fn group_length(&self, segments: &[Arc<Segment>]) -> usize {
         let limit_bytes = self.config.segment_bytes.min(i32::MAX as u64);
         let (mut bytes, mut index_bytes) = (0, 0);
@@ -73,8 +74,8 @@ impl Rewriter<'_> {
         segments.windows(2).take(GROUP_MAX_SEGMENTS).take_while(fits).count().max(1)
     }
 
-    /// Rewrites a group into a new, durable segment that is not part of the log yet. The last of `segments` only
-    /// supplies the group's end offset.
+    /// Rewrites a group of consecutive segments into a new, durable segment that is not part of the log yet. The last
+    /// of `segments` is not rewritten; it only supplies the group's end offset.
     pub(super) fn run(
         &self,
         segments: &[Arc<Segment>],
@@ -235,7 +236,8 @@ impl Rewriter<'_> {
                 has_tombstones |= record.value.is_none();
             }
         }
-        // A batch that extends past the end of the map does not get a delete horizon yet.
+        // Set the delete horizon (the time after which tombstones may be dropped) only if the key-to-offset map covers
+        // the whole batch.
         let sets_horizon = has_tombstones && !batch.has_delete_horizon() && batch.last_offset() < self.end;
         if kept == 0 && !is_last {
             return Ok(BatchRetention::Drop);
@@ -250,12 +252,13 @@ impl Rewriter<'_> {
         decompress(batch, self.log.shared.limits.decompress_bytes, self.log.path())
     }
 
-    /// Whether to retain a record: it is the latest for its key according to the map, and not an expired tombstone.
+    /// Whether to retain a record: it is the latest for its key according to the key-to-offset map, and not an expired
+    /// tombstone.
     fn should_retain(&self, record: &Record<'_>, drop_tombstones: bool) -> bool {
         if record.offset >= self.end {
             return true;
         }
-        // Records without a key predate compaction of the topic and are dropped.
+        // Drop records without a key; they were written before compaction was enabled for the topic.
         let Some(key) = record.key else { return false };
         let is_last = self.map.get(key).is_none_or(|last| last <= record.offset);
         is_last && !(drop_tombstones && record.value.is_none())
@@ -278,7 +281,8 @@ impl Rewriter<'_> {
         copy_retained(records, builder, |record| self.should_retain(record, drop_tombstones))
     }
 
-    /// Returns the delete horizon for tombstones and markers that this pass sees for the first time.
+    /// Returns the delete horizon for tombstones and transaction markers that compaction sees for the first time: the
+    /// time after which they may be dropped.
     fn delete_horizon_ms(&self) -> i64 {
         let retention_ms = i64::try_from(self.config.delete_retention_ms).unwrap_or(i64::MAX);
         self.now_ms.saturating_add(retention_ms)
@@ -317,7 +321,8 @@ struct SegmentWriter<'a> {
 impl SegmentWriter<'_> {
     fn push(&mut self, batch: &[u8], summary: BatchSummary) -> Result<(), StorageError> {
         let position = self.written + self.buffer.len() as u64;
-        // Recompression can grow a batch, but only corrupt data can overflow the segment.
+        // Recompression can make a batch larger, but only corrupt data can make the segment exceed its maximum size or
+        // offset range.
         if position + batch.len() as u64 > i32::MAX as u64 || !self.target.can_hold(summary.last_offset) {
             let reason = "its batches exceed the segment size after recompression".to_owned();
             return Err(StorageError::Corrupt { path: self.target.path().to_owned(), position, reason });

@@ -14,8 +14,8 @@ pub struct CompactionBacklog {
 }
 
 impl PartitionLog {
-    /// Returns the backlog if the log is compacted and is due according to `min.cleanable.dirty.ratio` or
-    /// `max.compaction.lag.ms`.
+    /// Returns the backlog if the log has the `compact` policy and is due for compaction according to
+    /// `min.cleanable.dirty.ratio` or `max.compaction.lag.ms`.
     pub fn compaction_backlog(&self, now_ms: i64) -> Option<CompactionBacklog> {
         let config = self.config();
         if self.check_open().is_err() {

@@ -1,8 +1,8 @@
 //! SipHash-2-4 with 128-bit output (Aumasson and Bernstein), a keyed hash.
 //!
-//! The offset map treats equal hashes as equal keys, so a collision would lose a record. An attacker cannot construct
-//! collisions without the per-pass secret, and the probability of an accidental collision among a billion keys is
-//! 2^-69.
+//! Compaction's key-to-offset map treats equal hashes as equal keys, so a collision would lose a record. An attacker
+//! cannot construct collisions without the secret, which is new for each compaction pass. The probability of an
+//! accidental collision among a billion keys is 2^-69.
 
 use siphasher::sip128::SipHasher24;
 
@@ -20,7 +20,8 @@ mod tests {
 
     #[test]
     fn matches_the_published_test_vectors() {
-        // The authors' first test vectors: key 00 01 .. 0f, and inputs of 0, 1, 2, ... ascending bytes.
+        // These are the first test vectors published by SipHash's authors: key 00 01 .. 0f, and inputs of 0, 1, 2, ...
+        // ascending bytes.
         let secret = SipKey(0x0706_0504_0302_0100, 0x0f0e_0d0c_0b0a_0908);
         let input: Vec<u8> = (0..64).collect();
         let hex = |length: usize| {

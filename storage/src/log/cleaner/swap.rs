@@ -1,12 +1,12 @@
 //! Crash-safe replacement of segments by their compacted version: a crash leaves either the old data or the new.
 //!
-//! The protocol is Apache Kafka's, so each broker can finish a swap that the other started. A new segment has the
-//! suffix `.cleaned` until it is complete and durable. Renaming its data file to `.swap` is the commit point. The old
-//! segments are then removed, oldest first, and the new segment gets its final name.
+//! The protocol is Apache Kafka's, so Ottla and Kafka can each finish a swap that the other started. A new segment has
+//! the suffix `.cleaned` until it is complete and durable. Renaming its data file to `.swap` is the commit point. The
+//! old segments are then removed, oldest first, and the new segment gets its final name.
 //!
-//! At startup, `.cleaned` files are removed and each `.swap` file's swap is completed. The new segment's end offset
-//! does not cover trailing old segments whose records were all removed, so those can survive a crash. They are
-//! unchanged and get compacted again.
+//! At startup, `.cleaned` files are removed and the swap of each `.swap` file is completed. If compaction removed all
+//! records of the last old segments, the new segment's end offset does not cover them, so those old segments can
+//! survive a crash. They are unchanged and get compacted again.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ impl PartitionLog {
         let prepared = old.iter().try_for_each(|segment| segment.pin(disk)).and_then(|()| {
             manifest::remove(disk, &self.dir)?;
             new.rename_indexes(disk, SWAP_SUFFIX)?;
-            // This is the last step whose failure can be rolled back: a failed rename of the data file may still have
-            // taken effect.
+            // This fsync is the last step whose failure can be rolled back. The next step renames the data file, and a
+            // rename that reports failure may still have taken effect.
             disk.sync_dir(&self.dir).map_err(StorageError::io("flush", &self.dir))
         });
         if let Err(error) = prepared {
@@ -46,7 +46,8 @@ impl PartitionLog {
             new.discard_after_failure(disk);
             return Err(error);
         }
-        // Until the swap completes, the disk and memory disagree, so a failure poisons the log.
+        // Until the swap completes, the files and the in-memory segment list disagree. After a failure, the log
+        // therefore rejects writes until a restart.
         self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
         let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();
@@ -82,7 +83,8 @@ impl PartitionLog {
     }
 }
 
-/// Returns the index of `old` in `segments`, if all of `old` is still there and excludes the active segment.
+/// Returns the index at which the segments `old` start in `segments`, if they are all still there and none of them is
+/// the active segment.
 fn index_of(old: &[Arc<Segment>], segments: &[Arc<Segment>]) -> Option<usize> {
     let first = old.first()?;
     let at = segments.iter().position(|segment| Arc::ptr_eq(segment, first))?;
@@ -107,8 +109,9 @@ pub(crate) fn finish_interrupted_swaps(
     if swaps.is_empty() {
         return Ok(names);
     }
-    // When Kafka splits a segment, it renames the last part first. A remaining `.cleaned` file therefore invalidates
-    // the `.swap` files at or after its offset.
+    // When Apache Kafka splits a segment into several, it renames the parts from `.cleaned` to `.swap` starting with
+    // the last. A remaining `.cleaned` file therefore means that the `.swap` files at or after its offset belong to an
+    // incomplete split.
     let first_incomplete = bases_with_suffix(&format!(".log{CLEANED_SUFFIX}")).first().copied().unwrap_or(i64::MAX);
     let sync_dir = || disk.sync_dir(dir).map_err(StorageError::io("flush", dir));
     for base in swaps.iter().copied().filter(|base| *base >= first_incomplete) {
@@ -124,7 +127,7 @@ pub(crate) fn finish_interrupted_swaps(
                 remove_file(disk, &dir.join(file_name(replaced, suffix)))?;
             }
         }
-        // The indexes could belong to the old or the new segment, so they are rebuilt.
+        // The index files could belong to the old or the new segment, so remove them and let recovery rebuild them.
         for suffix in [".index", ".timeindex", ".txnindex"] {
             remove_file(disk, &dir.join(file_name(base, suffix)))?;
         }

@@ -1,8 +1,8 @@
 //! Decides which transactional batches and markers compaction may drop.
 //!
 //! Records of an aborted transaction are dropped immediately. A marker determines the outcome of its transaction's
-//! records, so it is kept until they are all gone. It is then kept as long as a tombstone, because a consumer that has
-//! read those records must still see the marker.
+//! records, so it is kept until they are all gone. After that the marker is kept for `delete.retention.ms`, like a
+//! tombstone, because a consumer that has read those records must still see the marker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub(super) struct CleanerTransactions {
 pub(super) enum MarkerRetention {
     /// Batches of the transaction remain. An aborted transaction also needs its transaction index entry.
     Needed(Option<AbortedTxn>),
-    /// The marker can be dropped after its delete horizon.
+    /// No batch of the transaction remains, so the marker can be dropped after its delete horizon.
     Unneeded,
 }
 
@@ -77,7 +77,8 @@ impl CleanerTransactions {
                 Some((txn, true)) => MarkerRetention::Needed(Some(txn)),
                 _ => MarkerRetention::Unneeded,
             },
-            // Kafka's cleaner emptied this marker and kept the batch only for the producer epoch.
+            // Apache Kafka's log cleaner removed this marker's record and kept the empty batch only to preserve the
+            // producer epoch.
             None if batch.record_count() == 0 => MarkerRetention::Unneeded,
             None => MarkerRetention::Needed(None),
         }
@@ -86,7 +87,7 @@ impl CleanerTransactions {
     fn activate_up_to(&mut self, offset: i64) {
         while let Some(entry) = self.upcoming_aborted.first_entry().filter(|entry| *entry.key() <= offset) {
             let txn = entry.remove();
-            // A transaction that spans several segments is loaded once per segment.
+            // Keep an existing entry: a transaction that spans several segments is loaded once per segment.
             self.aborted.entry(txn.producer_id).or_insert((txn, false));
         }
     }

@@ -36,7 +36,7 @@ pub(crate) struct Checkpointed {
     pub(crate) clean: bool,
     pub(crate) recovery_point: i64,
     pub(crate) log_start_offset: i64,
-    /// The checksum of the leader epochs, if the inventory has it.
+    /// The checksum of the leader epoch file, if the log directory's partition inventory has recorded it.
     pub(crate) epochs_checksum: Option<u32>,
 }
 
@@ -54,9 +54,10 @@ pub(crate) struct RecoveredLog {
     pub(crate) epochs: LeaderEpochs,
     pub(crate) producers: ProducerStates,
     pub(crate) has_dir: bool,
-    /// Bytes that recovery had to read because they follow the last restart point.
+    /// Bytes that recovery had to read because they follow the last restart point (a position from which recovery can
+    /// resume).
     pub(crate) reread_bytes: u64,
-    /// Whether the active segment's indexes and the final snapshot are intact, as a clean shutdown left them.
+    /// Whether the active segment's indexes and the final producer snapshot are intact, as a clean shutdown left them.
     pub(crate) is_sealed: bool,
 }
 
@@ -164,8 +165,8 @@ fn producers_after_clean_shutdown(
     if producers.load(loader.disk, &snapshot_path(loader.dir, end))? {
         return Ok((producers, true));
     }
-    // After a clean shutdown, a missing snapshot means that there were no producers. If the log has a segment manifest
-    // or other snapshots, however, the snapshot was lost.
+    // After a clean shutdown, a missing producer snapshot normally means that there were no producers. But if the log
+    // has a segment manifest or other snapshots, the snapshot was lost, so rebuild the producer state.
     if !loader.manifest.is_empty() || !snapshot_offsets(loader.disk, loader.dir)?.is_empty() {
         load_producers(loader.disk, loader.dir, segments, end, loader.now_ms, &mut producers)?;
     }
@@ -217,8 +218,8 @@ fn recover_active(
     loader.recover_active(base, epochs, resumed, producers)
 }
 
-/// Resets the log to its start offset, when a crash lost the end of the log and all surviving records had been
-/// deleted. This prevents offsets from being reused.
+/// Resets the log to its start offset, so that offsets are not reused. Used when a crash lost the end of the log and
+/// all surviving records are below the log start offset.
 fn reset_to_start_offset(
     disk: &dyn Disk,
     dir: &Path,

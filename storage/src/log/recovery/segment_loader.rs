@@ -32,7 +32,8 @@ pub(crate) struct SegmentLoader<'a> {
     pub(crate) epochs_known: bool,
 }
 
-/// An active segment restored to a restart point. Only the data after that point needs a scan.
+/// An active segment restored to a restart point, a saved position from which recovery can resume. Only the data after
+/// that point needs a scan.
 pub(crate) struct ResumedSegment {
     pub(crate) segment: Segment,
     /// The producer state at the restart point.
@@ -67,11 +68,12 @@ struct PageRewriter {
 }
 
 impl PageRewriter {
-    /// Each batch must directly follow the previous one.
+    /// Writes `batch` back to `position` in the file. Each batch must directly follow the previous one.
     fn push(&mut self, file: &Arc<dyn DiskFile>, batch: &Batch<'_>, position: u64) {
         let out = self.out.get_or_insert_with(|| FileWriter::buffered(Arc::clone(file), position));
         if self.error.is_none() {
-            // Copy in small chunks through the buffer: a large batch is memory-mapped from the pages being written.
+            // Copy in small chunks through the write buffer, because a large batch is memory-mapped from the very pages
+            // being written.
             self.error = batch.as_bytes().chunks(4096).try_for_each(|chunk| out.write_all(chunk)).err();
         }
     }
@@ -180,7 +182,8 @@ impl SegmentLoader<'_> {
     }
 
     fn apply_to_producers(&self, segment: &Segment, producers: &mut ProducerStates, batch: &Batch<'_>) {
-        // Treat the producer as seen now, regardless of record timestamps, because a retry may be in flight.
+        // Use the current time, not the record timestamps, as the producer's last activity, so that its state does not
+        // expire while a retry may be in flight.
         if let Some(completed) = producers.apply(batch, self.now_ms)
             && !completed.committed
         {
@@ -211,7 +214,8 @@ impl SegmentLoader<'_> {
         let SegmentScan { end, scan_end, .. } =
             self.scan_and_index(&segment, start, length, epochs, Some(&mut producers))?;
         if let Some(reason) = scan_end.invalid {
-            // Bytes that a clean shutdown listed in the manifest were flushed, regardless of the checkpoint.
+            // An invalid batch within the size listed in the segment manifest is corruption, not a torn write: those
+            // bytes were flushed, whatever the recovery point says.
             self.manifest.check_size(self.dir, base, scan_end.position).map_err(|_| StorageError::Corrupt {
                 path: segment.path().to_owned(),
                 position: scan_end.position,
@@ -230,13 +234,13 @@ impl SegmentLoader<'_> {
             // Data that survived a process crash may still be only in the page cache.
             segment.sync(self.disk)?;
         }
-        // Preallocated space may remain beyond the end.
+        // Preallocated space may remain beyond the segment's end, so mark the file as needing truncation.
         segment.mark_torn();
         Ok(RecoveredActiveSegment { segment, end, producers, read_bytes })
     }
 
-    /// Scans and indexes the batches between a segment's published end and `length`, stopping at the first invalid
-    /// batch.
+    /// Scans and indexes the batches between the end of the segment's already loaded data and file position `length`,
+    /// stopping at the first invalid batch.
     fn scan_and_index(
         &self,
         segment: &Segment,
@@ -252,13 +256,13 @@ impl SegmentLoader<'_> {
             if batch.base_offset() < end || batch.last_offset() < batch.base_offset() {
                 return Err(format!("offset {} is out of order after {end}", batch.base_offset()));
             }
-            // The checksum does not cover the offset.
+            // The CRC does not cover the batch's base offset, so check that its offsets fit the segment.
             if !segment.can_hold(batch.last_offset()) {
                 return Err(format!("offset {} is out of range for the segment", batch.last_offset()));
             }
             end = batch.next_offset();
-            // Only the active segment needs rewriting: a closed segment was flushed successfully before the next one
-            // was created.
+            // Rewrite the batch in case a failed fsync left its pages marked clean. Only the active segment needs this:
+            // a closed segment was flushed successfully before the next segment was created.
             if self.next_base.is_none() && end > self.recovery_point {
                 rewriter.push(&file, batch, position);
             }
@@ -277,7 +281,8 @@ impl SegmentLoader<'_> {
         Ok(SegmentScan { end, scan_end, has_aborts })
     }
 
-    /// Allows a truncation only beyond the recovery point; anything earlier is corruption.
+    /// Checks that a torn write may be truncated, which is allowed only beyond the recovery point. An invalid batch
+    /// before that point is corruption.
     fn check_truncation_allowed(
         &self,
         segment: &Segment,

@@ -35,7 +35,8 @@ pub(super) struct BlockReader<'a> {
     is_cancelled: &'a dyn Fn() -> bool,
     block: Vec<u8>,
     block_position: u64,
-    /// The latest range that could not be read, and why. It reads as zeros, which no check accepts.
+    /// The latest byte range that could not be read, and why. The range is returned as zeros, which fail every batch
+    /// check.
     pub(super) unreadable: Option<(Range<u64>, String)>,
 }
 
@@ -85,7 +86,7 @@ impl<'a> BlockReader<'a> {
         if self.throttler.throttle(count as u64, self.is_cancelled) { Ok(()) } else { Err(Interrupt::Cancelled) }
     }
 
-    /// Opens the file by name each time, to detect a file that was removed while a handle was open.
+    /// Reads a block. Opens the file by name each time, to detect a file that was removed while a handle was open.
     fn read(&mut self) -> io::Result<usize> {
         match self.mode {
             ReadMode::Uncached => self.disk.read_uncached(self.path, &mut self.block, self.block_position),

@@ -1,8 +1,8 @@
 //! Scrubbing: reading a log's segments to find corruption before a reader does.
 //!
-//! A segment is verified without any lock, while retention, compaction and truncation continue. They can make its file look
-//! corrupt, so a finding counts only if the segment is afterwards still in the log and was not truncated in between.
-//! Confirmed damage is recorded in the segment, and reads skip it.
+//! A segment is verified without any lock, while retention, compaction and truncation continue. Those operations can
+//! make the segment's file look corrupt, so damage counts only if the segment is afterwards still in the log and was
+//! not truncated in between. Confirmed damage is recorded in the segment, and reads skip the damaged range.
 
 mod block_reader;
 mod verify;
@@ -27,7 +27,7 @@ struct ScrubTarget {
     epochs: LeaderEpochs,
 }
 
-/// No limit on the rate, for checks of a few batches.
+/// A `Throttler` without a rate limit, for checks of a few batches.
 struct Unthrottled;
 
 impl Throttler for Unthrottled {
@@ -69,7 +69,8 @@ impl PartitionLog {
             if verifier.is_cancelled() {
                 break;
             }
-            // A range that now reads correctly had a transient read error, or has been restored.
+            // Forget recorded damage that now reads correctly: it was a transient read error, or the data has been
+            // restored.
             scrub_target.segment.clear_damage(&stale);
         }
         Ok(())
@@ -100,17 +101,18 @@ impl PartitionLog {
         segments.iter().flat_map(|segment| segment.damage()).filter(|damage| damage.offsets.end > start).collect()
     }
 
-    /// The segment that holds `offset`.
+    /// Returns a snapshot of the segment that holds `offset`, for verification.
     fn scrub_target(&self, offset: i64) -> Option<ScrubTarget> {
-        // Sizes, the log end offset and the epochs are consistent only between writes.
+        // Take the writer lock, because the segment sizes, the log end offset and the leader epochs are consistent only
+        // between writes.
         let _writer = lock(&self.writer);
         let segments = self.segments();
         let index = segments.partition_point(|segment| segment.base_offset() <= offset).checked_sub(1)?;
         let segment = Arc::clone(&segments[index]);
         let end = segments.get(index + 1).map_or(self.log_end_offset(), |next| next.base_offset());
         let was_compacted = self.config().compact || self.cleaner.cleaned_offset.load(Ordering::Acquire) > 0;
-        // Without compaction, a segment ends before the next one's base offset only if a follower rolled at an offset
-        // gap too wide for an index entry.
+        // A segment's batches may end before the next segment's base offset in two cases: the log was compacted, or a
+        // follower rolled at an offset gap too wide for an index entry.
         let may_end_early = was_compacted || !segment.can_hold(end);
         let bounds = SegmentBounds { bytes: segment.size(), offsets: segment.base_offset()..end, may_end_early };
         Some(ScrubTarget { truncations: segment.truncations(), segment, bounds, epochs: lock(&self.epochs).clone() })
@@ -118,7 +120,7 @@ impl PartitionLog {
 
     /// Records the damage. Returns false instead if the segment has changed since `scrub_target` was taken.
     fn confirm_damage(&self, scrub_target: &ScrubTarget, damage: Damage, on_damage: &mut dyn FnMut(Damage)) -> bool {
-        // Waits for a deletion, swap or truncation that is under way.
+        // Taking the writer lock waits for any deletion, compaction swap or truncation that is under way.
         let writer = lock(&self.writer);
         let is_in_log = self.segments().iter().any(|segment| Arc::ptr_eq(segment, &scrub_target.segment));
         if self.check_open().is_err() || !is_in_log || scrub_target.segment.truncations() != scrub_target.truncations {

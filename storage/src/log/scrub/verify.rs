@@ -12,7 +12,7 @@ use crate::error::StorageError;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::segment::Damage;
 
-/// Positions in a batch: its format version, and the first byte that the CRC covers.
+/// Byte positions in a batch: its magic (format version) byte, and the first byte that the CRC covers.
 const MAGIC_POSITION: usize = 16;
 const CRC_START_POSITION: u64 = 21;
 const MAGIC: u8 = 2;
@@ -73,8 +73,8 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Restricts the scan to the batches around `offset`. It starts at `position`, an index entry, only if an intact
-    /// batch is there, because a wrong index does not mean that the records are damaged.
+    /// Restricts the scan to the batches around `offset`. The scan starts at `position`, taken from the offset index,
+    /// only if an intact batch is there, because a wrong index does not mean that the records are damaged.
     pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         self.last_offset = offset;
         match self.check_batch_at(position) {
@@ -91,7 +91,7 @@ impl<'a> Verifier<'a> {
         self.is_cancelled
     }
 
-    /// `None` at the end of the segment, or when the scan is cancelled.
+    /// Returns the next damaged range, or `None` at the end of the segment or when the scan is cancelled.
     pub(super) fn next_damage(&mut self) -> Result<Option<Damage>, StorageError> {
         match self.scan_to_next_damage() {
             Ok(damage) => Ok(damage),
@@ -162,8 +162,8 @@ impl<'a> Verifier<'a> {
         Some(format!("a batch has leader epoch {} instead of {recorded}", batch.epoch))
     }
 
-    /// If two batches overlap and the first follows a gap, the first may be the corrupt batch. The damage then starts
-    /// there.
+    /// Moves the scan back to the previous batch if that batch both follows an offset gap and overlaps `batch`. The
+    /// previous batch's base offset may then be the corrupt one, so the damage starts there.
     fn rewind_if_previous_suspect(&mut self, batch: &CheckedBatch) {
         let Some(previous) = self.previous.take() else { return };
         if batch.offsets.start < self.expected_offset && previous.batch.offsets.start > previous.expected_offset {
@@ -171,8 +171,9 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Advances past a batch. Returns the previous batch as damage if only that batch has too low an epoch. A longer
-    /// run of low epochs is legitimate: a broker writes it after its metadata was restored from an older copy.
+    /// Advances past a batch. Returns the previous batch as damage if its leader epoch is lower than the leader epoch
+    /// cache says while its neighbors' epochs are not. Several consecutive batches with low epochs are legitimate: a
+    /// broker writes them after its metadata was restored from an older copy.
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
         let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();
@@ -204,9 +205,10 @@ impl<'a> Verifier<'a> {
         Ok(damage)
     }
 
-    /// Searches byte by byte, because the length of the damaged batch may be wrong too.
+    /// Finds the next intact batch from `position`. Searches byte by byte, because the length of the damaged batch may
+    /// be wrong too.
     fn find_intact(&mut self, mut position: u64) -> Result<Option<CheckedBatch>, Interrupt> {
-        // The damaged batch had at least one offset.
+        // The damaged batch had at least one offset, so the next intact batch starts above `expected_offset`.
         let possible = self.expected_offset + 1..self.bounds.offsets.end;
         let is_candidate = |header: &[u8]| {
             header[MAGIC_POSITION] == MAGIC
