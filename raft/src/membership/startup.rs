@@ -40,7 +40,7 @@ pub(crate) struct AdmittedNode {
     pub(crate) opened: OpenedDirectory,
     /// The initial voters, if this node bootstraps the cluster.
     pub(crate) initial_voters: Option<BTreeMap<RaftId, Member>>,
-    /// True if the node bootstraps the cluster or resumes from its own metadata log; false if it joins or rejoins.
+    /// True if the node bootstraps the cluster, or resumes from its own metadata log under its existing identity.
     pub(crate) keeps_own_log: bool,
 }
 

@@ -59,7 +59,8 @@ pub(crate) struct Node {
     /// The members being probed after a disconnect. The value says whether the member disconnected again during the
     /// probe.
     pub(crate) probing: Mutex<BTreeMap<String, bool>>,
-    /// Notified when another node contacts this one or joins the quorum, because the membership may need to change.
+    /// Notified when another node joins the quorum, or contacts this node before openraft has started. The membership
+    /// may then need to change.
     pub(crate) node_arrived: Notify,
     pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,

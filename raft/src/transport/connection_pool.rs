@@ -217,7 +217,7 @@ impl ConnectionPool {
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }
 
-    /// Takes from a configured voter's report the addresses of the members that have not connected to this node yet.
+    /// Takes from a polled peer's report the addresses of the members that have not connected to this node yet.
     pub(crate) fn record_addresses(&self, info: &NodeInfo) {
         // A node of an older release reports no `status`, so use the addresses in its metadata log. That node dials
         // those addresses itself, so they are known to belong to its cluster.
