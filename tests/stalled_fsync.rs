@@ -26,7 +26,7 @@ const BASELINE_DURATION: Duration = Duration::from_secs(1);
 const PROBE_INTERVAL: Duration = Duration::from_millis(5);
 /// Allowed p99 increase over the baseline.
 const P99_INCREASE_MAX: Duration = Duration::from_millis(50);
-/// More producers than the broker has blocking threads.
+/// The number of producers, which exceeds the broker's number of blocking threads.
 const PRODUCERS: i32 = 40;
 /// Number of partitions whose segments the producers fill.
 const ROLLING_PARTITIONS: i32 = 8;
@@ -70,12 +70,12 @@ impl Probe {
         let summary =
             || format!("{}: p99 of {count} answers is {p99:?}, before {before:?}, the worst {worst:?}", self.name);
         assert!(p99 < P99_INCREASE_MAX + before, "[timeout] {}", summary());
-        // Even a single request that waits for a flush takes two seconds.
+        // Check the slowest request too: a single request that waited for a flush would take the full two seconds.
         assert!(worst < STALL / 2, "[timeout] {}", summary());
     }
 }
 
-/// A long-lived group member that owns the partitions of `calm`.
+/// Starts a long-lived group member that owns the partitions of the topic `calm`.
 async fn steady_member(cluster: &Cluster) -> GroupConsumer {
     let config = GroupConfig {
         start: StartOffset::Earliest,

@@ -1,4 +1,5 @@
-//! The typical environments and data directories of the four Kafka images that this image replaces.
+//! Runs the image with the typical environment variables and data directories of the four Kafka container images that
+//! it replaces.
 
 use crate::podman::{Container, ContainerSpec, image, start_ready};
 

@@ -1,5 +1,5 @@
-//! The individual rules by which the four Kafka images map variables and files to settings. `drop_in.rs` tests
-//! complete environments.
+//! The individual rules by which Kafka container images map environment variables and mounted files to settings.
+//! `drop_in.rs` tests complete environments.
 
 use crate::podman::{Container, ContainerSpec, image, start_ready};
 
@@ -64,7 +64,8 @@ fn variables_map_to_settings_and_override_config_file() {
         assert_eq!(setting(&container, "num.partitions"), "7");
         assert_eq!(setting(&container, "log.retention.ms"), "6000000");
         assert_eq!(setting(&container, "message.max.bytes"), "2000000", "from the file in {mount_point}");
-        // Apache's image drops its defaults when a file is mounted. Ottla's defaults do not conflict with the file.
+        // Apache's image drops its default settings when a config file is mounted. Ottla's image keeps its defaults, so
+        // check that they do not conflict with the file.
         container.round_trip("localhost:9092");
     }
 }

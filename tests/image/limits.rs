@@ -28,7 +28,7 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let Some(image) = image() else { return };
     let container = Container::run(image, &ContainerSpec { options: SMALL_POD_LIMITS, ..ContainerSpec::default() });
     let out = container.wait_for(READY);
-    // This includes podman's startup on a busy machine. The broker logs its own startup time.
+    // The printed time includes podman's startup on a busy machine. The broker logs its own startup time.
     println!("ready {:?} after podman was asked to start it", container.started.elapsed());
     println!("ready: {}", container.logs().1.lines().filter(|line| line.contains("ready")).collect::<String>());
     for line in [READY, "[KafkaServer id=1] started", "Kafka Server started"] {
@@ -56,7 +56,7 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
 fn data_survives_container_restart_on_same_volume() {
     let Some(image) = image() else { return };
     let directory = tempfile::tempdir().unwrap();
-    // A volume owned by another user, with the contents of a new ext4 file system.
+    // Simulate a volume that another user owns and that has the contents of a new ext4 file system.
     std::fs::create_dir(directory.path().join("lost+found")).unwrap();
     let volume = format!("{}:/var/lib/kafka/data", directory.path().display());
     let options = ["--volume", &volume, "--read-only", "--user", "0"];

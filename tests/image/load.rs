@@ -8,7 +8,7 @@ use crate::podman::{Container, ContainerSpec, READY, Sidecar, image};
 
 /// Total rate of all producers.
 const BYTES_PER_SECOND: u64 = 60_000_000;
-/// Number of producers. `kafka-producer-perf-test` keeps only one request in flight.
+/// The number of producers. Several are needed, because `kafka-producer-perf-test` keeps only one request in flight.
 const PRODUCERS: u64 = 4;
 const RECORD_BYTES: u64 = 1000;
 const DEFAULT_LOAD_SECONDS: u64 = 20;

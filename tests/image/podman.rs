@@ -21,7 +21,8 @@ pub(crate) fn image() -> Option<&'static str> {
         println!("skipped: OTTLA_IMAGE is not set; run cargo xtask image test");
         return None;
     };
-    // Not being root is always a valid reason to skip. CI installs all other prerequisites.
+    // Skip when not running as root, even in CI. Any other missing prerequisite fails the test in CI, which installs
+    // them all.
     if rustix::process::geteuid().as_raw() != 0 {
         println!("skipped: only root may start containers here");
         return None;
@@ -101,7 +102,8 @@ impl Container {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("ottla-test-{}-{number}", std::process::id());
         let mut command = podman_command();
-        // podman's default ulimits exceed what a nested container may have.
+        // Set lower ulimits below, because podman's defaults exceed what a container nested in another container may
+        // have.
         command.args(["run", "--detach", "--log-driver", "k8s-file", "--name", &name]);
         if !spec.options.contains(&"--network") {
             command.args(["--network", "none"]);
@@ -184,7 +186,8 @@ impl Container {
         std::io::Write::write_all(&mut file, content.as_bytes()).unwrap();
         let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
         std::fs::set_permissions(file.path(), mode).unwrap();
-        // `podman cp` creates the file before it sets its content and mode, and the container may be polling for it.
+        // Copy to a temporary name and then rename. `podman cp` creates the file before it sets the content and mode,
+        // and the container may be polling for the file.
         let partial = format!("{path}.partial");
         let copy = ["cp", file.path().to_str().unwrap(), &format!("{}:{partial}", self.name)];
         for arguments in [&copy[..], &["exec", "--user", "0", &self.name, "mv", &partial, path]] {
@@ -320,7 +323,7 @@ impl Drop for Sidecar<'_> {
 impl Drop for Container {
     fn drop(&mut self) {
         let (_, log) = self.logs();
-        // `--depend` also removes the containers that share this one's network.
+        // `--depend` also removes the sidecar containers that share this container's network.
         podman(&["rm", "--force", "--volumes", "--depend", "--time", "0", &self.name]);
         if log.contains("panicked at") {
             eprintln!("the broker panicked:\n{log}");

@@ -1,4 +1,4 @@
-//! The image, started without any setting, serves Sarama.
+//! Checks that the Sarama client (Go) works against the image when it is started without any setting.
 
 use crate::go_suite;
 use crate::podman::{Container, ContainerSpec, DEADLINE, READY, image};

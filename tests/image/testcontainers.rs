@@ -234,7 +234,8 @@ fn nodejs_module_starts() {
         internal_address: "box:9092",
     };
     let Some(container) = start(&module) else { return };
-    // The module detects the listening port from inside the container in one of these ways. 0x2385 is 9093.
+    // The Testcontainers module detects the listening port from inside the container in one of the following ways.
+    // 0x2385 is port 9093.
     let listening = "cat /proc/net/tcp* | awk '{print $2}' | grep -i :2385";
     assert!(!container.sh(listening).is_empty());
     assert_eq!(container.exec(&["bash", "-c", "</dev/tcp/localhost/9093"]).0, Some(0));

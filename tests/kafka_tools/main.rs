@@ -35,8 +35,8 @@ struct ToolOutput {
     stderr: String,
 }
 
-/// A tool must start within this time, or within twice `baseline_startup` if that is longer. Only the fastest of
-/// several starts counts, to exclude the effect of machine load.
+/// A tool must start within this time, or within twice the time of a no-op command (`baseline_startup`) if that is
+/// longer. Only the fastest of several starts counts, to exclude the effect of machine load.
 const MAX_STARTUP_TIME: Duration = Duration::from_millis(10);
 const MAX_START_ATTEMPTS: usize = 40;
 
@@ -228,7 +228,7 @@ fn baseline_startup() -> Duration {
 #[test]
 fn kafka_server_start_and_cub_kafka_ready_work_together() {
     let directory = tempfile::tempdir().unwrap();
-    // A port that was free a moment ago.
+    // Find a free port by binding it and closing it again.
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let file = directory.path().join("server.properties");
     let settings =
@@ -247,12 +247,13 @@ fn kafka_server_start_and_cub_kafka_ready_work_together() {
     drop(broker);
 }
 
-/// A dynamic `advertised.listeners` overrides the static config, so the tool is the only way to correct it.
+/// A dynamic `advertised.listeners` overrides the static config, so `kafka-configs` is the only way to correct a wrong
+/// value. It must work although the advertised address is unreachable.
 #[test]
 fn wrong_dynamic_advertised_listener_can_be_deleted() {
     let broker = ToolBroker::start(&["broker"]);
     let run = |name: &str, arguments: &str| run_tool(name, &script::split_args(arguments, &broker.address), "");
-    // A port that was free a moment ago.
+    // Find an unused port by binding it and closing it again.
     let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let alter = "@ --alter --entity-type brokers --entity-name 1";
     let output =

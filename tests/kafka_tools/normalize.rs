@@ -45,7 +45,7 @@ const JAVA_TEXT_MARKERS: [&str; 5] = [
 /// The orders in which a JVM may print this set of options.
 const OPTIONS_BY_HASH: [&str; 2] = ["[[bootstrap-server], [config]]", "[[config], [bootstrap-server]]"];
 
-/// This line is followed by a Java stack trace.
+/// The start of an error line of `kafka-acls`, which is followed by a Java stack trace.
 const ACLS_FAILED: &str = "Error while executing ACL command: ";
 
 pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutput {
@@ -56,7 +56,7 @@ pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutpu
         out.truncate(index + 1);
     }
     if step.tool.ends_with("groups") && step.arguments.contains("--list") {
-        // Column widths depend on groups that were filtered out.
+        // Collapse whitespace, because column widths depend on groups that were filtered out above.
         out.iter_mut().for_each(|line| *line = line.split_whitespace().collect::<Vec<_>>().join(" "));
     }
     if step.arguments.contains("--replication") {
@@ -69,7 +69,7 @@ pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutpu
         out = mask_transaction_table(&out);
     }
     if step.tool == "acls" {
-        // List items after the first are indented by one more space.
+        // Remove indentation before sorting, because list items after the first are indented by one more space.
         out.iter_mut().for_each(|line| *line = line.trim_start().to_owned());
     }
     // Kafka's tool orders ACLs by a hash that differs between JVM runs.
@@ -87,7 +87,8 @@ pub(crate) fn normalize(step: &Step<'_>, output: &ToolOutput) -> NormalizedOutpu
     NormalizedOutput { code: output.code, out, err: err.filter(|_| compares_stderr) }
 }
 
-/// Matches deprecation notices, generated console consumer groups and Java's rendering of bootstrap records.
+/// Whether a line is ignored in the comparison: a deprecation notice, a console consumer's generated group, or Java's
+/// rendering of bootstrap records.
 fn is_noise(line: &str) -> bool {
     line.contains("is deprecated and will be removed")
         || line.starts_with("The consumer rebalance protocol")

@@ -68,7 +68,7 @@ pub(crate) const FILES: &[(&str, &str)] = &[
     ("version.json", r#"{"version":7,"partitions":[]}"#),
 ];
 
-/// `@` is `--bootstrap-server` with its address, and `^` is a space within a word.
+/// The command lines to compare. `@` is `--bootstrap-server` with its address, and `^` is a space within a word.
 pub(crate) const COMMAND_LINES: &[&str] = &[
     // Topics.
     "topics @ --list",
@@ -217,8 +217,8 @@ pub(crate) const COMMAND_LINES: &[&str] = &[
     "consumer-groups @ --group nonesuch --topic one --delete-offsets",
     "~consumer-groups @ --group nonesuch --topic t --topic keyed:1 --topic nope --delete-offsets",
     "consumer-groups @ --group g1 --topic one:7 --delete-offsets",
-    // In the last two groups, one of the three members has no partitions. Set offsets in advance, so that the output
-    // does not depend on when members first commit.
+    // In the groups `idle` and `spare`, one of the three members has no partitions. Set offsets in advance, so that the
+    // output does not depend on when members first commit.
     "consumer-groups @ --group live --topic keyed --reset-offsets --to-latest --execute",
     "consumer-groups @ --group idle --topic keyed --reset-offsets --to-latest --execute",
     "consumer-groups @ --group both --topic keyed --reset-offsets --to-latest --execute",

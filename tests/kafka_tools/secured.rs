@@ -38,7 +38,8 @@ pub(crate) fn write_properties(directory: &Path) {
     }
 }
 
-/// `#` is `--command-config` with the admin's properties, and `HMAC` is the HMAC of the last token created.
+/// The command lines to compare. `#` is `--command-config` with the admin's properties, and `HMAC` is the HMAC of the
+/// last delegation token created.
 pub(crate) const COMMAND_LINES: &[&str] = &[
     // ACLs.
     "acls @ # --list",

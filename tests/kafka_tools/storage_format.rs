@@ -7,12 +7,12 @@ use test_support::command::ottla;
 
 use super::{KillOnDrop, ToolOutput, run_tool, script};
 
-/// Standard padded base64, as some clients generate IDs.
+/// A cluster ID in standard padded base64, as some clients generate it.
 const CLUSTER_ID: &str = "+9/Ax6o1SkSd+2Hn/2Zq3A==";
 
 fn write_properties(directory: &Path, node_id: i32) -> String {
     let file = directory.join("server.properties");
-    // A port that was free a moment ago.
+    // Find a free port by binding it and closing it again.
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let settings = format!(
         "process.roles=broker,controller\nnode.id={node_id}\ncontroller.quorum.bootstrap.servers=localhost:9093\n\

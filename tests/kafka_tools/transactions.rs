@@ -8,7 +8,7 @@ use test_support::tool_broker::ToolBroker;
 
 use super::{ToolOutput, run_tool, script};
 
-/// Close to the broker's maximum transaction timeout, and longer than any test.
+/// The transaction timeout: close to the broker's maximum, and longer than any test.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Leaves a transaction open that has a record in the first partition of a topic.

@@ -21,11 +21,11 @@ const ITEMS_AFTER_LONG_TEXT: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]
 enum AmplifiedField {
-    /// The list with this number has many items.
+    /// The request's nth list has many items.
     List(usize),
-    /// The string with this number is long, and the next list has many items.
+    /// The request's nth string is long, and the next list has many items.
     Text(usize),
-    /// The bytes field with this number is large.
+    /// The request's nth bytes field is large.
     Bytes(usize),
 }
 
@@ -107,7 +107,8 @@ impl RequestGenerator {
     }
 }
 
-/// Generates a complete frame. Returns `None` if the request has no such field.
+/// Generates a request frame in which the `amplified` field is very large. Returns `None` if the request has no such
+/// field.
 fn frame(api: &ApiInfo, version: i16, amplified: AmplifiedField) -> Option<Vec<u8>> {
     let is_flexible = api.flexible_from.is_some_and(|first| version >= first);
     let mut generator = RequestGenerator {
@@ -150,7 +151,7 @@ fn every_api_stays_within_the_limit_with_amplified_input() {
     let (mut responded, mut rejected) = (0, 0);
     for advertised in client.send(&ApiVersionsRequest::default(), 0).api_keys {
         let api = ALL.iter().find(|api| api.key == advertised.api_key).unwrap();
-        // An earlier request may have deleted the topic and the group.
+        // Create the topic and the group again, because an earlier request may have deleted them.
         client.create_topic(NAME, 2, &[]);
         assert!(all_ok(&client.commit(NAME, NAME, 0..1, &"m".repeat(1024))));
         let version = newest_version_with_topic_names(api, advertised.max_version);

@@ -1,5 +1,6 @@
-//! Calls every route of the console and the Schema Registry on a broker whose state is full, with long names, queries and
-//! bodies. The console's routes are read from the manual, so a new one is covered without a change here.
+//! Calls every route of the console and the Schema Registry, with long names, queries and bodies, on a broker that has
+//! thousands of partitions and committed offsets. The console's routes are read from `docs/console.md`, so a new route
+//! is covered without a change here.
 
 use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;

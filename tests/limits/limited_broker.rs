@@ -20,7 +20,7 @@ use test_support::http_client::send;
 
 pub(crate) const MIB: usize = 1 << 20;
 const LIMIT_BYTES: u64 = 64 << 20;
-/// Generous, because a debug build on a busy machine is slow to process a million items.
+/// The timeout is generous, because a debug build on a busy machine is slow to process a million items.
 const TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) const AUTHORIZER_SETTINGS: [&str; 2] =
     ["authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS"];

@@ -1,5 +1,6 @@
-//! One client does not stall the others. The tests print the slowest response, but assert only what holds on a busy machine:
-//! a stalled connection is closed after 30 s, and the others must not have waited for that.
+//! One client must not stall other clients. The tests print the slowest response time, but assert only a bound that
+//! holds on a busy machine: the broker closes a stalled connection after 30 s, and the other clients must not have
+//! waited that long.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -65,7 +66,7 @@ fn large_describe_configs_requests_do_not_delay_small_requests() {
     let (mut slowest, started) = (Duration::ZERO, Instant::now());
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // More clients than the broker has worker threads.
+            // Use more clients than the broker has worker threads.
             in_parallel(6, || assert_eq!(broker.connect().send(&large, 4).results.len(), 500));
             is_done.store(true, Ordering::Relaxed);
         });

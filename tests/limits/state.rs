@@ -14,7 +14,7 @@ use test_support::http_client::{get, send};
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel};
 
-/// Adds state until the broker rejects it with `code`. Returns the number of accepted rounds.
+/// Calls `add` until the broker rejects a request with `code`. Returns the number of calls that succeeded.
 #[track_caller]
 fn fill_until_rejected(
     broker: &LimitedBroker,

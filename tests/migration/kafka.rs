@@ -9,7 +9,7 @@ use tempfile::TempDir;
 /// The Kafka release to test against, unless `KAFKA_VERSION` is set.
 const RELEASE: &str = "4.3.1";
 
-/// Few partitions and a continuously running log cleaner.
+/// Kafka's settings: few partitions and a continuously running log cleaner.
 const SETTINGS: &[&str] = &[
     "log.cleaner.backoff.ms=20",
     "offsets.topic.num.partitions=1",

@@ -1,7 +1,7 @@
 //! Migration from Apache Kafka to Ottla and back, as described in `docs/migration.md`.
 //!
-//! One Kafka broker is used throughout: it is filled, killed, restarted on Ottla's logs, stopped and restarted on
-//! newer ones.
+//! One Kafka broker is used throughout. It is filled with data, killed and restarted on logs that Ottla wrote. It is
+//! then stopped cleanly and restarted on newer logs from Ottla.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -51,7 +51,7 @@ fn kafka_and_ottla_read_each_others_logs_after_stop_or_kill() {
         command_for_topics(&["read", &ottla.address], &OTTLA_TOPICS),
     ]);
     phase("filled");
-    // Mirroring also creates Ottla's topics on Kafka, whose logs are replaced below.
+    // Mirroring also creates Ottla's topics on Kafka. Kafka's logs of those topics are replaced below.
     mirror_both(&release, &kafka.address, &ottla.address, &expected);
     phase("mirrored");
 

@@ -70,7 +70,8 @@ pub(crate) fn assert_copied(topics: &[&str], copied: &ClientOutput, expected: &C
         let (found, wanted) = (contents(copied, topic), contents(expected, topic));
         assert!(!wanted.is_empty() && found == wanted, "{topic}: {found:#?} is not {wanted:#?}");
     }
-    // The group had read 40 records, some of which may be redelivered.
+    // The group had read 40 records. Its mirrored offset may be lower, which redelivers records, but must not be
+    // higher.
     for commit in copied.lines_for("committed", "readers") {
         let mut words = commit.split(' ');
         let (_, offset) = (words.next(), words.next().unwrap());

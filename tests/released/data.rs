@@ -43,7 +43,7 @@ const OPEN_TRANSACTION_ID: &str = "open";
 /// Sample names, by how the broker was shut down.
 const STOPPED: &str = "stopped";
 const KILLED: &str = "killed";
-/// Keeps a sample's group members alive during the test, and accepts its far-future timestamps.
+/// Broker settings that keep a sample's group members alive during the test, and accept its far-future timestamps.
 const LENIENT_SETTINGS: [&str; 2] =
     ["group.consumer.session.timeout.ms=600000", "log.message.timestamp.after.max.ms=9223372036854775807"];
 

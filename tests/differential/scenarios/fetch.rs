@@ -76,7 +76,7 @@ fn limits(pair: &mut BrokerPair) {
     for (max_bytes, partition_max_bytes) in
         [(0, 0), (1, 1), (1 << 20, 1), (1, 1 << 20), (150, 1 << 20), (1 << 20, 150), (200, 200), (-1, -1), (400, 400)]
     {
-        // Some versions return a truncated last batch, which clients ignore, so only offsets and errors are compared.
+        // Some versions return a truncated last batch. The comparison ignores that batch, as clients do.
         pair.compare_all_versions(
             &format!("at most {max_bytes} bytes, {partition_max_bytes} of a partition"),
             |side| {

@@ -50,7 +50,8 @@ fn list_offsets(pair: &mut BrokerPair) {
         [0, start - 1, start, start + 1, start + 3, start + 4, i64::MAX, -1, -2, -3, -4, -5, -6, -7, i64::MIN];
     for timestamp in timestamps {
         for partition in [0, 1] {
-            // Label timestamps relative to the start, so that labels are stable across runs.
+            // In the label, show the timestamp relative to the first record's timestamp, so that labels are the same in
+            // every run.
             let timestamp_label = if timestamp > 0 && timestamp < i64::MAX {
                 format!("start{:+}", timestamp - start)
             } else {

@@ -69,7 +69,8 @@ pub(crate) fn commit(
     }
 }
 
-/// Commits outside of any generation.
+/// Compares offset commits without a group generation, as an admin client or a consumer with manual assignment sends
+/// them.
 fn simple_commits(pair: &mut BrokerPair) {
     let cases: &[(&str, &str, &str, i32, i64)] = &[
         ("an offset", "simple", "read", 0, 5),

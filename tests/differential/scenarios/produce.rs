@@ -12,7 +12,7 @@ use crate::batch;
 use crate::broker_client::BrokerClient;
 use crate::broker_pair::BrokerPair;
 
-/// The first version with record batches. Apache Kafka no longer supports earlier ones.
+/// The first Produce version with record batches. Apache Kafka no longer supports earlier versions.
 const FIRST_VERSION: i16 = 3;
 const DAY_MS: i64 = 86_400_000;
 /// Partitions of the main topic. Each case uses its own partition.

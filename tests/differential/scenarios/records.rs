@@ -10,7 +10,7 @@ use crate::batch::{self, RawRecord, raw_record, stream, with_raw_records};
 use crate::broker_pair::BrokerPair;
 
 const HOUR_MS: i64 = 3_600_000;
-/// Each case uses its own partition.
+/// The topic's partition count. Each test case uses its own partition.
 const PARTITIONS: i32 = 200;
 
 /// A label and the batch.

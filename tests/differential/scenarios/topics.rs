@@ -95,7 +95,8 @@ fn rejected_creations(pair: &mut BrokerPair) {
     ];
     for (label, topics) in cases {
         for validate_only in [true, false] {
-            // Version 0 has no `validate_only`, so only requests that are always rejected are sent in every version.
+            // Send validation-only requests in the latest version only, because version 0 has no `validate_only` and
+            // would create the topics. The same applies to the one case that is not always rejected.
             if validate_only || label == "names that differ only in punctuation" {
                 let build =
                     |_: &_| CreateTopicsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only: true };

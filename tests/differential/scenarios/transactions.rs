@@ -21,7 +21,8 @@ use crate::broker_pair::BrokerPair;
 const TIMEOUT: Duration = Duration::from_secs(20);
 const TOPIC: &str = "in.transactions";
 
-/// Must run last, because it makes Apache Kafka create the transaction state topic.
+/// Runs the transaction scenarios. They must run last, because they make Apache Kafka create the transaction state
+/// topic.
 pub(crate) fn run(pair: &mut BrokerPair) {
     create_topic(pair, TOPIC, 3, &[]);
     super::setup::wait_for_producer_ids(pair);
@@ -41,7 +42,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
 }
 
 fn coordinators(pair: &mut BrokerPair) {
-    // Apache Kafka creates the transaction state topic asynchronously.
+    // Initialize a producer first, to wait for Apache Kafka, which creates the transaction state topic asynchronously.
     init_producer(pair, "transactional", "transactional");
     pair.compare_all_versions("coordinator of a transaction", |_| FindCoordinatorRequest {
         key: "transactional".into(),
@@ -245,7 +246,8 @@ fn commit_and_abort(pair: &mut BrokerPair, partition: i32, produce_version: i16,
         if produce_version < 12 {
             pair.compare(&label("add"), 3, |side| add_partitions_request(side, &id, &id, 0, &[(TOPIC, &[partition])]));
         }
-        // Sequence numbers continue if the epoch is not bumped.
+        // Before Produce v12, ending a transaction does not bump the epoch, so the second transaction continues at
+        // sequence 2.
         let sequence = if produce_version < 12 && !committed { 2 } else { 0 };
         pair.compare(&label("records"), produce_version, |side| {
             transactional_produce(side, &id, partition, sequence, produce_version)

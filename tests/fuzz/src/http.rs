@@ -26,7 +26,8 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
     texts.map(|text| text.as_bytes().to_vec()).into()
 }
 
-/// Returns how many requests are accepted. They must be the same however the input is divided into reads.
+/// Returns how many requests are accepted. Asserts that the same requests are accepted whether the input is read at
+/// once or byte by byte.
 pub(super) fn check(bytes: &[u8]) -> usize {
     let requests = serve(bytes, usize::MAX);
     assert_eq!(requests, serve(bytes, 1), "{}", bytes.escape_ascii());
@@ -51,7 +52,8 @@ fn serve(input: &[u8], read_bytes: usize) -> Vec<String> {
     });
     let transport = Transport { input, read_bytes, framing };
     let mut connection = pin!(http1::Builder::new().half_close(true).serve_connection(transport, service));
-    // The transport never blocks, so each poll consumes input or finishes a request.
+    // Bound the number of polls to detect a hang. The transport never blocks, so each poll consumes input or finishes a
+    // request.
     let mut polls = 0..2 * input.len() + 16;
     assert!(
         polls.any(|_| connection.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_ready()),

@@ -18,7 +18,8 @@ use super::state_listing::{format_bytes, leader_connection};
 
 const BROKER: i8 = 4;
 const BROKER_LOGGERS: i8 = 8;
-/// The static and default config sources, whose values are not stored.
+/// The DescribeConfigs `config_source` values for static and default configs, which are not stored in the data
+/// directory.
 const UNSTORED_SOURCES: [i8; 2] = [4, 5];
 
 pub(super) async fn lines(cluster: &Cluster) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! The groups of a sample: empty and non-empty, in both protocols.
+//! Creates the consumer groups of a sample data directory: empty and non-empty, in both group protocols.
 
 use std::time::Duration;
 

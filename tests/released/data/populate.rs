@@ -1,4 +1,4 @@
-//! Fills a sample with every kind of state that a broker stores.
+//! Fills a broker with every kind of state that it stores, to create a sample data directory for compatibility tests.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use super::{IDEMPOTENT_TOPIC, OPEN_TRANSACTION_ID, TRANSACTIONAL_TOPIC, settings
 /// Base timestamp of the records: 2100-01-01, to match the broker's shifted clock.
 const BASE_TIMESTAMP_MS: i64 = 4_102_444_800_000;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
-/// More batches than the broker remembers per producer. It remembers five, the limit on in-flight requests.
+/// The number of idempotent batches to write. It exceeds the five batches that the broker remembers per producer.
 const IDEMPOTENT_BATCHES: i64 = 7;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
@@ -87,8 +87,8 @@ pub(super) async fn fill(broker: &BrokerProcess, cluster: &Cluster) -> Acknowled
 pub(super) async fn fill_cluster(nodes: &mut Supervisor) -> AcknowledgedRecords {
     let mut acknowledged = AcknowledgedRecords::default();
     write_segments(&nodes.client().await, &mut acknowledged).await;
-    // A follower checkpoints the log start offset late, or when it stops. Without these restarts, the start of a log in a
-    // killed sample would depend on which replica leads.
+    // Restart each node, so that every follower checkpoints its log start offset; a running follower does so only after
+    // a delay. Otherwise the log start offset in the sample taken after a kill would depend on which replica leads.
     for id in 1..=3 {
         nodes.node(id).stop();
         nodes.node(id).start();

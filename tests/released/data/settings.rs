@@ -1,4 +1,4 @@
-//! The configs and quotas of a sample.
+//! Creates the configs and quotas of a sample data directory.
 
 use client::Cluster;
 use protocol::messages::alter_client_quotas::*;
@@ -7,7 +7,7 @@ use protocol::messages::incremental_alter_configs::*;
 pub(super) const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const CLIENT_METRICS: i8 = 16;
-/// The controller takes a snapshot after 10,000 entries.
+/// The number of config changes that forces a metadata snapshot. The controller takes one after 10,000 entries.
 const SNAPSHOT_CHANGES: usize = 10_100;
 
 pub(super) async fn fill(cluster: &Cluster) {

@@ -21,7 +21,8 @@ use super::{
 
 const STOPPED: &str = "three-nodes-stopped";
 const KILLED: &str = "three-nodes-killed";
-/// Samples store their nodes' addresses. No other test uses this subnet, so an opened sample reaches no other cluster.
+/// The subnet in which sample clusters are written. A sample stores its nodes' addresses. No other test uses this
+/// subnet, so a node started from a sample cannot reach another test's cluster.
 const SAMPLE_SUBNET: &str = "127.1.0";
 const SASL_PORT: u16 = 25394;
 const USER: &str = "alice";

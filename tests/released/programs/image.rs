@@ -9,7 +9,7 @@ mod layout;
 pub(super) fn lines() -> Vec<String> {
     let docker = Path::new(env!("CARGO_MANIFEST_DIR")).join("docker");
     let rootfs = docker.join("rootfs");
-    // A file takes precedence over a link with the same name.
+    // Skip a symlink if `docker/rootfs` has a file at its path, because the file takes precedence in the image.
     let links = layout::links().into_iter().filter(|(from, _)| !rootfs.join(from).is_file());
     let mut lines: Vec<String> = links.map(|(from, to)| format!("image /{from}: link={to}")).collect();
     for directory in layout::directories() {

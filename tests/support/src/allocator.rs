@@ -11,15 +11,16 @@ use std::sync::atomic::{AtomicIsize, AtomicU64, Ordering};
 /// Which threads' allocations a measurement includes.
 #[derive(Clone, Copy)]
 pub enum Scope {
-    /// Those of the calling thread, so that tests can run concurrently.
+    /// Only the calling thread's allocations, so that tests can run concurrently.
     Thread,
-    /// Those of all threads. The target must have a single test.
+    /// The allocations of all threads. The test binary must then have only one test.
     Process,
 }
 
 struct Counters {
     allocations: AtomicU64,
-    /// Signed, because a thread may free memory that another thread allocated.
+    /// The bytes currently allocated. The count is signed, because a thread may free memory that another thread
+    /// allocated.
     live_bytes: AtomicIsize,
     peak_bytes: AtomicIsize,
 }
@@ -33,7 +34,7 @@ impl Counters {
 static PROCESS_COUNTERS: Counters = Counters::new();
 
 thread_local! {
-    // Has no destructor, so it stays accessible while its thread exits.
+    // This thread-local has no destructor, so it stays accessible while its thread exits.
     static THREAD_COUNTERS: Counters = const { Counters::new() };
 }
 

@@ -65,7 +65,7 @@ impl BrokerProcess {
         for setting in &settings {
             command.args(["--set", setting]);
         }
-        // The broker would read the test harness's variables as settings.
+        // Remove the test harness's `OTTLA_` variables, which the broker would read as settings.
         for name in ["OTTLA_SEED", "OTTLA_CYCLES", "OTTLA_BIN", "OTTLA_SAMPLE", "OTTLA_PREVIOUS_BIN"] {
             command.env_remove(name);
         }
@@ -220,8 +220,8 @@ impl Drop for BrokerProcess {
             self.finish_log();
             assert!(!self.log().contains("panicked at"), "the broker panicked:\n{}", self.log());
         } else if self.log().contains("panicked at") {
-            // Only print, because a second panic would abort the test binary. When xtask sees this message, it does not
-            // retry the test as a mere timeout.
+            // The test is already panicking, so only print: a second panic would abort the test binary. When `cargo
+            // xtask test` sees this message, it does not retry the test as a mere timeout.
             eprintln!("the broker panicked:\n{}", self.log());
         }
     }

@@ -66,7 +66,7 @@ impl CompactionModel {
         assert_eq!((appended.base_offset, appended.last_offset, appended.duplicate), (base, base + count - 1, false));
     }
 
-    /// Records the start of a pass that may reach up to `compacted_end`.
+    /// Records the start of a compaction pass that may compact the log up to `compacted_end`.
     pub fn record_pass_start(&mut self, compacted_end: i64, now_ms: i64, retention_ms: i64) {
         for (offset, record) in &self.written {
             if record.value.is_none() && *offset < compacted_end {

@@ -200,7 +200,8 @@ fn classic_member_joins_empty_consumer_group(pair: &mut BrokerPair) {
     describe_with_both_apis(pair, "emptied: deleted", GROUP);
 }
 
-/// Groups with only committed offsets, or with classic members that are not consumers.
+/// A consumer joins a group that has only committed offsets, and a group whose classic members are not consumers (Kafka
+/// Connect).
 fn consumer_joins_non_consumer_groups(pair: &mut BrokerPair) {
     const SIMPLE: &str = "consumer.mixed.simple";
     const CONNECT: &str = "consumer.mixed.connect";

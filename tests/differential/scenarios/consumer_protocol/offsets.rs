@@ -10,7 +10,8 @@ use crate::broker_pair::BrokerPair;
 use crate::scenarios::{create_topic, offset_commits, transactions};
 
 const UNSUBSCRIBED_TOPIC: &str = "unconsumed";
-/// A separate topic, because `DIFFERENTIAL_ONLY` can select the transaction scenarios without the others.
+/// The topic for transactional commits. It is a separate topic, because `DIFFERENTIAL_ONLY` can select the transaction
+/// scenarios without the consumer scenarios.
 const TRANSACTIONAL_TOPIC: &str = "consumed.in.transactions";
 
 pub(super) fn run(pair: &mut BrokerPair) {

@@ -125,7 +125,8 @@ fn regex_subscriptions(pair: &mut BrokerPair) {
     one.leave(pair, "patterns: leave", -1);
 }
 
-/// A full heartbeat, which makes the coordinator resend the assignment.
+/// Builds a heartbeat that also sets the rebalance timeout and the subscription, which makes the coordinator resend the
+/// assignment.
 fn full_heartbeat(test_member: &SimulatedMember<'_>, side: &BrokerClient) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         rebalance_timeout_ms: 60_000,

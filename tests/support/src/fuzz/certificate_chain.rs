@@ -28,7 +28,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     VALID.into_iter().chain(INVALID).map(|pem| certificates(pem).into_iter().flat_map(framed).collect()).collect()
 }
 
-/// Returns whether the chain is accepted. The fuzzer cannot sign, so an accepted chain must have the signed content of a valid one.
+/// Returns whether the chain is accepted. The fuzzer cannot forge signatures, so an accepted certificate must have the
+/// same signed content as one of the valid certificates.
 pub fn check(mut bytes: &[u8]) -> bool {
     let mut chain = Vec::new();
     while let Some((length, rest)) = bytes.split_first_chunk() {

@@ -9,7 +9,7 @@ use protocol::records::legacy::{DownConversion, Message, MessageFormat, UpLimits
 use protocol::records::{Batch, BatchBuilder, Codec, TimestampType, batches, patch, rewrite, walk_records};
 use protocol::wire::{DecodeError, Decoder, Encoder};
 
-/// Kept small so that the fuzzer's memory limit catches a decoder that exceeds it.
+/// The decompression limit. It is small, so that the fuzzer's memory limit catches a decoder that exceeds it.
 const MAX_UNCOMPRESSED_BYTES: usize = 1 << 20;
 
 /// Checks a request frame without its length prefix. Returns whether it decodes.

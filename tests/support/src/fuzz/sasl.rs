@@ -25,7 +25,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "be=no",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(|text| text.as_bytes().to_vec()).into();
-    // NUL is part of a PLAIN message, not a separator.
+    // Replace each NUL with the message separator, except in PLAIN seeds, where NUL is part of the message.
     for seed in seeds.iter_mut().filter(|seed| seed[0] != b'p') {
         seed.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = SEPARATOR);
     }
@@ -75,7 +75,8 @@ fn assert_quoted_round_trip(module: &JaasModule) {
     for (key, value) in &module.options {
         text.push_str(&format!(" {}={}", quoted(key), quoted(value.reveal())));
     }
-    // Parse as a file, because `parse_jaas` mistakes a class name with a space for a wholly quoted config.
+    // Parse the text as a JAAS file. `parse_jaas` would mistake a quoted class name that contains a space for a config
+    // that is enclosed in quotes as a whole.
     let again = parse_jaas_file(&format!("x {{ {text}; }};"));
     match again {
         Ok(entries) => assert!(entries["x"] == [module.clone()], "{text}"),
