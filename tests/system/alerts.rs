@@ -46,7 +46,7 @@ async fn every_metric_of_alerts_and_dashboard_is_exposed() {
     assert!(missing.is_empty(), "the dashboard uses missing metrics {missing:?}");
 }
 
-/// Metric names that users' existing rules and dashboards rely on.
+/// Checks the metric names that users' existing alert rules and dashboards rely on.
 #[tokio::test]
 async fn well_known_kafka_metric_names_are_exposed() {
     let broker = BrokerProcess::start(&[]);
@@ -115,7 +115,7 @@ async fn metrics_of_third_party_dashboards_are_exposed() {
     let exposed = exposed(&scrape(&broker));
     let wanted: BTreeSet<String> = THIRD_PARTY_DASHBOARD_METRICS.split_whitespace().flat_map(expand_braces).collect();
     assert!(wanted.len() > 90, "{}", wanted.len());
-    // For summaries, the dashboards use the quantiles.
+    // A summary must be exposed under its bare name, which holds the quantiles that the dashboards use.
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "{missing:#?}");
 }

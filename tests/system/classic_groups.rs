@@ -92,7 +92,7 @@ async fn members_share_partitions_and_resume_from_committed_offsets() {
     println!("{count} records came, {sent} were sent");
 }
 
-/// Members in one process share a cluster handle and must still rebalance without waiting for a timeout.
+/// Group members in one process share one `Cluster` client. They must still rebalance without waiting for a timeout.
 #[tokio::test]
 async fn members_sharing_a_cluster_handle_rebalance_without_timeout() {
     let broker = BrokerProcess::start(&[]);

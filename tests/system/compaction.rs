@@ -83,7 +83,8 @@ async fn compaction_removes_old_values_while_a_consumer_reads() {
     assert!(read_count >= KEYS as usize);
 
     let started = Instant::now();
-    // The last round may be in the active segment, and an earlier one in its own segment.
+    // Allow two records per key: the last round of writes may be in the active segment, which is not compacted, and an
+    // earlier round in an older segment.
     while read(&cluster).await as i64 > 2 * KEYS {
         assert!(started.elapsed() < DEADLINE, "old values were not removed:\n{}", broker.log());
     }
@@ -100,7 +101,7 @@ async fn cleaner_io_throttle_applies_and_is_dynamic() {
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, TOPIC, 1, &[("cleanup.policy", "compact"), ("segment.ms", "100")]).await;
     write(&cluster, now_ms() - ROUNDS * 1000).await;
-    // At one byte per second, a cleaner pass would take hours.
+    // Nothing is compacted yet, because at one byte per second a cleaner pass takes hours.
     assert_eq!(read(&cluster).await as i64, ROUNDS * KEYS);
     assert!(!broker.log().contains("compacted"), "{}", broker.log());
 
@@ -194,7 +195,8 @@ async fn min_and_max_compaction_lag_and_delete_retention_apply() {
     let broker = BrokerProcess::start(&["log.cleaner.backoff.ms=20"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     let (compact, short_segments) = (("cleanup.policy", "compact"), ("segment.ms", "100"));
-    // By dirty ratio alone, the first topic would never be compacted and the second always.
+    // By dirty ratio alone, `overdue` would never be compacted and `young` always. The compaction lag settings must
+    // reverse that.
     let overdue_configs =
         [("min.cleanable.dirty.ratio", "1.0"), ("max.compaction.lag.ms", "200"), ("delete.retention.ms", "100")];
     let young_configs = [("min.cleanable.dirty.ratio", "0.0"), ("min.compaction.lag.ms", "3600000")];

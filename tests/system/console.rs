@@ -8,7 +8,7 @@ use test_support::http_client::{HttpResponse, send};
 use test_support::topics::create_topic;
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol, await_committed_values};
 
-/// Longer than any test.
+/// A timeout that is longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;
 
 /// Calls an API route.

@@ -64,11 +64,11 @@ async fn produce_is_rejected_near_full_disk_and_resumes_after_cleanup() {
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
     producer.send("kept", 0, &[record("a")]).await.unwrap();
     assert!(fill(&connection, "full", MIB / 2).await > 5);
-    // Small batches fill the remaining space down to the reserve.
+    // Small batches fill the remaining space, except for the reserve that the broker keeps free.
     fill(&connection, "full", 4096).await;
     broker.await_line(&["ERROR", "nearly full", "delete topics"]);
     assert_eq!(read_values(&cluster, "kept", 0).await, ["a"], "reads still succeed");
-    // The reserve leaves space for many metadata changes.
+    // The reserved disk space must suffice for many metadata changes.
     for number in 0..50 {
         create_topic(&cluster, &format!("more-{number}"), 1, &[]).await;
     }

@@ -103,8 +103,8 @@ async fn run_member(address: String, member: usize, progress: Arc<GroupProgress>
     }
 }
 
-/// The target is one heartbeat interval plus 200 ms. The time is printed, and a regression shows as whole extra
-/// intervals.
+/// The group should stabilize within one heartbeat interval plus 200 ms. The assertion allows more for a busy machine,
+/// but the time is printed, and a regression adds whole heartbeat intervals to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_of_fifty_stabilizes_within_one_heartbeat_interval() {
     let interval = format!("group.consumer.heartbeat.interval.ms={}", HEARTBEAT_INTERVAL.as_millis());

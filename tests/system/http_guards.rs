@@ -17,7 +17,7 @@ fn request(address: &str, line: &str, headers: &[&str]) -> HttpResponse {
 fn open(address: &str, bytes: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
-    // The connection may already have been evicted.
+    // Ignore a write error, because the broker may already have closed the connection to make room for others.
     let _ = stream.write_all(bytes.as_bytes());
     stream
 }

@@ -101,7 +101,7 @@ fn busy_http_port_fails_startup_only_if_configured_explicitly() {
     assert_eq!(output.status.code(), Some(1), "{log}");
     assert!(log.contains(&taken.to_string()) && log.contains("ottla.http.listener"), "{log}");
 
-    // The broker starts whether or not port 8080 is free, and logs which.
+    // The broker starts even if its default HTTP port, 8080, is taken, and logs whether it could bind the port.
     let _default_port = TcpListener::bind("127.0.0.1:8080");
     let mut command = Command::new(ottla_path());
     command.args(["--set", &format!("listeners=PLAINTEXT://127.0.0.1:{}", free_port()), "--set", &data]);

@@ -67,7 +67,7 @@ async fn light_load_or_a_size_of_zero_creates_no_journal() {
 
 #[tokio::test]
 async fn journal_restores_records_that_a_power_loss_dropped() {
-    // On a slow machine, a checkpoint may empty the journal before the kill.
+    // Try several times, because on a slow machine a checkpoint may empty the journal before the kill.
     for _ in 0..5 {
         let mut broker = BrokerProcess::start(&[SMALL_JOURNAL]);
         let Some(values) = produce_until_journaled(&broker).await else { return };

@@ -133,7 +133,7 @@ async fn connection_metrics_are_labelled_by_listener_and_client_software() {
             (format!("kafka_server_{name}{{{labels}}}"), value)
         })
     };
-    // Each connection also sends ApiVersions.
+    // The request count includes the ApiVersions request that each connection sends.
     let wanted = [all(2.0), per_listener("connection_creation_total", 2.0), per_listener("request_total", 3.0)];
     let samples = scrape_until(&broker, &[wanted.concat(), software(2.0).into()].concat()).await;
     for suffix in ["connection_creation_rate", "request_rate", "incoming_byte_rate", "outgoing_byte_rate"] {

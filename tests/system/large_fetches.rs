@@ -19,7 +19,7 @@ use crate::metrics::scrape;
 
 const MIB: usize = 1 << 20;
 const READERS: usize = 24;
-/// Bytes per fetch, all of which are in the tail cache.
+/// Bytes per fetch. All of them fit in the tail cache, the broker's in-memory cache of recently appended batches.
 const FETCH_BYTES: usize = 12 * MIB;
 const BATCH_BYTES: usize = 128 << 10;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -37,7 +37,7 @@ async fn append(connection: &Connection, bytes: usize) -> i64 {
         let response = &response.responses[0].partition_responses[0];
         assert!(!response.error_code.is_error(), "{}", response.error_code);
         end = response.base_offset + 1;
-        // The tail cache only keeps data of logs that are being read.
+        // Fetch while appending, because the in-memory tail cache only keeps batches of logs that are being read.
         connection.send_version(&FetchRequest { max_wait_ms: 0, ..fetch_request(end, 1) }, 12).await.unwrap();
     }
     end
@@ -65,7 +65,8 @@ async fn stalled_consumers_stay_within_response_memory_budget() {
     create_topic(&cluster, "tail", 1, &[]).await;
     let mut stalled = Vec::new();
     for _ in 0..READERS {
-        // Each consumer fetches different data, which has left the cache before the next one starts.
+        // Each consumer fetches different data. The next append evicts that data from the tail cache, so only the
+        // stalled response still holds it.
         let end = append(&connection, FETCH_BYTES).await;
         let first = end - (FETCH_BYTES / BATCH_BYTES) as i64;
         let mut stream = TcpStream::connect(&broker.address).unwrap();

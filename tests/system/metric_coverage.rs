@@ -108,7 +108,7 @@ impl ObservedValues {
                     self.0.entry(family.clone()).or_default();
                 } else if !line.starts_with('#') {
                     let (sample, value) = line.rsplit_once(' ').unwrap();
-                    // The directory label differs between brokers.
+                    // Ignore the labels of per-directory metrics, because the `dir` label differs between brokers.
                     let sample = if sample.contains("{dir=") { family.clone() } else { sample.to_owned() };
                     let samples = self.0.get_mut(&family).unwrap();
                     samples.entry(sample).or_default().insert(value.to_owned());

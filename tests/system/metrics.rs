@@ -107,7 +107,7 @@ async fn metric_values_match_client_activity() {
         assert_eq!(found.unwrap_or_else(|| panic!("no {sample}")).1, &value, "{sample}");
     }
     let lag_seconds = "kafka_consumergroup_lag_seconds{consumergroup=\"workers\",topic=\"work\",partition=\"0\"}";
-    // The record's timestamp is 1 ms after the Unix epoch.
+    // The lag is decades long, because the record's timestamp is 1 ms after the Unix epoch.
     assert!(samples.value(lag_seconds) > 1e9);
     let bytes_in = samples.value("kafka_server_brokertopicmetrics_bytesin_total{topic=\"work\"}");
     let bytes_out = samples.value("kafka_server_brokertopicmetrics_bytesout_total{topic=\"work\"}");
@@ -229,7 +229,7 @@ async fn metric_cardinality_is_bounded_by_partition_and_group_limits() {
     );
 }
 
-/// Scrape time is measured separately on the release binary, by `cargo bench --bench node -- scrape`.
+/// This test does not check scrape time, which `cargo bench --bench node -- scrape` measures on the release binary.
 #[tokio::test]
 async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let broker = BrokerProcess::start(&[]);

@@ -21,7 +21,8 @@ use test_support::topics::create_topic;
 
 use crate::metrics::scrape;
 
-/// The total length of the ten complete quota windows. By default, a rate covers these and the current window.
+/// The total length of the ten complete quota windows. By default, a rate is measured over these ten windows plus the
+/// current, partial window.
 const FULL_WINDOWS_MS: f64 = 10_000.0;
 const ALL_WINDOWS_MS: f64 = 11_000.0;
 /// A Produce and Fetch version that uses topic names.
@@ -85,7 +86,8 @@ fn assert_quota_metrics(broker: &BrokerProcess, resource: &str, suffix: &[&str],
     }
 }
 
-/// The throttle times bring the rate back to the limit, regardless of the machine's speed.
+/// Checks that the reported throttle times would bring the producer's rate back to its quota, regardless of the
+/// machine's speed.
 #[tokio::test]
 async fn producer_is_throttled_to_its_quota() {
     const LIMIT: f64 = 200_000.0;
@@ -102,7 +104,8 @@ async fn producer_is_throttled_to_its_quota() {
         let response = produce(&slow, "t", BYTES).await;
         sent += BYTES as f64;
         let throttle_ms = f64::from(response.throttle_time_ms);
-        // Each request adds less than 1 KB of overhead to the batch.
+        // The time that the bytes sent so far would take at the quota's rate. The upper bound below allows 1% more for
+        // request overhead, which is under 1 KB per batch.
         let quota_time_ms = sent / LIMIT * 1000.0;
         assert!(
             throttle_ms >= quota_time_ms - ALL_WINDOWS_MS - started.elapsed().as_millis() as f64,
@@ -133,7 +136,7 @@ async fn acks_zero_producer_is_muted_over_quota() {
     let slow = connect(&broker, "any").await;
     let since = Instant::now();
     slow.send_without_response(&produce_request("t", 110_000, 0), TOPIC_NAME_VERSION).await.unwrap();
-    // 110 KB at 10 KB/s, with a burst allowance of 100 KB.
+    // The request is 110 KB and the burst allowance 100 KB. The excess 10 KB takes one second at 10 KB/s.
     assert_muted(&slow, since, 1_000).await;
 }
 
@@ -210,7 +213,8 @@ async fn controller_mutation_quota_throttles_partition_changes() {
         validate_only: false,
     };
     set_quota(&cluster, &[("client-id", Some("maker"))], "controller_mutation_rate", 2.0).await;
-    // The token bucket holds the quota of 11 one-second windows, and its balance may go negative.
+    // The token bucket holds 22 partition creations (11 one-second windows at 2 per second). Creating 32 succeeds,
+    // because the balance may go negative.
     let response = connect(&broker, "maker").await.send_version(&topics("first", 32), 7).await.unwrap();
     assert_eq!((response.topics[0].error_code, response.throttle_time_ms), (ErrorCode::NONE, 0));
     let response = connect(&broker, "maker").await.send_version(&topics("second", 1), 7).await.unwrap();
@@ -261,7 +265,7 @@ async fn connection_creation_rate_quota_limits_an_ip() {
     cluster.any().await.unwrap();
     set_quota(&cluster, &[("ip", None)], "connection_creation_rate", 1.0).await;
     let mut rejected = 0;
-    // A burst of ten connections averages to one per second.
+    // About ten connections are accepted, because the rate of one per second is averaged over ten seconds.
     for _ in 0..13 {
         rejected += i32::from(Connection::connect(&broker.address, "many").await.is_err());
     }

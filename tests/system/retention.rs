@@ -53,7 +53,8 @@ async fn retention_deletes_segments_by_age_and_size_and_consumers_reset() {
     assert_eq!(fetch_error(&cluster, "aged", 1).await, ErrorCode::OFFSET_OUT_OF_RANGE);
     assert_eq!(consume_offsets(&cluster, "aged", 0, 7).await, [2, 3, 4, 5, 6]);
 
-    // The log start offset moves before the segment is deleted. A pass that is killed in between is repeated after the restart.
+    // Wait for the segment files to be deleted, which happens after the log start offset moves. If the broker were
+    // killed in between, it would repeat the retention pass after the restart.
     let started = Instant::now();
     while ["aged-0", "sized-0"].iter().any(|log| broker.data_dir().join(log).join("00000000000000000000.log").exists())
     {

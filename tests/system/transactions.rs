@@ -12,7 +12,7 @@ use test_support::transactional_producer::{
     stable_offset,
 };
 
-/// Longer than any test.
+/// A transaction timeout that is longer than any test.
 const LONG_TIMEOUT_MS: i32 = 600_000;
 
 async fn start(settings: &[&str]) -> (BrokerProcess, Cluster) {
@@ -107,8 +107,8 @@ async fn timed_out_transaction_is_aborted() {
         assert_eq!(other.send(topic, 0, &["kept"]).await, ErrorCode::NONE);
         assert_eq!(other.end(true).await, ErrorCode::NONE);
         await_committed_values(&cluster, topic, 0, &["kept"]).await;
-        // The producer has not learned its new epoch. With the new protocol, the old epoch looks like a retried EndTxn
-        // with the opposite result.
+        // The timeout bumped the epoch, which the producer has not learned. With transaction protocol V2, a commit with
+        // the old epoch looks like a retry of the abort with the opposite result.
         let expected = match protocol {
             TransactionProtocol::V1 => ErrorCode::PRODUCER_FENCED,
             TransactionProtocol::V2 => ErrorCode::INVALID_TXN_STATE,

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use test_support::command::{interrupt, ottla, run_to_completion};
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
-/// Idle timeout that signals the end of input. The broker responds to a fetch within half of it.
+/// The consumer's `--timeout-ms`: it exits after this long without records. The broker responds to a fetch within half
+/// of this time.
 const IDLE_TIMEOUT_MS: &str = "1500";
 
 fn text(bytes: &[u8]) -> String {
@@ -255,7 +256,7 @@ fn group_members_share_partitions_and_commit_offsets() {
 
 #[test]
 fn unreachable_broker_is_named_and_bad_usage_exits_with_2() {
-    // A port that was free a moment ago.
+    // Find a free port by binding it and closing it again.
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let mut command = ottla();
     command.args(["topic", "list", "-b", &address]);
@@ -311,7 +312,7 @@ fn quota_set_list_and_unset_work() {
     assert!(error.contains("speed"), "{error}");
 }
 
-/// Only the text is checked here; `tests/clients/secured` runs the snippets.
+/// Checks only the text of the generated client code snippets. `tests/clients/secured` runs them.
 #[test]
 fn snippet_uses_the_command_config_connection_settings() {
     let mut file = tempfile::NamedTempFile::new().unwrap();

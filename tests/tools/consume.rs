@@ -60,7 +60,7 @@ fn arguments_take_durations_and_sizes() {
     broker.run(&split_args("consume t --timeout 100ms"));
 }
 
-/// A port that was free a moment ago.
+/// Returns an address whose port was free a moment ago.
 fn free_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }
@@ -84,7 +84,7 @@ fn run_with_discovery(broker: &BrokerProcess, line: &str, input: &str) -> (Optio
 #[test]
 fn registry_is_discovered_from_each_broker() {
     let files = tempfile::tempdir().unwrap();
-    // Both schemas get id 1.
+    // Each broker's registry gives its schema ID 1, so using the wrong registry would decode with the wrong field name.
     let brokers = ["price", "age"].map(|field| {
         let broker = start_with_registry(&free_address());
         let file = files.path().join(format!("{field}.avsc"));

@@ -132,7 +132,7 @@ fn target_rate_is_sustained_or_shortfall_is_reported() {
     assert_eq!((&sustained["produced"]["records"], &sustained["unsent"]), (&4000.into(), &0.into()), "{sustained}");
     let rate = sustained["produced"]["records_per_second"].as_f64().unwrap();
     assert!((1000.0..=2100.0).contains(&rate), "{sustained}");
-    // An unreachable rate of 100 million requests per second.
+    // Request 100 million requests per second, a rate that cannot be reached.
     let args = "produce --partitions 1 --rate 100000000 --batch-size 1 --duration 200ms --warmup 0s -s 10";
     let overloaded = perf_summary(&broker, args);
     let (sent, unsent) = (overloaded["produced"]["records"].as_u64().unwrap(), overloaded["unsent"].as_u64().unwrap());
@@ -165,7 +165,7 @@ fn invalid_options_fail_with_a_remedy() {
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.code() == Some(1) && stderr.contains(remedy), "{args}: {stderr}");
     }
-    // A port that was free a moment ago.
+    // Find a free port by binding it and closing it again.
     let free = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
     let output = ottla().args(["perf", "produce", "-b", &free]).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -215,7 +215,7 @@ fn committed_transaction_counts_match_readable_records() {
             );
             perf_summary(&broker, &args)
         };
-        // On a slow disk, the shortest run may not complete a transaction.
+        // Try increasing durations, because on a slow disk a short run may not complete any transaction.
         let mut runs = [500, 2000, 8000, 30_000].into_iter().map(run);
         let has_transactions = |summary: &Value| summary["transactions"].as_u64() > Some(0);
         let summary = runs.find(has_transactions).expect("no transaction was counted");
@@ -244,7 +244,7 @@ fn committed_transaction_counts_match_readable_records() {
     assert!(matches!(paced["records"].as_u64(), Some(1960..=2000)) && paced["unsent"] == 0, "{paced}");
     let output = perf(&broker, "transactions --transaction-records 5 --transaction-duration 1s");
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    // No transaction could complete within the duration.
+    // The tool rejects a run in which no transaction could complete within the duration.
     let output = perf(&broker, "transactions --rate 10 --transaction-records 100 --producers 2 --duration 2s");
     assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains("needs 20.0 s"), "{output:?}");
 }

@@ -118,7 +118,7 @@ fn produce_and_consume_encode_and_decode_with_schemas() {
     let mismatch = broker.run_failing(&["produce", "avro", "--schema", "avro-value"], "{\"id\":1}\n{\"id\":\"x\"}\n");
     assert!(mismatch.contains("line 2") && mismatch.contains("id"), "{mismatch}");
 
-    // Values that only resemble the wire format are printed unchanged.
+    // Values that only resemble Confluent's wire format (a zero byte and a schema ID) are printed unchanged.
     let lookalikes = "\0\0\0\0\u{63}x\n\0\0\n\0\0\0\0\u{1}\n";
     broker.run_with_stdin(&["produce", "looks"], lookalikes);
     let output = broker.tool(&["consume", "looks", "--from-beginning", "-n", "3"]).output().unwrap();

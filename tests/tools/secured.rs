@@ -213,7 +213,8 @@ fn doctor_suggests_deleting_its_topic_only_if_it_was_created() {
     assert!(code == Some(1) && printed.contains("ottla topic delete __ottla-doctor"), "{printed}");
 }
 
-/// Brokers log the doctor's TLS probe as a failed handshake, which looks like a misconfiguration.
+/// The doctor must avoid an unnecessary TLS probe, because brokers log the probe as a failed handshake, which looks
+/// like a misconfiguration.
 #[test]
 fn doctor_sends_no_tls_probe_if_the_configured_connection_works() {
     /// The TLS record header, the handshake header and the protocol version precede the ClientHello's random bytes.
@@ -261,7 +262,8 @@ fn kafka_tools_authenticate_with_command_config() {
     tool("kafka-producer-perf-test", "--topic t --num-records 2000 --record-size 2000 --throughput -1");
     let read = tool("kafka-consumer-perf-test", "--topic t --messages 2000 --hide-header");
     assert_eq!(read.lines().count(), 1);
-    // `perf` does its own framing. Send more data at once than one TLS record holds.
+    // `perf` frames requests itself instead of using the client library. Make it send more data at once than one TLS
+    // record holds.
     let args = "perf end-to-end --duration 1s --warmup 0s --record-size 5000 --quiet -o json";
     let summary: Value = serde_json::from_str(&fixture.run_ok("admin", args)).unwrap();
     assert!(summary["consumed"]["records"].as_u64().unwrap() > 0, "{summary}");

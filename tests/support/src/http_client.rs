@@ -60,7 +60,7 @@ pub fn send_raw(address: &str, request: &str) -> HttpResponse {
     HttpResponse::parse(&exchange(address, request.as_bytes()))
 }
 
-/// Sends a request with a JSON body, like a same-origin page.
+/// Sends a request with a JSON body, as a browser would from a page of the same origin.
 pub fn send(address: &str, method: &str, path: &str, body: &str) -> HttpResponse {
     let length = body.len();
     let head =

@@ -23,7 +23,7 @@ pub fn erase_journaled_records(data_dir: &Path) -> usize {
     let Some((header, ring)) = journal.split_at_checked(2 * BLOCK_BYTES) else { return 0 };
     let (salt, capacity, mut position) = (&header[12..20], number(header, 20, 8), number(header, 28, 8));
     let recovery_points = fs::read_to_string(data_dir.join("recovery-point-offset-checkpoint")).unwrap_or_default();
-    // Frames may wrap around the end of the ring.
+    // Concatenate the journal's ring buffer with itself, because a frame may wrap around its end.
     let (ring, mut erased) = ([ring, ring].concat(), 0);
     while let Some(start) = position.checked_rem(capacity) {
         let frame = &ring[start..];
@@ -49,7 +49,8 @@ pub fn erase_journaled_records(data_dir: &Path) -> usize {
     erased
 }
 
-/// Zeroes a range of a segment if it is the partition's last. Earlier segments were flushed when the log rolled.
+/// Zeroes a range of a segment, but only if that is the partition's last segment. Earlier segments were flushed when
+/// the log rolled.
 fn erase(partition_dir: &Path, segment_base: usize, position: usize, length: usize) -> usize {
     let paths = fs::read_dir(partition_dir).into_iter().flatten().map(|entry| entry.unwrap().path());
     let last = paths.filter(|path| path.extension().is_some_and(|extension| extension == "log")).max();

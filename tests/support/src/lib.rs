@@ -3,7 +3,8 @@
 //! Without features this crate has no dependencies. A feature adds only the crates that its modules need, so testing
 //! one low-level crate does not build the client or tokio.
 //!
-//! Unit tests must not use the modules that depend on their own crate: they would get a second copy of its types.
+//! A crate's unit tests must not use modules of this crate that depend on the crate under test. Cargo would build that
+//! crate twice, and the two copies' types would be incompatible.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

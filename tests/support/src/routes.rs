@@ -6,7 +6,7 @@ use crate::http_client::{HttpResponse, send};
 /// The console's manual. It is read at run time, so that editing it does not rebuild every test.
 const MANUAL_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/console.md");
 const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
-/// `*` stands for any name, which need not exist.
+/// The Schema Registry's routes. `*` stands for any name, which need not exist.
 const REGISTRY_ROUTES: [&str; 33] = [
     "GET /",
     "GET /associations/resources/-/*",

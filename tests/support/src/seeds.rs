@@ -31,7 +31,8 @@ impl Drop for ReproduceHint<'_> {
 }
 
 impl Simulation {
-    /// Returns one outcome per schedule. If a single seed is selected, prints its outcome and returns none.
+    /// Calls `run` with each seed and returns the outcomes. If the environment selects a single seed, prints its
+    /// outcome and returns an empty list.
     pub fn outcomes<O: Debug + Send>(&self, run: impl Fn(u64) -> O + Sync) -> Vec<O> {
         let run = |seed| {
             let _hint = ReproduceHint(self, seed);

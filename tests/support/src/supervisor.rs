@@ -22,7 +22,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
-/// Not Kafka's ports, so these nodes cannot conflict with those of `TestCluster` in the same subnet.
+/// The nodes' ports. They differ from Kafka's defaults, so that these nodes cannot conflict with `TestCluster` nodes in
+/// the same subnet.
 const CLIENT_PORT: u16 = 25392;
 const CONTROLLER_PORT: u16 = 25393;
 const HTTP_PORT: u16 = 25380;
@@ -47,7 +48,7 @@ pub struct Node {
     pub preload: Option<PathBuf>,
     pub data_dir: PathBuf,
     log_path: PathBuf,
-    /// `None` while the test keeps the node down.
+    /// The node's process, or `None` while the test keeps the node down.
     process: Option<Child>,
     started: Instant,
 }
@@ -83,7 +84,7 @@ impl Node {
         ];
         let mut command = Command::new(&self.program);
         command.args(node_settings.iter().chain(&self.settings).flat_map(|setting| ["--set", setting]));
-        // The broker would read the test's own variables as settings.
+        // Remove the test's own `OTTLA_` variables, which the broker would read as settings.
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("OTTLA_")) {
             command.env_remove(name);
         }
@@ -351,7 +352,7 @@ impl Drop for Supervisor {
         eprintln!("logs and data directories are kept in {}", self.root().display());
         if let Some(id) = panicked {
             eprintln!("the broker panicked: node {id}");
-            // A second panic would abort the test binary.
+            // Fail the test unless it is already panicking, because a second panic would abort the test binary.
             assert!(std::thread::panicking(), "node {id} panicked");
         }
     }

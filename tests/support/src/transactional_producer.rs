@@ -71,7 +71,7 @@ impl RawTransactionalProducer {
                         sequences: BTreeMap::new(),
                     };
                 }
-                // The previous instance's transaction is being aborted.
+                // Retry while the coordinator aborts the previous producer instance's transaction.
                 ErrorCode::CONCURRENT_TRANSACTIONS if started.elapsed() < DEADLINE => tokio::task::yield_now().await,
                 code => panic!("{code}"),
             }
@@ -91,7 +91,7 @@ impl RawTransactionalProducer {
         self.protocol == TransactionProtocol::V2
     }
 
-    /// Writes `values` as one batch. With the old protocol, adds the partition first.
+    /// Writes `values` as one batch. With transaction protocol V1, first sends AddPartitionsToTxn.
     pub async fn send(&mut self, topic: &str, partition: i32, values: &[&str]) -> ErrorCode {
         if !self.is_v2() {
             let added = self.add_partition(topic, partition).await;

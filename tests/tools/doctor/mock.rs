@@ -36,7 +36,7 @@ fn serve_connections(listener: TcpListener, serve: impl Fn(TcpStream) + Send + S
     address
 }
 
-/// A port that was free a moment ago.
+/// Returns an address whose port was free a moment ago.
 pub(crate) fn unused_address() -> String {
     TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
 }

@@ -52,7 +52,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     fs::remove_dir_all(&staging).map_err(|error| format!("{}: {error}", staging.display()))
 }
 
-/// The archive has one directory, laid out like `/usr/local`.
+/// Builds the `.tar.gz`. It contains one top-level directory, laid out like `/usr/local`.
 fn tarball(binary: &Binary, staging: &Path, out: &Path) -> Result<PathBuf, String> {
     let name = format!("ottla-{VERSION}-linux-{}", binary.target.debian_arch());
     let prefix = StagingDir::new(staging.join(&name));

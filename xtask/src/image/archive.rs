@@ -18,7 +18,7 @@ pub(crate) struct ImageMetadata {
     pub(crate) revision: String,
     /// Bundled third-party programs and their versions.
     pub(crate) packaged: Vec<(&'static str, String)>,
-    /// RFC 3339.
+    /// The creation time, in RFC 3339 format.
     pub(crate) created: String,
     pub(crate) mtime_s: u64,
 }
@@ -63,7 +63,8 @@ pub(crate) fn build(layer: &[u8], metadata: &ImageMetadata) -> Result<Vec<u8>, S
     Ok(tar.finish())
 }
 
-/// Every engine loads gzip; zstd needs Docker 23. The header has no name and no time, so the bytes are reproducible.
+/// Compresses the layer with gzip, which every container engine can load; zstd would need Docker 23. The gzip header
+/// has no file name and no time, so the bytes are reproducible.
 fn gzip(layer: &[u8]) -> std::io::Result<Vec<u8>> {
     let mut compressor = Compressor::new(CompressionLvl::best());
     let mut compressed = vec![0; compressor.gzip_compress_bound(layer.len())];
@@ -101,7 +102,8 @@ fn config(metadata: &ImageMetadata, diff_id: &str) -> String {
     )
 }
 
-/// containerd reads the name from its own annotation; other engines read the tag from the standard OCI annotation.
+/// Renders the OCI `index.json`. containerd reads the image name from its own annotation; other engines read the tag
+/// from the standard OCI annotation.
 fn index(metadata: &ImageMetadata, manifest_digest: &str, manifest_bytes: usize) -> String {
     let entry = |tag: &str| {
         format!(

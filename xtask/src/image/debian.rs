@@ -17,8 +17,8 @@ struct Package {
     program: &'static str,
 }
 
-/// busybox provides the utilities that Kafka scripts call. The shell is bash because scripts rely on it (`echo
-/// >/dev/tcp/...`). busybox's shell also drops variables with a hyphen in the name
+/// The Debian packages in the image. busybox provides the utilities that Kafka scripts call. The shell is bash, because
+/// scripts rely on bash features such as `/dev/tcp`. busybox's shell also drops variables with a hyphen in the name
 /// (`KAFKA_LISTENER_NAME_X_SCRAM-SHA-256_...`) and ignores `PATH` in favor of its own `nc`, which lacks `-z`.
 const PACKAGES: [Package; 2] = [
     Package { name: "bash-static", path: "bin/bash-static", program: "bash" },

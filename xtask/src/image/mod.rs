@@ -24,7 +24,8 @@ use std::time::Duration;
 
 /// Size limit of the shipped image, with its layer compressed.
 const IMAGE_BYTES_MAX: usize = 13 << 20;
-/// The profile of the shipped image. Every full test run builds that image, and the client suites use its program.
+/// The Cargo profile of the released image. Every full test run builds that image, and the client test suites use its
+/// binary.
 const SHIPPED_PROFILE: &str = "release";
 /// Timeout of the image tests.
 const TEST_TIMEOUT: Duration = Duration::from_secs(900);
@@ -99,8 +100,8 @@ impl Target {
     }
 }
 
-/// Debian has no musl cross toolchain, so C code is compiled against glibc's headers and linked with the musl that
-/// rustc bundles.
+/// Returns the environment variables for cross-compiling. Debian has no musl cross toolchain, so C code is compiled
+/// against glibc's headers and linked with the musl that rustc bundles.
 fn cross_toolchain(triple: &str, compiler: String, target: Target) -> Result<Vec<(String, String)>, String> {
     let gcc = match target {
         Target::X86_64 => "x86_64-linux-gnu-gcc",

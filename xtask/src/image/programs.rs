@@ -61,7 +61,7 @@ fn remap_paths(cargo: &mut Command, target: Target) {
     let home = home.or_else(|| std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cargo")));
     let mut prefixes = vec![(paths::target(), "/target"), (paths::root(), "/ottla")];
     prefixes.extend(home.map(|home| (home, "/cargo")));
-    // Repeat the flags of `.cargo/config.toml`, which Cargo ignores for a target with its own flags.
+    // Repeat `-g0` from the `CFLAGS` in `.cargo/config.toml`, which do not apply once target-specific flags are set.
     let (mut rust, mut c) = (Vec::new(), vec!["-g0".to_owned()]);
     // The last matching prefix wins, so nested paths must come last.
     prefixes.sort_by_key(|(prefix, _)| prefix.as_os_str().len());

@@ -205,7 +205,7 @@ impl Workspace {
         Ok(Verdict::Caught)
     }
 
-    /// Builds separately, so that a compile error is not mistaken for a test failure.
+    /// Builds the test binary in a step of its own, so that a compile error is not mistaken for a test failure.
     fn build(&self, target: TestTarget, log: &Path) -> Result<(), String> {
         let mut cargo = self.cargo(target);
         cargo.arg("--no-run");

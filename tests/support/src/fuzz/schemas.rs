@@ -7,7 +7,8 @@ use super::schema_generators;
 
 /// Separates the parts of an input. This byte never occurs in UTF-8.
 const SEPARATOR: u8 = 0xff;
-/// Starts an input that names one of [`schema_generators::GENERATORS`] in one byte, and its size in two.
+/// The first byte of an input that describes a generated schema. The next byte selects one of
+/// [`schema_generators::GENERATORS`], and two more bytes give the size.
 const GENERATED: u8 = b'G';
 const JSON: &str = include_str!("../../../../schema-registry/formats/tests/golden/json_schema.jsonl");
 const PROTOBUF: &str = include_str!("../../../../schema-registry/formats/tests/protobuf/golden.jsonl");
@@ -102,7 +103,8 @@ fn parse_checked(kind: SchemaKind, text: &[u8]) -> Option<Schema> {
         for written in [schema.text(), schema.normalized_text()] {
             let again = Schema::parse(kind, &written, &[], Strictness::Stored);
             let again = again.unwrap_or_else(|error| panic!("{error}: {written}"));
-            // The Java Protobuf library moves some options on each round trip, and Ottla matches it.
+            // Protobuf is exempt: the Java Protobuf library moves some options each time it parses and prints a schema,
+            // and Ottla does the same.
             assert!(kind == SchemaKind::Protobuf || again.text() == written, "{} was {written}", again.text());
         }
     }

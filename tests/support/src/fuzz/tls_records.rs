@@ -1,5 +1,5 @@
-//! The server's TLS record layer against rustls's: both get the same records after a real handshake, and must deliver the same
-//! data and end the connection at the same record.
+//! Compares the server's TLS record layer with that of rustls. Both get the same records after a real handshake, and
+//! must deliver the same data and end the connection at the same record.
 
 use std::io::{IoSlice, Read};
 use std::sync::{Arc, OnceLock};
@@ -39,7 +39,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         &[21, 0, 0, 2, 2, 80],
         &[22, 0, 0, 5, 24, 0, 0, 1, 1],
         &[20, 0, 0, 1, 1],
-        // In TLS 1.3, data with padding.
+        // TLS 1.3 reads this record as application data with padding.
         &[0, 0, 0, 4, 7, 23, 0, 0],
     ];
     (0..SUITES.len() as u8).flat_map(|suite| records.map(|record| [&[suite], data, record, data].concat())).collect()
@@ -55,7 +55,7 @@ enum Corruption {
     MajorVersion,
     Unencrypted,
     Truncate,
-    /// The payload is extended to 256 times the argument.
+    /// The payload is extended to a length of 256 bytes times the corruption's argument.
     Lengthen,
 }
 
@@ -82,20 +82,23 @@ pub fn check(bytes: &[u8]) -> bool {
         match (ottla_data, receive(&mut reference, &rustls_client.encrypt(&step))) {
             (Ok(ottla_data), Ok((rustls_data, is_closed))) => {
                 assert_eq!((ottla_data, ottla.has_peer_closed()), (rustls_data, is_closed));
-                // rustls waits for the rest of a renegotiation message, which Ottla declines at the first byte.
+                // Stop comparing after a TLS 1.2 handshake record: Ottla declines a renegotiation at its first byte,
+                // while rustls waits for the rest of the message.
                 if is_closed || (is_handshake && !ottla_client.is_tls13) {
                     return false;
                 }
             }
             (Err(error), reference) => {
-                // Ottla rejects a partial handshake message as soon as no continuation could make it valid.
+                // Ottla may be stricter than rustls: it rejects a partial handshake message as soon as no continuation
+                // could make the message valid.
                 let is_stricter = is_handshake || error == PeerMisbehaved::TooManyEmptyFragments.into();
                 assert!(reference.is_err() || is_stricter, "only rustls accepts the input: {error}");
                 check_alert(ottla, ottla_client, &error);
                 return true;
             }
             (Ok(ottla_data), Err(error)) => {
-                // rustls tolerates fewer warnings, and parses a renegotiation before it declines it.
+                // rustls may be stricter in two cases: it tolerates fewer warning alerts, and it parses a renegotiation
+                // message before declining it.
                 let is_limit = error == PeerMisbehaved::TooManyWarningAlertsReceived.into();
                 let is_renegotiation = is_handshake && !ottla_client.is_tls13;
                 assert!(
@@ -122,7 +125,7 @@ fn check_alert(mut session: TlsSession, mut client: RawClient, error: &Error) {
         let message = client.decrypter.decrypt(opaque, client.read_seq).expect("the client can decrypt the record");
         client.read_seq += 1;
         if message.typ == ContentType::Handshake {
-            // A key update, which this client cannot follow.
+            // The server sent a key update. This client cannot decrypt later records, so stop checking.
             return;
         }
         assert_eq!(last_alert.replace(message.payload[0]), None, "a second alert");
@@ -158,7 +161,7 @@ impl<'a> RecordSpec<'a> {
     }
 }
 
-/// A client that has the keys of a connection, and so can send any record.
+/// A client that has the session keys of a TLS connection, and so can send arbitrary records.
 struct RawClient {
     is_tls13: bool,
     encrypter: Box<dyn MessageEncrypter>,

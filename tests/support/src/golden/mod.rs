@@ -14,13 +14,13 @@ const FILES: [&str; 2] = [
     include_str!("../../../../protocol/tests/messages/golden/frames-3.9.1.txt"),
 ];
 
-/// One line: bytes that Kafka's classes wrote, the same in all of `versions`.
+/// One line of a golden file: a frame that Kafka's Java classes encoded. Its bytes are the same in all of `versions`.
 pub struct GoldenFrame {
     pub key: i16,
     pub versions: RangeInclusive<i16>,
     /// `request`, `response`, `request_header` or `response_header`.
     pub kind: &'static str,
-    /// `full`, `null` or `default`.
+    /// How the fields are filled: `full` (every field set), `null` (null or empty wherever allowed) or `default`.
     pub value: &'static str,
     pub bytes: Bytes,
 }

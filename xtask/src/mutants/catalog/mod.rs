@@ -14,7 +14,8 @@ mod state;
 mod storage;
 mod transactions;
 
-/// A mutant, which must make `cargo test -p <package> --test <target> <test>` fail. The target `lib` means `--lib`.
+/// A mutant: a deliberate bug that must make `cargo test -p <package> --test <target> <test>` fail. The target `lib`
+/// means `--lib`.
 #[derive(Debug)]
 pub(super) struct Mutant {
     pub(super) name: &'static str,
