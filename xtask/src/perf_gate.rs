@@ -5,7 +5,8 @@ use std::process::Command;
 
 use crate::{image, paths, process};
 
-/// If the musl toolchain is installed, measures the image's binary, which `cargo xtask test` has already built.
+/// Runs the performance check. If the musl toolchain is installed, it measures the container image's binary, which
+/// `cargo xtask test` has already built. Otherwise it uses a release build.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if !args.is_empty() {
         return Err("usage: cargo xtask gate".into());

@@ -6,8 +6,8 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-/// Runs Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would recompile everything,
-/// which takes minutes.
+/// Environment variables that run Clippy with `-Dwarnings` as part of the test build. A separate `cargo clippy` would
+/// recompile everything, which takes minutes.
 pub(crate) const CLIPPY_ENV: [(&str, &str); 2] =
     [("RUSTC_WORKSPACE_WRAPPER", "clippy-driver"), ("CLIPPY_ARGS", "-Dwarnings")];
 
@@ -29,8 +29,8 @@ pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitSta
     Ok(None)
 }
 
-/// Kills a process and its descendants, which are found through `/proc`. Children share this process group so that
-/// Ctrl-C reaches them, so the group cannot be signaled.
+/// Kills a process and its descendants, which are found through `/proc`. Signaling the process group is not an option:
+/// children stay in xtask's own group, so that Ctrl-C reaches them.
 fn kill_tree(child: &mut Child) {
     let process_tree = descendants(child.id());
     signal(&process_tree, "TERM");

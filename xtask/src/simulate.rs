@@ -4,7 +4,8 @@ use std::process::Command;
 
 use crate::paths;
 
-/// `simulation` selects the simulated runtime. `tokio_unstable` lets turmoil seed tokio's scheduler, so a seed replays exactly.
+/// The compiler flags for the simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
+/// simulator seed tokio's scheduler, so that a seed replays exactly.
 const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
@@ -16,7 +17,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     let mut cargo = Command::new("cargo");
     cargo.envs(variable);
-    // Optimizing these crates takes minutes, and the quorum spends no time in them.
+    // Do not optimize these crates: that takes minutes, and the simulation spends almost no time in them.
     for package in ["protocol", "storage"] {
         cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
     }

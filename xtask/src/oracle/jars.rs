@@ -8,8 +8,8 @@ use std::process::Command;
 
 const DEFAULT_VERSION: &str = "4.3.1";
 
-/// What makes up a Kafka installation: the broker, its tools, Connect with its file connectors, MirrorMaker, and a
-/// logging backend. `(group, artifact, version)`; an empty version means Kafka's own.
+/// The Maven artifacts of a Kafka installation: the broker, its tools, Connect with its file connectors, MirrorMaker,
+/// and a logging backend. Each is `(group, artifact, version)`; an empty version means the Kafka release's version.
 const ARTIFACTS: &[(&str, &str, &str)] = &[
     ("org.apache.kafka", "kafka_2.13", ""),
     ("org.apache.kafka", "kafka-tools", ""),

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The newest release, and the last release with the API versions that 4.0 removed.
+/// The Kafka releases to read: the newest, and the last one that has the API versions that Kafka 4.0 removed.
 const VERSIONS: [&str; 2] = ["4.3.1", "3.9.1"];
 
 /// Schema directories in the jars: requests and responses, and the records of internal topics.

@@ -61,7 +61,7 @@ fn print_list(checks: &[Check]) {
     }
 }
 
-/// Runs the lanes concurrently, and the checks within a lane sequentially.
+/// Runs several lists of checks (lanes) concurrently. The checks within one list run sequentially.
 fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult> {
     std::thread::scope(|scope| {
         let lanes = lanes.map(|lane| scope.spawn(|| lane.into_iter().map(run_one).collect::<Vec<_>>()));
@@ -69,8 +69,8 @@ fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult>
     })
 }
 
-/// Runs the shared checks in order alongside one client suite at a time, then two suites at a time. More concurrency
-/// causes timeouts on a small machine.
+/// Runs the `shared` checks in order, alongside one client test suite at a time. Once they are done, runs two client
+/// suites at a time. More concurrency causes timeouts on a small machine.
 fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult]) -> Vec<CheckResult> {
     let (mut results, mut waiting) = (Vec::new(), VecDeque::from(clients));
     if let Some(build) = before

@@ -13,20 +13,20 @@ pub(crate) const BUILD: &str = "build";
 /// Determines which checks may run concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Runs sequentially, because Cargo uses all cores.
+    /// These checks run one at a time, because Cargo uses all cores.
     Compile,
-    /// Runs sequentially alongside compilation. These checks mostly download or wait, need no broker and are not
+    /// These checks run one at a time, alongside compilation. They mostly download or wait, need no broker and are not
     /// timing-sensitive.
     Background,
-    /// Runs alone, because it measures time.
+    /// Each of these checks runs alone, because it measures time.
     Exclusive,
-    /// Runs alongside one client suite. These checks wait about as much as they compute.
+    /// These checks run alongside one client test suite. They wait about as much as they compute.
     Shared,
-    /// Runs alongside a shared check or another client suite. Client suites mostly wait.
+    /// Client test suites, which mostly wait. Each runs alongside a `Shared` check or another client suite.
     Client,
 }
 
-/// Which runs a check belongs to.
+/// Which `cargo xtask test` runs include a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Schedule {
     /// Every run, including `--quick`.
@@ -204,7 +204,8 @@ const CHECKS: &[CheckSpec] = &[
         lane: Lane::Exclusive,
         schedule: Schedule::Default,
     },
-    // Checks relative per-request cost. Allocation counts are checked by the integration tests.
+    // This check compares the broker's per-request cost with that of a baseline server. Allocation counts are checked
+    // by the integration tests.
     CheckSpec {
         name: "gate",
         command: &["cargo", "xtask", "gate"],
@@ -412,8 +413,8 @@ fn from_script(name: String, script: &Path) -> Result<Check, String> {
 mod tests {
     use super::*;
 
-    /// Timing-sensitive tests are selected by name to run alone. Cargo reports success when a filter matches nothing,
-    /// so a rename would go unnoticed.
+    /// Checks that the timing-sensitive tests still exist, because they are selected by name to run alone. Cargo
+    /// reports success when a filter matches nothing, so a rename would otherwise go unnoticed.
     #[test]
     fn timing_sensitive_tests_exist() {
         let root = paths::root();

@@ -14,8 +14,9 @@ use std::fs;
 const CHECKS_MAX: usize = 2;
 /// With more failed tests than this, their check is not retried.
 const TESTS_MAX: usize = 3;
-/// A test puts this into the first line of its panic message when it only gave up waiting. Assertions about data never
-/// carry it, and it may be used only where a broker's panic would show in the test's output.
+/// A test puts this marker into the first line of its panic message if it failed only because a wait timed out.
+/// Assertions about data never use the marker. It may be used only where a broker's panic would show in the test's
+/// output.
 const TIMEOUT_MARKER: &str = "[timeout]";
 /// Test harnesses print this when they find a panic in a broker's log.
 const BROKER_PANIC: &str = "the broker panicked";
@@ -86,7 +87,8 @@ fn failed_tests(text: &str) -> Option<Vec<String>> {
     if binaries == 0 || binaries != lines_with("test result: FAILED") || lines_with("error: could not compile") > 0 {
         return None;
     }
-    // Cargo prints this final line only with `--no-fail-fast`.
+    // Require Cargo's final count of failed targets. Cargo prints it only with `--no-fail-fast`; without that flag,
+    // later test binaries did not run.
     if lines_with(&format!("error: {binaries} target")) != 1 {
         return None;
     }

@@ -16,7 +16,7 @@ const TAIL_LINES: usize = 40;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) passed: u64,
-    /// Failed first, and passed on a retry.
+    /// The number of tests that failed at first and passed on a retry.
     pub(crate) flaky: u64,
     pub(crate) failed: u64,
     pub(crate) skipped: u64,

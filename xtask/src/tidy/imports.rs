@@ -180,7 +180,7 @@ pub(crate) fn check(root: &Path) -> Result<Vec<String>, String> {
 pub(crate) fn check_source(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>) {
     let Some((dir, _)) = file.split_once("/src/") else { return };
     let Some(rules) = CRATE_RULES.iter().find(|rules| rules.dir == dir) else { return };
-    // xtask's own tables contain the forbidden strings.
+    // Skip xtask, whose own rule tables contain the forbidden strings.
     if rules.name == "xtask" {
         return;
     }

@@ -61,7 +61,7 @@ fn check_file(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>)
         return;
     };
     for (number, referenced) in referenced_modules(source) {
-        // Any other name is an item of `lib.rs`, which is above all layers.
+        // A name that is in no layer is an item of `lib.rs`, which is above all layers.
         let (referenced_layer, referenced) = find_layer(&referenced).unwrap_or((LAYERS.len(), "lib"));
         if referenced != module && referenced_layer >= layer {
             violations

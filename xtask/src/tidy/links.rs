@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 pub(super) fn check(root: &Path, files: &[String]) -> Vec<String> {
-    // Git still lists files whose deletion is not staged.
+    // Keep only files that exist, because Git still lists files whose deletion is not staged.
     let existing: Vec<&str> = files.iter().map(String::as_str).filter(|file| root.join(file).exists()).collect();
     check_pages(&existing, |file| fs::read_to_string(root.join(file)).ok())
 }

@@ -110,7 +110,7 @@ fn check_size(file: &str, source: &RustSource<'_>, violations: &mut Vec<String>)
     }
 }
 
-/// Reports handlers that are missing from the dispatch table and are therefore dead code.
+/// Reports Kafka request handlers that are missing from the broker's dispatch table and are therefore dead code.
 fn check_handlers(root: &Path, violations: &mut Vec<String>) -> Result<(), String> {
     let handlers = root.join("broker/src/handlers");
     let Ok(found) = fs::read_dir(&handlers) else { return Ok(()) };
