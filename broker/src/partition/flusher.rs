@@ -13,16 +13,16 @@
 //! yield to awaited flushes. If both kinds shared a round, awaited flushes would wait for all bulk data, which takes
 //! seconds on a slow disk.
 
-use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use storage::{Journal, PartitionLog, StorageError};
-use tracing::{error, warn};
+use tracing::error;
 
 use super::Partition;
+use super::flush_pool::{FlushPool, spawn_flush_thread};
 use super::flush_schedule::FlushSchedule;
 use crate::instruments::{Counter, Histogram};
 use crate::mutex::lock;
@@ -38,15 +38,10 @@ pub(super) const BACKGROUND_MAX_BYTES: u64 = 16 << 20;
 /// The limit applies to one batch, not to a partition's unflushed total. The total grows whenever flushing is slow, and
 /// bypassing the journal would then keep flushing slow.
 const SMALL_BATCH_MAX_BYTES: u64 = 32 << 10;
-/// Concurrent flushes per flush queue (`Lane`). More gain little, because the file system or the disk is the
-/// bottleneck.
-const CONCURRENT_FLUSHES: usize = 16;
 /// A background flush of more than this many bytes first writes the data out in pieces.
 const INCREMENTAL_WRITE_BYTES: u64 = 2 << 20;
 /// The longest that a background flush pauses after each piece, to give way to flushes that requests wait for.
 const PAUSE_MAX: Duration = Duration::from_millis(20);
-/// Flush threads need very little stack.
-const STACK_BYTES: usize = 256 * 1024;
 
 /// Flush metrics.
 pub(crate) struct FlushStats {
@@ -187,24 +182,20 @@ fn slot_number(partition: &Partition) -> u32 {
     index.unsigned_abs() + u32::from(topic_id.0[15])
 }
 
-fn spawn_flush_thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>> {
-    std::thread::Builder::new().name("flusher".into()).stack_size(STACK_BYTES).spawn(run)
-}
-
 impl Lane {
-    /// Flushes the queued partitions, one group at a time, until stopped. With `priority_lane`, large flushes are
-    /// written in pieces, and give way to that queue's flushes after each piece.
+    /// Flushes the queued partitions, one group at a time, until stopped. These flushes give way to those of
+    /// `priority_lane`.
     fn run(&self, priority_lane: Option<Arc<Lane>>) {
-        let mut pool = FlushPool::new(priority_lane);
+        let mut pools = LanePools::new(priority_lane);
         loop {
             let (round, stopping) = self.next_round();
             if !round.is_empty() {
                 FLUSH_STATS.batch.record(round.len() as u64);
             }
-            pool.flush(round);
+            pools.run_round(round);
             if stopping {
-                pool.complete_round();
-                pool.shut_down();
+                pools.small.shut_down();
+                pools.large.shut_down();
                 return;
             }
         }
@@ -241,136 +232,49 @@ impl Lane {
     }
 }
 
-/// The thread pool that runs the flushes of one group commit in parallel. Threads are spawned on demand.
-struct FlushPool {
-    state: Arc<PoolState>,
-    threads: Vec<JoinHandle<()>>,
+/// The threads of one flush queue. Large and small flushes have separate pools, so that a group commit can wait for
+/// only the small ones.
+struct LanePools {
+    small: FlushPool<Task>,
+    large: FlushPool<Task>,
 }
 
-#[derive(Default)]
-struct PoolState {
-    /// The flush queue to which this pool's large writes give way, if any.
-    priority_lane: Option<Arc<Lane>>,
-    /// Serializes large writes to keep the disk queue short.
-    large_write_lock: Mutex<()>,
-    round: Mutex<Round>,
-    /// Signaled when there is work or the pool shuts down.
-    work_available: Condvar,
-    /// Signaled when all tasks of the round have finished.
-    done: Condvar,
-}
-
-#[derive(Default)]
-struct Round {
-    remaining: VecDeque<Task>,
-    busy: usize,
-    is_shut_down: bool,
-}
-
-impl FlushPool {
-    fn new(priority_lane: Option<Arc<Lane>>) -> FlushPool {
-        FlushPool { state: Arc::new(PoolState { priority_lane, ..PoolState::default() }), threads: Vec::new() }
+impl LanePools {
+    /// With `priority_lane`, a large backlog is written in pieces, and yields to that lane after each piece.
+    fn new(priority_lane: Option<Arc<Lane>>) -> LanePools {
+        // Serializes the writing of backlogs, to keep the disk queue short.
+        let backlog_lock = Mutex::new(());
+        let small = FlushPool::new(move |task: Task| {
+            let log = &task.0.log;
+            if let Some(priority_lane) = &priority_lane
+                && log.unflushed_bytes() > INCREMENTAL_WRITE_BYTES
+            {
+                let _guard = lock(&backlog_lock);
+                // The flush below reports any disk error.
+                let _ = log.write_back(|| priority_lane.wait_until_idle());
+            }
+            run_task(task);
+        });
+        LanePools { small, large: FlushPool::new(run_task) }
     }
 
     /// Flushes all tasks, except that large awaited flushes may still be running when this returns.
-    fn flush(&mut self, tasks: Vec<Task>) {
+    fn run_round(&mut self, tasks: Vec<Task>) {
         let (large, small): (Vec<_>, Vec<_>) = tasks.into_iter().partition(is_large_and_awaited);
-        self.share(large, 0);
+        self.large.start(large);
         let (journaled, mut remaining): (Vec<_>, Vec<_>) = small.into_iter().partition(route_to_journal);
         if !journaled.is_empty() {
             remaining.extend(commit_to_journal(journaled));
         }
-        if !remaining.is_empty() {
-            // The calling thread takes part, so a single task wakes no other thread.
-            self.share(remaining, 1);
-            self.complete_round();
-        } else if self.threads.is_empty() {
-            self.complete_round();
-        }
-    }
-
-    /// Helps with the queued tasks, and waits until all have finished.
-    fn complete_round(&self) {
-        self.state.drain_round(lock(&self.state.round));
-        let round = lock(&self.state.round);
-        drop(self.state.done.wait_while(round, |round| round.busy > 0).unwrap_or_else(PoisonError::into_inner));
-    }
-
-    /// Queues `tasks` for the pool and wakes one thread per task, except for the `kept` tasks that the caller will run
-    /// itself.
-    fn share(&mut self, tasks: Vec<Task>, kept: usize) {
-        if tasks.is_empty() {
-            return;
-        }
-        let wakeups = (tasks.len() - kept).min(CONCURRENT_FLUSHES);
-        let mut round = lock(&self.state.round);
-        round.remaining.extend(tasks);
-        let helpers = (round.busy + round.remaining.len()).min(CONCURRENT_FLUSHES) - kept;
-        drop(round);
-        while self.threads.len() < helpers && self.spawn_helper() {}
-        for _ in 0..wakeups {
-            self.state.work_available.notify_one();
-        }
-    }
-
-    /// Spawns a helper thread. On failure returns false, and the existing threads share the work.
-    fn spawn_helper(&mut self) -> bool {
-        let state = Arc::clone(&self.state);
-        match spawn_flush_thread(move || state.run()) {
-            Ok(handle) => self.threads.push(handle),
-            Err(error) => {
-                warn!(%error, "failed to start a thread for parallel flushing");
-                return false;
-            }
-        }
-        true
-    }
-
-    fn shut_down(self) {
-        lock(&self.state.round).is_shut_down = true;
-        self.state.work_available.notify_all();
-        for handle in self.threads {
-            let _ = handle.join();
-        }
+        self.small.run(remaining);
     }
 }
 
-impl PoolState {
-    fn run(&self) {
-        loop {
-            let idle = |round: &mut Round| round.remaining.is_empty() && !round.is_shut_down;
-            let round = self.work_available.wait_while(lock(&self.round), idle).unwrap_or_else(PoisonError::into_inner);
-            if round.is_shut_down {
-                return;
-            }
-            self.drain_round(round);
-        }
-    }
-
-    /// Takes and flushes tasks until none is left.
-    fn drain_round<'a>(&'a self, mut round: MutexGuard<'a, Round>) {
-        while let Some((partition, reason)) = round.remaining.pop_front() {
-            round.busy += 1;
-            drop(round);
-            let turn = (reason == FlushReason::Awaited).then(|| lock(&partition.queued_flushes.awaited_flush));
-            // Clear the flag before flushing, so that later appends request another flush.
-            partition.queued_flushes.clear(reason);
-            if let Some(priority_lane) = &self.priority_lane
-                && partition.log.unflushed_bytes() > INCREMENTAL_WRITE_BYTES
-            {
-                let _guard = lock(&self.large_write_lock);
-                // The flush below reports any disk error.
-                let _ = partition.log.write_back(|| priority_lane.wait_until_idle());
-            }
-            flush(&partition);
-            drop(turn);
-            round = lock(&self.round);
-            round.busy -= 1;
-        }
-        if round.busy == 0 {
-            self.done.notify_one();
-        }
-    }
+fn run_task((partition, reason): Task) {
+    let _awaited_flush = (reason == FlushReason::Awaited).then(|| lock(&partition.queued_flushes.awaited_flush));
+    // Clear the flag before flushing, so that later appends request another flush.
+    partition.queued_flushes.clear(reason);
+    flush(&partition);
 }
 
 fn is_large_and_awaited((partition, reason): &Task) -> bool {

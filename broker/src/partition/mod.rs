@@ -10,6 +10,7 @@ mod expired_lease;
 mod fetch_from_follower;
 #[cfg(test)]
 pub(crate) mod fixture;
+mod flush_pool;
 mod flush_schedule;
 mod flusher;
 mod follower;
