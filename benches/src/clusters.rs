@@ -10,7 +10,7 @@ use load::{RunLength, Workload};
 use crate::BenchResult;
 use crate::contender::BrokerCluster;
 use crate::metrics::{Measurements, Metric, memory_metrics};
-use crate::stream;
+use crate::streaming_benchmark;
 use crate::usage::{PeakSampler, ResidentMemory, Usage};
 use crate::warm_up::{warm_up_workload, with_warm_up_time};
 
@@ -62,7 +62,7 @@ pub(crate) async fn measure(
             let warm_up =
                 warm_up_workload(workload, &Target::from(&brokers.bootstrap), WARM_UP_INTERVAL, warm_up_max).await?;
             let sampler = PeakSampler::start(&pids);
-            let mut measurements = stream::measure(workload, &brokers.bootstrap, &pids).await?;
+            let mut measurements = streaming_benchmark::measure(workload, &brokers.bootstrap, &pids).await?;
             measurements.extend(memory_metrics(sampler.peak()));
             Ok(with_warm_up_time(measurements, warm_up))
         }

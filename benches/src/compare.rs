@@ -15,7 +15,7 @@ use crate::report::{self, Report, RunInfo};
 use crate::round::{ContenderRunner, RunOutput, StartMode};
 use crate::usage::now_seconds;
 use crate::workloads::{self, Benchmark, Group, Kind};
-use crate::{BenchResult, fd_limit, flame, targets, workspace};
+use crate::{BenchResult, cargo_build, fd_limit, flame, performance_targets};
 
 /// The maximum size of a file that is written and deleted twice before the first round, to fault in memory pages. On a
 /// fresh VM, the first access to a page is many times slower than later ones, which would penalize the system that is
@@ -152,7 +152,7 @@ pub(crate) async fn compare(options: &Options) -> BenchResult<()> {
             options.out.join("report.md").display()
         );
     }
-    print!("{}", report::format_verdicts(&targets::evaluate(&report.table)));
+    print!("{}", report::format_verdicts(&performance_targets::evaluate(&report.table)));
     for (workload, reason) in report.table.not_measured() {
         println!("NOT MEASURED {workload}: {reason}");
     }
@@ -188,9 +188,9 @@ fn prepare(options: &Options, benchmarks: &[Benchmark]) -> BenchResult<PathBuf> 
     if let Some(advice) = fd_limit::raise(required_fds) {
         eprintln!("{advice}");
     }
-    let ottla = options.broker.clone().map_or_else(|| workspace::build(options.flame), Ok)?;
+    let ottla = options.broker.clone().map_or_else(|| cargo_build::build(options.flame), Ok)?;
     if options.contenders().into_iter().any(Contender::is_kafka) {
-        workspace::fetch_kafka()?;
+        cargo_build::fetch_kafka()?;
     }
     if options.contenders().contains(&Contender::Nisshi) {
         contender::prepare_nisshi()?;

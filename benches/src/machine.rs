@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde::Serialize;
 
-use crate::workspace;
+use crate::cargo_build;
 
 /// The machine that ran the benchmarks.
 #[derive(Clone, Debug, Serialize)]
@@ -47,7 +47,7 @@ impl Machine {
             found.map_or_else(String::new, |(_, value)| value.trim().to_owned())
         };
         let last_output_line = |program: &str, arguments: &[&str]| {
-            let output = Command::new(program).args(arguments).current_dir(workspace::root()).output();
+            let output = Command::new(program).args(arguments).current_dir(cargo_build::root()).output();
             let output = output.map(|output| [output.stdout, output.stderr].concat()).unwrap_or_default();
             String::from_utf8_lossy(&output).lines().next_back().unwrap_or_default().trim().to_owned()
         };

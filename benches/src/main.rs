@@ -1,36 +1,36 @@
 //! Compares Ottla, Apache Kafka and a minimal baseline server: `cargo run --release -p benches -- compare`.
 //!
 //! `compare.rs` runs all rounds, `round.rs` runs one round and `workloads/` defines the workloads. `contender/` starts
-//! the systems under test, `baseline/` is the baseline server and `targets.rs` holds the targets. Load comes from the `load`
+//! the systems under test, `baseline/` is the baseline server and `performance_targets.rs` holds the targets. Load comes from the `load`
 //! crate, which `ottla perf` also uses, and from third-party clients (`drivers/`).
 
 mod baseline;
+mod cargo_build;
 mod clusters;
 mod compare;
 mod contender;
-mod disk;
+mod disk_baseline;
 mod drivers;
 mod fd_limit;
 mod flame;
-mod gate;
-mod instance;
+mod load_builders;
 mod machine;
 mod metrics;
 mod number_format;
+mod performance_targets;
+mod regression_gate;
 mod report;
 mod restart;
 mod round;
-mod scenarios;
+mod scale_benchmarks;
 mod statistics;
-mod stream;
-mod targets;
+mod streaming_benchmark;
 mod tls;
-mod traffic;
 mod transactions;
 mod usage;
 mod warm_up;
+mod workload_runner;
 mod workloads;
-mod workspace;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -164,7 +164,7 @@ fn run(command: Command) -> BenchResult<()> {
                 }
             })
         }
-        Command::Gate { broker, out } => runtime()?.block_on(gate::gate(broker, &out)),
+        Command::Gate { broker, out } => runtime()?.block_on(regression_gate::gate(broker, &out)),
     }
 }
 

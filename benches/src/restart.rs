@@ -13,10 +13,10 @@ use client::{Acks, Cluster, Producer};
 use protocol::records::{BatchBuilder, Codec, patch};
 
 use crate::contender::{Contender, RunningServer};
+use crate::load_builders::TOPIC_NAME;
 use crate::metrics::{Measurements, Metric};
-use crate::traffic::TOPIC_NAME;
 use crate::usage::now_seconds;
-use crate::{BenchResult, scenarios};
+use crate::{BenchResult, scale_benchmarks};
 
 const PARTITIONS: i32 = 10;
 /// Value size of the single record in each batch.
@@ -37,7 +37,8 @@ pub(crate) async fn measure(
     let directory = tempfile::tempdir_in(scratch)?;
     let start = || contender.start(directory.path(), ottla, None);
     let server = start()?;
-    scenarios::create_topic(&Cluster::connect(&server.bootstrap, "benches").await?, TOPIC_NAME, PARTITIONS).await?;
+    scale_benchmarks::create_topic(&Cluster::connect(&server.bootstrap, "benches").await?, TOPIC_NAME, PARTITIONS)
+        .await?;
     produce_to_all_and_kill(server, 0).await?;
     let batches = i64::from(gigabytes) * SEGMENT_BATCHES / i64::from(PARTITIONS);
     write_logs(&directory.path().join("data"), batches)?;
@@ -52,7 +53,7 @@ pub(crate) async fn measure(
 async fn produce_to_all_and_kill(server: RunningServer, offset: i64) -> BenchResult<Instant> {
     let cluster = Cluster::connect(&server.bootstrap, "benches").await?;
     let mut producer = Producer::new(&cluster, Acks::All, Codec::None);
-    let records = [scenarios::record(100)];
+    let records = [scale_benchmarks::record(100)];
     for partition in 0..PARTITIONS {
         let base_offset = producer.send(TOPIC_NAME, partition, &records).await?.base_offset;
         if base_offset != offset {

@@ -8,8 +8,8 @@ use tempfile::TempDir;
 
 use crate::contender::{BrokerCluster, Cgroup, Contender};
 use crate::flame::{self, FlameGraph};
-use crate::instance::Instance;
 use crate::metrics::Measurements;
+use crate::workload_runner::Instance;
 use crate::workloads::{Benchmark, Kind};
 use crate::{BenchResult, clusters, restart};
 

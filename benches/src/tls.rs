@@ -14,7 +14,7 @@ use load::{RunLength, Workload};
 use crate::BenchResult;
 use crate::contender::Contender;
 use crate::metrics::Measurements;
-use crate::stream::{self, ensure_no_losses};
+use crate::streaming_benchmark::{self, ensure_no_losses};
 use crate::warm_up::{warm_up_workload, with_warm_up_time};
 
 pub(crate) use connections::CONNECTIONS;
@@ -82,5 +82,5 @@ async fn warm_up_and_measure(
     warm_up_max: Duration,
 ) -> BenchResult<Measurements> {
     let warm_up = warm_up_workload(workload, target, WARM_UP_INTERVAL, warm_up_max).await?;
-    Ok(with_warm_up_time(stream::measure(workload, target, &[pid]).await?, warm_up))
+    Ok(with_warm_up_time(streaming_benchmark::measure(workload, target, &[pid]).await?, warm_up))
 }

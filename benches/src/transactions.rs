@@ -13,11 +13,11 @@ use protocol::records::BatchBuilder;
 use tokio::task::JoinSet;
 
 use crate::contender::RunningServer;
+use crate::load_builders::backlog;
 use crate::metrics::{Measurements, Metric};
-use crate::stream::ensure_no_losses;
-use crate::traffic::backlog;
+use crate::streaming_benchmark::ensure_no_losses;
 use crate::usage::ResidentMemory;
-use crate::{BenchResult, scenarios};
+use crate::{BenchResult, scale_benchmarks};
 
 const TOPIC: &str = "transactions";
 const PARTITIONS: i32 = 12;
@@ -57,7 +57,7 @@ struct TransactionalProducer {
 /// Latency runs from a transaction's first request to the commit response, including any wait for the previous
 /// transaction to complete.
 pub(crate) async fn measure_commits(cluster: &Cluster, producers: usize, seconds: f64) -> BenchResult<Measurements> {
-    scenarios::create_topic(cluster, TOPIC, PARTITIONS).await?;
+    scale_benchmarks::create_topic(cluster, TOPIC, PARTITIONS).await?;
     let address: Arc<str> = cluster.any().await?.address().into();
     let mut initializing = JoinSet::new();
     for number in 0..producers {
@@ -78,7 +78,7 @@ pub(crate) async fn measure_commits(cluster: &Cluster, producers: usize, seconds
     while let Some(result) = running.join_next().await {
         latencies.extend(result??);
     }
-    scenarios::delete_topics(cluster, &[TOPIC.to_owned()]).await?;
+    scale_benchmarks::delete_topics(cluster, &[TOPIC.to_owned()]).await?;
     latencies.sort_unstable();
     let percentile_ms = |fraction: f64| {
         let index = (latencies.len() as f64 * fraction) as usize;

@@ -8,7 +8,7 @@ use load::{RunLength, Workload};
 
 use crate::BenchResult;
 use crate::metrics::{Measurements, Metric};
-use crate::stream::ensure_no_losses;
+use crate::streaming_benchmark::ensure_no_losses;
 
 /// Performance is steady after this many consecutive intervals that do not beat the best by `IMPROVEMENT_FACTOR`.
 const STEADY_INTERVALS: usize = 2;

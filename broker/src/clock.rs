@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use state::machine::Now;
+use state::coordinator_trait::Now;
 use tokio::time::{Duration, Instant, sleep_until};
 
 /// The largest forward jump of the wall clock between two readings that is trusted immediately.

@@ -3,9 +3,9 @@
 //! ApiVersions, COMPAT.md and request routing all derive from this table, so an API is advertised if and only if it
 //! has a handler.
 
-mod admission;
-mod costs;
-mod internal;
+mod internal_requests;
+mod memory_admission;
+mod memory_costs;
 mod paging;
 
 use std::any::Any;
@@ -31,11 +31,11 @@ use crate::handlers;
 use crate::instruments::{ApiStats, ClientLatency};
 use crate::memory::{Frame, Memory};
 use crate::quota::{CpuMeter, RequestThrottle};
-use admission::Admission;
-use costs::MemoryProfile;
+use memory_admission::Admission;
+use memory_costs::MemoryProfile;
 use paging::{ApiSchema, Layout};
 
-pub(crate) use internal::{
+pub(crate) use internal_requests::{
     decode_internal_response, encode_internal_request, handle_internal_request, internal_connection,
 };
 
@@ -146,7 +146,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<OffsetDeleteRequest, _, _>(0..=0, handlers::offset_delete::handle),
         async_immediate::<DescribeQuorumRequest, _, _>(0..=2, handlers::describe_quorum::handle),
         async_immediate::<UpdateFeaturesRequest, _, _>(0..=2, handlers::update_features::handle),
-        async_deferred::<EnvelopeRequest, _, _>(0..=0, internal::handle_envelope),
+        async_deferred::<EnvelopeRequest, _, _>(0..=0, internal_requests::handle_envelope),
         async_immediate::<DescribeProducersRequest, _, _>(0..=0, handlers::describe_producers::handle),
         async_deferred::<DescribeTransactionsRequest, _, _>(0..=0, handlers::describe_transactions::handle),
         async_deferred::<ListTransactionsRequest, _, _>(0..=2, handlers::list_transactions::handle),

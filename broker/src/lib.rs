@@ -31,13 +31,13 @@ mod panics;
 mod partition;
 mod principal;
 mod quota;
-mod ready_lines;
 pub mod reference_docs;
 mod replication;
 mod run;
 mod schema_registry;
 mod server;
 mod start;
+mod startup_log_lines;
 mod telemetry;
 
 pub use healthcheck::healthcheck;

@@ -15,7 +15,7 @@ use tracing::{error, info, warn};
 use crate::config::{ConfigInput, ConfigSource};
 use crate::disk_pool::BLOCKING_THREADS;
 use crate::start::{BrokerError, start_cancellable};
-use crate::{logging, ready_lines};
+use crate::{logging, startup_log_lines};
 
 /// The stack size of the runtime's threads. It is sized for schema processing, which needs the deepest stack.
 const THREAD_STACK_BYTES: usize = schemas::STACK_BYTES;
@@ -114,7 +114,7 @@ async fn serve(source: ConfigSource) -> Result<ExitReason, BrokerError> {
         started => started?,
     };
     if ready_lines {
-        ready_lines::print(running.node_id());
+        startup_log_lines::print(running.node_id());
     }
     let mut signalled = pin!(async {
         tokio::select! {

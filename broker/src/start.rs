@@ -1,8 +1,8 @@
 //! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
-mod mode;
 mod ports;
 mod registration;
+mod standalone_or_cluster;
 
 use std::future::{Future, pending};
 use std::io;
@@ -35,9 +35,9 @@ use crate::partition::{
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
-use mode::StartupMode;
 use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
+use standalone_or_cluster::StartupMode;
 
 /// The interval for expiring the state of idle clients.
 const IDLE_CLIENT_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
@@ -134,7 +134,7 @@ pub(crate) async fn start_cancellable(
     cancelled: impl Future<Output = ()>,
 ) -> Result<RunningBroker, BrokerError> {
     let started = Instant::now();
-    let StartupMode { source, config, is_joinable } = mode::choose(source).await?;
+    let StartupMode { source, config, is_joinable } = standalone_or_cluster::choose(source).await?;
     // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
     reject_foreign_data_dir(&config)?;
@@ -429,8 +429,11 @@ impl RunningBroker {
             return pending().await;
         }
         let cluster = self.broker.cluster();
-        mode::wait_for_join_request(cluster.config_source().clone(), !cluster.quorum().status().observers.is_empty())
-            .await;
+        standalone_or_cluster::wait_for_join_request(
+            cluster.config_source().clone(),
+            !cluster.quorum().status().observers.is_empty(),
+        )
+        .await;
     }
 
     /// Resolves on a fatal error. The process must then exit and be restarted.

@@ -15,11 +15,11 @@ use fastrand::Rng;
 use protocol::records::{BatchBuilder, batches};
 use protocol::{ErrorCode, Uuid};
 use simdisk::{SimDisk, run_seeds};
+use state::coordinator_trait::{Machine, Now, ReplyTo};
 use state::group::{
     CommitPartition, CommitTopic, Committer, GroupConfig, GroupCoordinator, GroupRequest, GroupResponse,
     OffsetCommitRequest, OffsetFetchGroup, OffsetFetchRequest, Topics,
 };
-use state::machine::{Machine, Now, ReplyTo};
 use storage::{AppendOrigin, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, Throttler, TopicPartition};
 
 const SEEDS: u64 = 600;

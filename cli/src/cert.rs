@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use security::{CertificateAuthority, Secret};
 
-use crate::broker_settings::BrokerSettingsLoader;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::local_broker_config::BrokerSettingsLoader;
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 const CA_FILE_STEM: &str = "ca";
 const CA_NAME: &str = "Ottla CA";

@@ -7,10 +7,10 @@ use protocol::messages::metadata::MetadataRequest;
 use serde::Serialize;
 
 use crate::admin::quorum::Node;
-use crate::failure::Outcome;
+use crate::error::Outcome;
 use crate::health::{Membership, partition_risks};
-use crate::output::{OutputArgs, print_as};
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, print_as};
 
 #[derive(Serialize)]
 struct ClusterDescription {

@@ -5,9 +5,9 @@ use client::Cluster;
 use serde::Serialize;
 
 use crate::admin::configs::{self, Change, ResourceType, source};
-use crate::failure::Outcome;
-use crate::output::{OutputArgs, print_as, print_text};
+use crate::error::Outcome;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, print_as, print_text};
 use crate::value_parsers::config_entry;
 
 #[derive(Debug, Subcommand)]

@@ -14,10 +14,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::failure::{Failure, Outcome};
-use crate::output::{OutputArgs, print_as, print_text};
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, print_as, print_text};
 
 const URL_VARIABLE: &str = "OTTLA_CONNECT_URL";
 const DEFAULT_URL: &str = "http://localhost:8083";

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use declared::Source;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The maximum size of a file, or of all the files in a directory. Declaring ten thousand topics takes about a quarter
 /// of this limit.

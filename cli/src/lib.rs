@@ -9,45 +9,45 @@
 /// Like `std::eprintln`, but escapes control characters and does not panic if standard error is closed.
 macro_rules! eprintln {
     ($($text:tt)*) => {
-        $crate::output::print_stderr(&(format!($($text)*) + "\n"))
+        $crate::terminal_output::print_stderr(&(format!($($text)*) + "\n"))
     };
 }
 
 /// Like `eprintln` above, without the newline.
 macro_rules! eprint {
     ($($text:tt)*) => {
-        $crate::output::print_stderr(&format!($($text)*))
+        $crate::terminal_output::print_stderr(&format!($($text)*))
     };
 }
 
 mod acl;
 mod admin;
 mod arguments;
-mod broker_settings;
 mod cert;
 mod clock;
 mod cluster;
 mod config;
+mod connection_settings;
 mod connector;
 mod consume;
 mod declaration_files;
 mod doctor;
+mod error;
 mod examples;
-mod failure;
 mod group;
 mod health;
+mod inspect_log;
 mod interface_listing;
 mod interrupts;
-mod json_file;
+mod json_key_check;
 mod kafka_tools;
-mod log;
-mod output;
+mod local_broker_config;
 mod perf;
-mod print;
 mod produce;
 mod properties;
-mod quorum_watch;
+mod quorum_loss;
 mod quota;
+mod record_printer;
 mod recover;
 mod registry_error;
 mod schema;
@@ -57,7 +57,7 @@ mod snippet;
 mod static_users;
 mod stdin;
 mod table;
-mod target;
+mod terminal_output;
 mod topic;
 mod topic_pattern;
 mod user;
@@ -71,12 +71,12 @@ use client::{Cluster, Target};
 use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;
 pub use crate::arguments::{Invocation, NativeInvocation, parse};
-pub use crate::broker_settings::BrokerSettingsLoader;
 use crate::config::ConfigCommand;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
+use crate::inspect_log::LogCommand;
 pub use crate::interface_listing::interface_lines;
 pub use crate::kafka_tools::{KafkaToolCall, run as run_kafka_tool};
-use crate::log::LogCommand;
+pub use crate::local_broker_config::BrokerSettingsLoader;
 use crate::properties::Properties;
 use crate::quota::QuotaCommand;
 use crate::schema::{Decoder, RegistryClient};
@@ -89,10 +89,10 @@ const CLIENT_ID: &str = "ottla-cli";
 /// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
 pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader) -> ExitCode {
     let (outcome, bootstrap) = match &tool.subcommand {
-        NativeCommand::Log(LogCommand::Dump(args)) => (log::dump(args), String::new()),
+        NativeCommand::Log(LogCommand::Dump(args)) => (inspect_log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
-        subcommand => match target::resolve(tool.bootstrap.as_deref(), tool.config.as_deref()) {
+        subcommand => match connection_settings::resolve(tool.bootstrap.as_deref(), tool.config.as_deref()) {
             Ok((target, properties)) => {
                 let outcome = match subcommand {
                     NativeCommand::Schema(args) => schema::run(args, &properties, &target),
@@ -142,7 +142,7 @@ async fn connect_and_dispatch(subcommand: &NativeCommand, target: &Target, prope
         _ => target.connect(CLIENT_ID).await?,
     };
     let command = dispatch(subcommand, &cluster, target, properties);
-    if needs_controller(subcommand) { quorum_watch::with_quorum_check(target, command).await } else { command.await }
+    if needs_controller(subcommand) { quorum_loss::with_quorum_check(target, command).await } else { command.await }
 }
 
 /// Whether a command changes the cluster's metadata.
@@ -209,7 +209,7 @@ pub fn print_lines(lines: &[&str]) -> ExitCode {
 
 /// Prints to standard output and returns the exit code. A closed pipe is not an error.
 fn print_to_exit_code(text: &str) -> ExitCode {
-    match output::print_text(text) {
+    match terminal_output::print_text(text) {
         Err(failure) if !failure.is_closed_pipe() => ExitCode::FAILURE,
         _ => ExitCode::SUCCESS,
     }

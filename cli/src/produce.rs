@@ -9,10 +9,10 @@ use protocol::ErrorCode;
 use protocol::records::Codec;
 
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::schema::{Encoder, RegistryArgs, RegistryClient};
 use crate::stdin;
+use crate::terminal_output::print_text;
 use crate::value_parsers::{acks, codec, key_value};
 
 #[derive(Debug, Args)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use declared::providers::Providers;
 use security::ClientSecurity;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::small_file;
 
 const SECURITY_PROTOCOL_KEY: &str = "security.protocol";

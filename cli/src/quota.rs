@@ -7,9 +7,9 @@ use client::Cluster;
 use serde::Serialize;
 
 use crate::admin::quotas::{self, EntityComponent, EntityQuotas};
-use crate::failure::Outcome;
-use crate::output::{OutputArgs, print_as, print_text};
+use crate::error::Outcome;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, print_as, print_text};
 
 /// The name that selects the default quota.
 const DEFAULT_ENTITY: &str = "*";

@@ -7,9 +7,9 @@ use clap::Args;
 use raft::{RecoveredPartition, RecoveryOutcome, RecoveryPlan};
 use serde::Serialize;
 
-use crate::failure::{Failure, Outcome};
-use crate::output::{OutputArgs, commas, print_as};
+use crate::error::{Failure, Outcome};
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, commas, print_as};
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use protocol::records::Batch;
 
-use crate::failure::{Failure, io_error_at};
+use crate::error::{Failure, io_error_at};
 
 /// The size of the base offset and length fields, which the batch length excludes.
 const HEADER_BYTES: usize = 12;

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::path::Path;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The size limit. A larger file is assumed to be the wrong file.
 const BYTES_MAX: u64 = 1 << 20;

@@ -8,10 +8,10 @@ use client::Target;
 use security::Mechanism;
 use snippets::{ClientAuthn, ConnectionSettings};
 
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 #[derive(Debug, Args)]
 pub(crate) struct SnippetArgs {

@@ -3,7 +3,7 @@
 use client::Cluster;
 
 use crate::admin::nodes;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::health::broker_settings;
 
 /// A read-only broker config that lists the user names, separated by semicolons.

@@ -2,7 +2,7 @@
 
 use regex_lite::{Regex, RegexBuilder};
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The maximum size of a compiled expression.
 const SIZE_MAX_BYTES: usize = 1 << 20;

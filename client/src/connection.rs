@@ -13,10 +13,10 @@ use tokio::sync::{Mutex as AsyncMutex, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::ClientError;
-use crate::authn::{self, ConnectionSetup, RoundTrip};
+use crate::api_versions::Versions;
+use crate::connection_setup::{self, ConnectionSetup, RoundTrip};
 use crate::error::CONNECTION_CLOSED;
 use crate::socket::{RESPONSE_TIMEOUT, Socket, SocketReader, SocketWriter, socket_error};
-use crate::versions::Versions;
 
 /// The maximum response size in bytes, as in Kafka's clients.
 const RESPONSE_MAX_BYTES: usize = 100 << 20;
@@ -172,7 +172,7 @@ impl Connection {
             return Err(self.send_half.no_response("the request timed out"));
         };
         let body = response.map_err(|_| self.send_half.no_response(CONNECTION_CLOSED))?;
-        authn::decode::<R>(&self.send_half.address, version, body)
+        connection_setup::decode::<R>(&self.send_half.address, version, body)
     }
 
     /// Sends a request that has no response (Produce with acks=0).
@@ -202,7 +202,7 @@ impl Connection {
     /// Re-authenticates. In-flight requests continue; new requests wait.
     async fn reauthenticate(&self) -> Result<(), ClientError> {
         let (send_half, security) = (Arc::clone(&self.send_half), Arc::clone(&self.security));
-        let version = authn::version(&send_half.address, &self.versions)?;
+        let version = connection_setup::version(&send_half.address, &self.versions)?;
         // Authenticate in a separate task, so that cancelling the caller cannot interrupt the SASL exchange.
         let task = tokio::spawn(async move {
             let mut writer = send_half.writer.lock().await;
@@ -210,7 +210,7 @@ impl Connection {
             if !is_due {
                 return Ok::<(), ClientError>(());
             }
-            let result = authn::authenticate(
+            let result = connection_setup::authenticate(
                 &mut ReauthTransport { send_half: &send_half, writer: &mut writer },
                 &security,
                 version,
@@ -277,7 +277,7 @@ impl RoundTrip for ReauthTransport<'_> {
         let response = timeout(RESPONSE_TIMEOUT.saturating_add(max_wait), receiver).await;
         let response = response.map_err(|_| self.send_half.no_response("the request timed out"))?;
         let body = response.map_err(|_| self.send_half.no_response(CONNECTION_CLOSED))?;
-        authn::decode::<R>(&self.send_half.address, version, body)
+        connection_setup::decode::<R>(&self.send_half.address, version, body)
     }
 }
 

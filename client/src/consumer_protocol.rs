@@ -11,7 +11,7 @@ use protocol::messages::consumer_group_heartbeat::{
 };
 use protocol::{ErrorCode, Uuid};
 
-use crate::membership::{GroupCoordinatorClient, Membership, millis};
+use crate::classic_membership::{GroupCoordinatorClient, Membership, millis};
 use crate::retry::Retries;
 use crate::{ClientError, TopicPartition};
 

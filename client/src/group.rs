@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::classic_membership::{GroupCoordinatorClient, Membership, SyncResult};
 use crate::committed::fetch_stable;
 use crate::group_config::{GroupConfig, GroupProtocol};
-use crate::membership::{GroupCoordinatorClient, Membership, SyncResult};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, Consumer, FetchedRecord, StartOffset, TopicPartition, list_offsets};
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use storage::format_version::{self, FILE_NAME, WITH_JOURNAL as NEWEST, parse};
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 
 use crate::error::RaftError;
 
@@ -16,7 +16,7 @@ pub(crate) const VERSION: u32 = format_version::WITHOUT_JOURNAL;
 /// If the version is invalid or unsupported, or I/O fails.
 pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftError> {
     let path = dir.join(FILE_NAME);
-    let Some(content) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
+    let Some(content) = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
     let reason = match parse(&content) {
         Some(version @ 1..=NEWEST) => return Ok(Some(version)),
         Some(version) => format!(
@@ -36,7 +36,7 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
 /// in the current version.
 pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     let path = dir.join(FILE_NAME);
-    let content = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+    let content = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
     if content.is_none_or(|content| parse(&content).is_some_and(|version| version > 0)) {
         return Ok(());
     }

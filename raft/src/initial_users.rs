@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use security::{Mechanism, ScramCredential};
 use state::cluster::{Image, ScramAlteration, StoredScramCredential};
-use storage::files;
+use storage::file_io;
 
 use crate::config::QuorumConfig;
 use crate::error::RaftError;
@@ -50,7 +50,7 @@ pub fn write_initial_users(config: &QuorumConfig, users: Vec<InitialUser>) -> Re
     }
     let path = config.dir.join(FILE_NAME);
     let content = serde_json::to_vec(&alterations).map_err(|error| RaftError::Config(error.to_string()))?;
-    files::write_file(&*config.disk, &path, &content).map_err(RaftError::io("write", &path))?;
+    file_io::write_file(&*config.disk, &path, &content).map_err(RaftError::io("write", &path))?;
     config.disk.restrict_permissions(&path);
     Ok(())
 }
@@ -58,7 +58,7 @@ pub fn write_initial_users(config: &QuorumConfig, users: Vec<InitialUser>) -> Re
 /// Reads the initial users. Returns an empty list if there is no file.
 pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftError> {
     let path = config.dir.join(FILE_NAME);
-    let Some(content) = files::read_file(&*config.disk, &path).map_err(RaftError::io("read", &path))? else {
+    let Some(content) = file_io::read_file(&*config.disk, &path).map_err(RaftError::io("read", &path))? else {
         return Ok(Vec::new());
     };
     serde_json::from_slice(&content).map_err(|error| RaftError::Corrupt {
@@ -71,7 +71,7 @@ pub(crate) fn read(config: &QuorumConfig) -> Result<Vec<ScramAlteration>, RaftEr
 /// Deletes the file once the users are committed.
 pub(crate) fn remove_file(config: &QuorumConfig) -> Result<(), RaftError> {
     let path = config.dir.join(FILE_NAME);
-    files::remove_if_exists(&*config.disk, &path).map_err(RaftError::io("remove", &path))
+    file_io::remove_if_exists(&*config.disk, &path).map_err(RaftError::io("remove", &path))
 }
 
 /// Returns the credentials that are not in `image` yet. An interrupted start may have committed some of them.

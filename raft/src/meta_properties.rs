@@ -9,7 +9,7 @@ use std::path::Path;
 
 use protocol::Uuid;
 use serde::{Deserialize, Serialize};
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 
 use crate::error::RaftError;
 use crate::types::{RaftId, raft_id};
@@ -95,21 +95,21 @@ impl MetaProperties {
     /// Reads the file, accepting any node id. `None` if the file is missing or damaged.
     pub(crate) fn read_any(disk: &dyn Disk, dir: &Path) -> Result<Option<MetaProperties>, RaftError> {
         let path = dir.join(FILE_NAME);
-        let found = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        let found = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
         Ok(found.and_then(|found| Self::from_text(&String::from_utf8_lossy(&found))))
     }
 
     /// Whether a data directory has a `meta.properties` file.
     pub(crate) fn exists(disk: &dyn Disk, dir: &Path) -> Result<bool, RaftError> {
         let path = dir.join(FILE_NAME);
-        Ok(files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some())
+        Ok(file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?.is_some())
     }
 
     /// Writes the properties, preserving unknown keys. The caller must hold the directory lock.
     pub(crate) fn save(&self, disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         let path = dir.join(FILE_NAME);
         check_cluster_id(&self.cluster_id)?;
-        let found = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
+        let found = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
         self.write(disk, &path, &parse(&String::from_utf8_lossy(&found)))
     }
 
@@ -121,7 +121,9 @@ impl MetaProperties {
         cluster_id: Option<&str>,
     ) -> Result<Option<MetaProperties>, RaftError> {
         let path = dir.join(FILE_NAME);
-        let Some(found) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else { return Ok(None) };
+        let Some(found) = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))? else {
+            return Ok(None);
+        };
         let found = Self::check(&path, &parse(&String::from_utf8_lossy(&found)), node_id, cluster_id)?;
         Ok(Some(found).filter(|found| !found.directory_id.is_zero()))
     }
@@ -137,7 +139,7 @@ impl MetaProperties {
         cluster_id: Option<&str>,
     ) -> Result<MetaProperties, RaftError> {
         let path = dir.join(FILE_NAME);
-        let Some(found) = files::read_file(disk, &path).map_err(RaftError::io("read", &path))? else {
+        let Some(found) = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))? else {
             let cluster_id = match cluster_id {
                 Some(configured) => check_cluster_id(configured)?.to_owned(),
                 None => random_uuid()?.to_string(),
@@ -231,7 +233,7 @@ impl MetaProperties {
 
     /// Writes the file durably, including `other_keys`.
     fn write(&self, disk: &dyn Disk, path: &Path, other_keys: &BTreeMap<&str, &str>) -> Result<(), RaftError> {
-        files::write_file(disk, path, self.render(other_keys).as_bytes()).map_err(RaftError::io("write", path))
+        file_io::write_file(disk, path, self.render(other_keys).as_bytes()).map_err(RaftError::io("write", path))
     }
 
     fn render(&self, other_keys: &BTreeMap<&str, &str>) -> String {

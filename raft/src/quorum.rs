@@ -14,7 +14,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::config::{MultiNodeConfig, QuorumConfig};
-use crate::directory::{self, DirectoryLock, OpenedDirectory, run_blocking};
+use crate::data_dir::{self, DirectoryLock, OpenedDirectory, run_blocking};
+use crate::data_dir_state::NodeState;
 use crate::error::{ProposeError, RaftError};
 use crate::handles::RaftHandles;
 use crate::initial_users;
@@ -24,7 +25,6 @@ use crate::metrics::{LatencyMetrics, QuorumMetrics};
 use crate::mutex::lock;
 use crate::network::{Network, NoPeers, Transport};
 use crate::node::Node;
-use crate::node_state::NodeState;
 use crate::proposals::ProposalQueue;
 use crate::quorum_description::QuorumDescription;
 use crate::server;
@@ -92,7 +92,7 @@ impl Quorum {
     async fn start_multi_node(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<Quorum, RaftError> {
         let config = Arc::new(config);
         let (stop, stopped) = watch::channel(false);
-        let identity = run_blocking(&config, directory::read_identity).await?;
+        let identity = run_blocking(&config, data_dir::read_identity).await?;
         let node = server::listen(&config, multi_node, identity.as_ref(), &stopped).await?;
         let AdmittedNode { opened, initial_voters, keeps_own_log } = node.start_up(&config, identity.is_some()).await?;
         let quorum = Quorum::start_raft(&config, opened, node.network(), Some(Arc::clone(&node)), stop).await?;

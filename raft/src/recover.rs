@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use openraft::{CommittedLeaderId, EntryPayload};
 use state::cluster::{Image, RecoveryOutcome};
 use storage::salvage::{self, PartitionPlan};
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 
 use crate::config::METADATA_DIR;
+use crate::data_dir::{self, DirectoryLock};
+use crate::data_dir_state::NodeState;
 use crate::dir_listing::list;
-use crate::directory::{self, DirectoryLock};
 use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, RecoveryId, random_uuid};
-use crate::node_state::NodeState;
-use crate::set_aside::set_aside;
+use crate::quarantine::set_aside;
 use crate::transport::peer_positions;
 use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, node_id};
 use crate::wal::{self, Checkpoint, SalvagedLog};
@@ -102,7 +102,7 @@ impl SalvagedMetadata {
         if disk.list(&dir).is_err() {
             return Err(mismatch(&format!("{METADATA_DIR} not found: specify the directory that log.dirs points to")));
         }
-        let lock = directory::lock(disk, &dir)?;
+        let lock = data_dir::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;
         let (file, copy) = (MetaProperties::read_any(disk, data_dir)?, NodeState::read(disk, data_dir)?);
         // Ignore the identity in `node.state` if it names another node than `meta.properties` does: the metadata
@@ -185,7 +185,7 @@ impl SalvagedMetadata {
         self.meta.recovery = RecoveryId { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
         format_version::upgrade(disk, data_dir)?;
-        directory::write_identity(disk, data_dir, &self.meta)?;
+        data_dir::write_identity(disk, data_dir, &self.meta)?;
 
         self.image.recover(self.meta.node_id, &voters);
         let own_member = self.membership.nodes().find(|(_, member)| member.node_id == self.meta.node_id);
@@ -207,7 +207,7 @@ impl SalvagedMetadata {
         let old_log_dir = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
         let positions = dir.join(peer_positions::FILE_NAME);
-        files::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
+        file_io::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
         NodeState::intact(self.meta).write(disk, data_dir)?;
         Ok(old_log_dir)
     }

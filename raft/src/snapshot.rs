@@ -12,11 +12,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde::{Deserialize, Serialize};
 use state::cluster::Image;
 use storage::Disk;
-use storage::files::{self, FileReader};
+use storage::file_io::{self, FileReader};
 
 use crate::dir_listing::list;
+use crate::disk_frame::{self, FrameReader, ReadError};
 use crate::error::RaftError;
-use crate::frame::{self, FrameReader, ReadError};
 use crate::types::{SnapshotFile, SnapshotMeta};
 
 /// The number of snapshots to keep. The older snapshot is a fallback in case the newest is unreadable.
@@ -66,7 +66,7 @@ pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
 pub(crate) fn temp_file_for_receiving(dir: &Path) -> SnapshotFile {
     static RECEIVED: AtomicU64 = AtomicU64::new(0);
     let number = RECEIVED.fetch_add(1, Ordering::Relaxed);
-    SnapshotFile { path: dir.join(format!("received-{number}{}", files::TEMP_SUFFIX)) }
+    SnapshotFile { path: dir.join(format!("received-{number}{}", file_io::TEMP_SUFFIX)) }
 }
 
 /// Writes a snapshot durably, and removes the older snapshots that are no longer needed. Blocks on disk I/O.
@@ -84,7 +84,7 @@ pub(crate) fn write_without_cleanup(
     image: &Image,
 ) -> io::Result<PathBuf> {
     let path = dir.join(format!("snapshot-{}{SUFFIX}", snapshot_id(meta.last_log_id.as_ref())));
-    files::replace_file(disk, &path, |file| {
+    file_io::replace_file(disk, &path, |file| {
         let mut out = ChecksumWriter { out: file, crc: 0, buffer: Vec::new() };
         out.put(HEADER, &Header { version: FORMAT_VERSION, meta: meta.clone() })?;
         let mut records = 0;
@@ -107,12 +107,12 @@ struct ChecksumWriter<'a, W> {
 impl<W: Write> ChecksumWriter<'_, W> {
     fn put(&mut self, kind: u8, value: &impl Serialize) -> io::Result<()> {
         let json = serde_json::to_vec(value)?;
-        if json.len() >= frame::MAX_RECORD_BYTES {
+        if json.len() >= disk_frame::MAX_RECORD_BYTES {
             return Err(io::Error::other("a snapshot record is too large"));
         }
         self.crc = crc32c::crc32c_append(self.crc, &json);
         self.buffer.clear();
-        frame::encode(&mut self.buffer, kind, |out| out.extend_from_slice(&json));
+        disk_frame::encode(&mut self.buffer, kind, |out| out.extend_from_slice(&json));
         self.out.write_all(&self.buffer)
     }
 }
@@ -206,8 +206,8 @@ mod tests {
     /// Writes a snapshot file that contains only `header`.
     fn write_header_only(disk: &SimDisk, path: &Path, header: &str) {
         let mut bytes = Vec::new();
-        frame::encode(&mut bytes, HEADER, |out| out.extend_from_slice(header.as_bytes()));
-        files::write_file(disk, path, &bytes).unwrap();
+        disk_frame::encode(&mut bytes, HEADER, |out| out.extend_from_slice(header.as_bytes()));
+        file_io::write_file(disk, path, &bytes).unwrap();
     }
 
     #[test]
@@ -220,10 +220,10 @@ mod tests {
             write_header_only(&disk, &newer, header);
             let error = read_newest(&disk, dir).err().expect("a newer snapshot is an error").to_string();
             assert!(error.contains("written by a newer release") && error.contains("use that release"), "{error}");
-            assert!(files::read_file(&disk, &newer).unwrap().is_some(), "the snapshot was moved or deleted");
+            assert!(file_io::read_file(&disk, &newer).unwrap().is_some(), "the snapshot was moved or deleted");
         }
         write_header_only(&disk, &newer, r#"{"version":1,"meta":{"of":"no shape"}}"#);
         assert!(read_newest(&disk, dir).unwrap().is_some(), "a corrupt snapshot is skipped");
-        assert!(files::read_file(&disk, &newer.with_extension("corrupt")).unwrap().is_some());
+        assert!(file_io::read_file(&disk, &newer.with_extension("corrupt")).unwrap().is_some());
     }
 }

@@ -7,9 +7,9 @@
 pub mod acl;
 pub mod authorizer;
 pub mod cluster;
+pub mod coordinator_trait;
 pub mod group;
 pub mod liveness;
-pub mod machine;
 pub mod replica;
 mod string_table;
 pub mod transaction;

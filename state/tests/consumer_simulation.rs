@@ -17,11 +17,11 @@ mod schedules;
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::{ErrorCode, Uuid};
+use state::coordinator_trait::Output;
 use state::group::{
     ConsumerGroupState, ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupConfig, GroupCoordinator,
     GroupRequest, GroupResponse, TopicMatcher, Topics,
 };
-use state::machine::Output;
 use test_support::seeds::Simulation;
 
 use group_broker::{GroupBroker, id};

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use protocol::ErrorCode;
-use state::machine::{Machine, Now, Output, ReplyTo};
+use state::coordinator_trait::{Machine, Now, Output, ReplyTo};
 use state::transaction::*;
 use test_support::allocator::{CountingAllocator, Scope};
 

@@ -18,7 +18,7 @@ use std::io;
 use std::path::Path;
 
 use crate::disk::Disk;
-use crate::files::write_file;
+use crate::file_io::write_file;
 
 /// The name of the format version file in the data directory.
 pub const FILE_NAME: &str = "ottla-format";

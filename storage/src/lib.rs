@@ -12,28 +12,29 @@
 //! - `journal/`: the write-ahead journal that the logs of a directory share.
 //! - `producers/` and `metadata_files/`: the state that is kept beside a log's segments.
 //! - `segment/`: one data file and its indexes.
-//! - `files.rs`: whole-file helpers.
+//! - `file_io.rs`: whole-file helpers.
 //! - `disk/`: the only interface to the file system.
 
+mod batch_validation;
 mod clock;
-mod concurrent;
 mod config;
 mod disk;
 mod error;
-pub mod files;
+pub mod file_io;
 pub mod format_version;
 mod journal;
 mod log;
 mod log_dir;
 mod metadata_files;
 mod mutex;
+mod parallel_io;
 mod producers;
 pub mod salvage;
 mod segment;
 pub mod spill;
 mod topic_partition;
-mod validate;
 
+pub use batch_validation::AppendOrigin;
 pub use config::{LogConfig, SharedLimits};
 pub use disk::fail_stop::{LogDirState, OfflineReason};
 pub use disk::in_flight::{PendingOperation, slowest_disk_operation};
@@ -54,4 +55,3 @@ pub use producers::{
 };
 pub use segment::Damage;
 pub use topic_partition::TopicPartition;
-pub use validate::AppendOrigin;

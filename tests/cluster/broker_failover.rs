@@ -5,8 +5,8 @@ use std::time::Duration;
 use client::Cluster;
 use tokio::time::sleep;
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::load::Load;
-use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 pub(crate) const TOPIC: &str = "load";

@@ -19,8 +19,8 @@ use test_support::seeds::env_number;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC as LOAD_TOPIC, start_load};
-use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::{TestCluster, create_topic};
 
 /// The transactional topic. Each transaction writes a number to every partition.

@@ -4,9 +4,9 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use test_support::command::{ottla_path, run_to_completion};
+use test_support::binary_under_test::{ottla_path, run_to_completion};
 
-use crate::probes::until_readyz;
+use crate::direct_requests::until_readyz;
 use crate::test_cluster::{TestCluster, create_topic};
 
 #[derive(Debug)]

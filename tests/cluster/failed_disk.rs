@@ -2,8 +2,8 @@
 
 use test_support::fault_injection::InjectedFault;
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::{PartitionView, TestCluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -8,8 +8,8 @@ use client::{Acks, Connection, OutgoingRecord, Producer, TopicMetadata};
 use protocol::ErrorCode;
 use protocol::messages::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use protocol::records::Codec;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
-use test_support::command::ottla_path;
 use tokio::time::{Instant, sleep};
 
 use crate::test_cluster::{TestCluster, create_topic};

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use client::{OutgoingRecord, Producer};
 use protocol::records::Codec;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
-use test_support::command::ottla_path;
 use tokio::time::{Instant, timeout};
 
 use crate::broker_failover::{PARTITIONS, TOPIC};

@@ -5,9 +5,9 @@ use test_support::broker_process::BrokerProcess;
 use test_support::fault_injection::InjectedFault;
 use test_support::topics;
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::log_checks::{check_acknowledged, check_replicas};
-use crate::probes::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, metric, until_readyz};
+use crate::direct_requests::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, metric, until_readyz};
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 const HUNG_FLUSH: &str = "fsync,fdatasync:delay_enter=600s";

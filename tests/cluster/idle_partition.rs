@@ -7,7 +7,7 @@ use protocol::messages::OffsetCommitRequest;
 use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use tokio::time::sleep;
 
-use crate::probes::{ACKS_ALL, ReplicaClient, eventually, metric};
+use crate::direct_requests::{ACKS_ALL, ReplicaClient, eventually, metric};
 use crate::test_cluster::{PartitionView, TestCluster, create_topic};
 
 const TOPIC: &str = "idle";

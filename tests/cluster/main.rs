@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod acked_record_checks;
 mod bootstrap;
 mod broker_failover;
 mod chaos;
@@ -11,20 +12,19 @@ mod cluster_growth;
 mod console;
 mod console_partial_results;
 mod coordinator_failover;
+mod direct_requests;
 mod disk_faults;
+mod event_logging;
 mod failed_disk;
 mod fetch_from_follower;
 mod full_disk;
 mod hung_disk;
 mod idle_partition;
 mod load;
-mod log_checks;
-mod log_events;
 mod network_partition;
 mod no_quorum;
 mod node_authentication;
 mod outage_monitoring;
-mod probes;
 mod process_roles;
 mod reassignment_throttle;
 mod replica_repair;

@@ -4,10 +4,10 @@
 use std::process::Command;
 use std::time::Duration;
 
-use test_support::command::ottla_path;
+use test_support::binary_under_test::ottla_path;
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
 /// The environment variable that is set when the test re-runs inside its network namespace. It names a file that the

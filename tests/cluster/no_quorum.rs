@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 use protocol::messages::ListOffsetsRequest;
 use protocol::messages::list_offsets::{ListOffsetsPartition, ListOffsetsTopic};
 
-use crate::probes::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, until_readyz};
+use crate::direct_requests::{ACKS_ALL, ACKS_LEADER, ReplicaClient, eventually, until_readyz};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "readable";

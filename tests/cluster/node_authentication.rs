@@ -7,8 +7,8 @@ use client::Connection;
 use fastrand::Rng;
 use protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use security::CertificateAuthority;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 use test_support::supervisor::{Node, Supervisor};
 
 use crate::workload::{SETTINGS, Workload};

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
-use test_support::command::ottla_path;
 use test_support::http_client::get;
 use tokio::time::{Duration, Instant, sleep};
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use client::{Acks, OutgoingRecord, Producer};
 use protocol::records::Codec;
 use tempfile::NamedTempFile;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::DEADLINE;
-use test_support::command::ottla_path;
 use tokio::time::{Instant, sleep};
 
 use crate::test_cluster::{TestCluster, create_topic};

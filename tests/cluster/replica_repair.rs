@@ -15,7 +15,7 @@ use test_support::partition_reader::read_partition;
 use test_support::topics::{record_of_size, send_once};
 use tokio::time::{Instant, sleep};
 
-use crate::log_checks::check_replicas;
+use crate::acked_record_checks::check_replicas;
 use crate::test_cluster::TestCluster;
 
 const TOPIC: &str = "kept";

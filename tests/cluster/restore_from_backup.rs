@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::acked_record_checks::{check_acknowledged, check_replicas};
 use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
-use crate::log_checks::{check_acknowledged, check_replicas};
 use crate::test_cluster::TestCluster;
 
 /// The metadata log's directory within a data directory.

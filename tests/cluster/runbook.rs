@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use protocol::messages::MetadataRequest;
 use rustix::process::Signal;
-use test_support::command::{ottla_path, run_to_completion};
+use test_support::binary_under_test::{ottla_path, run_to_completion};
 use test_support::supervisor::{Node, Supervisor, request};
 
 const METADATA_DIR: &str = "ottla-metadata";

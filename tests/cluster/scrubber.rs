@@ -8,8 +8,8 @@ use protocol::ErrorCode;
 use test_support::broker_process::BrokerProcess;
 use test_support::topics;
 
-use crate::log_checks::check_replicas;
-use crate::probes::{ACKS_ALL, ReplicaClient, eventually, metric};
+use crate::acked_record_checks::check_replicas;
+use crate::direct_requests::{ACKS_ALL, ReplicaClient, eventually, metric};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const TOPIC: &str = "scrubbed";

@@ -14,8 +14,8 @@ use protocol::messages::describe_quorum::{DescribeQuorumRequest, RequestedPartit
 use protocol::messages::metadata::{MetadataRequest, MetadataRequestTopic};
 use security::ClientSecurity;
 use tempfile::TempDir;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use tokio::time::Instant;
 
 /// Number of clusters that this process has started.
@@ -297,7 +297,8 @@ impl TestCluster {
         for id in self.up.keys() {
             let connection = self.connection(*id).await;
             let listed = async || connection.send(&MetadataRequest::default()).await.unwrap().brokers.len();
-            crate::probes::eventually("all brokers are listed", async || listed().await == self.up.len()).await;
+            crate::direct_requests::eventually("all brokers are listed", async || listed().await == self.up.len())
+                .await;
         }
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use fastrand::Rng;
-use test_support::command::ottla_path;
+use test_support::binary_under_test::ottla_path;
 use test_support::supervisor::Supervisor;
 
 use crate::node_authentication::{SECRET, add_secret_under_load};

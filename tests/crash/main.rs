@@ -15,11 +15,11 @@ mod corruption;
 mod crash_damage;
 mod disk_errors;
 mod failed_flush;
+mod full_disk;
 mod ledger;
 mod record_value;
 mod schema_ids;
 mod seed_run;
-mod small_disk;
 mod topic_lifecycle;
 mod transactions;
 

@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use client::{Cluster, TopicPartition, fetch_committed};
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
-use test_support::journal::erase_journaled_records;
+use test_support::journal_power_loss::erase_journaled_records;
 use test_support::partition_reader::read_partition;
 use test_support::topics::create_topic;
 

@@ -9,7 +9,7 @@
 mod batch;
 mod broker_client;
 mod broker_pair;
-mod brokers;
+mod broker_processes;
 mod known_cluster_differences;
 mod known_consumer_differences;
 mod known_differences;
@@ -23,7 +23,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use broker_client::BrokerClient;
 use broker_pair::BrokerPair;
-use brokers::Brokers;
+use broker_processes::Brokers;
 
 #[test]
 fn ottla_and_kafka_responses_match() {

@@ -9,7 +9,7 @@
 mod cluster;
 mod dapr;
 mod drop_in;
-mod environment;
+mod env_mapping;
 mod foreign_arch;
 mod go_suite;
 mod layout;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use test_support::tool_broker::ToolBroker;
 
-use super::{ToolOutput, apache_tools, run_tool, script};
+use super::{ToolOutput, apache_tools, command_lines, run_tool};
 
 /// Directory placeholders: `T` is a partition with two segments, `D` one with all kinds of records, `O` a
 /// `__consumer_offsets` partition and `W` one with corrupt files.
@@ -90,7 +90,7 @@ fn dump_log_output_matches_kafka() {
     };
     let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |name: &str, arguments: &str, input: &str| {
-        let output = run_tool(name, &script::split_args(arguments, &broker.address), input);
+        let output = run_tool(name, &command_lines::split_args(arguments, &broker.address), input);
         assert_eq!(output.code, 0, "{output:?}");
         output.stdout
     };
@@ -113,7 +113,8 @@ fn dump_log_output_matches_kafka() {
         for (letter, position) in [("T/", "two-0/"), ("D/", "d-0/"), ("O/", "__consumer_offsets-0/")] {
             arguments = arguments.replace(letter, &format!("{}/{position}", dir.display()));
         }
-        let arguments = script::split_args(&arguments.replace("W/", &format!("{}/", corrupt_dir.path().display())), "");
+        let arguments =
+            command_lines::split_args(&arguments.replace("W/", &format!("{}/", corrupt_dir.path().display())), "");
         let (ottla, kafka) = (run_tool("kafka-dump-log", &arguments, ""), apache.run("dump-log", &arguments, ""));
         if (ottla.code, &ottla.stdout, reported_problems(&ottla))
             != (kafka.code, &kafka.stdout, reported_problems(&kafka))
@@ -132,7 +133,8 @@ fn dump_log_output_matches_kafka() {
         run_tool("kafka-dump-log", &["--files".into(), format!("{}/d-0/leader-epoch-checkpoint", dir.display())], "");
     assert!(epochs.stdout.ends_with("leader-epoch-checkpoint\nepoch: 0 startOffset: 0\n"), "{epochs:?}");
     for unsupported in ["--cluster-metadata-decoder", "--value-decoder-class com.example.Own"] {
-        let output = run_tool("kafka-dump-log", &script::split_args(&format!("--files x.log {unsupported}"), ""), "");
+        let output =
+            run_tool("kafka-dump-log", &command_lines::split_args(&format!("--files x.log {unsupported}"), ""), "");
         assert_eq!((output.code, output.stdout.as_str(), output.stderr.lines().count()), (1, "", 1), "{output:?}");
     }
 }

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use client::{ClientError, Cluster};
 use protocol::messages::consumer_group_heartbeat::{ConsumerGroupHeartbeatRequest, RequestedTopicPartitions};
-use test_support::command::ottla;
+use test_support::binary_under_test::ottla;
 use test_support::tool_broker::DEADLINE;
 
-use super::{KillOnDrop, run_tool, script};
+use super::{KillOnDrop, command_lines, run_tool};
 
 /// Heartbeat interval of consumer-protocol members.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
@@ -84,7 +84,7 @@ impl Drop for Members {
 fn member_count(address: &str, group: &str) -> usize {
     let output = run_tool(
         "kafka-consumer-groups",
-        &script::split_args(&format!("--describe --group {group} --members @"), address),
+        &command_lines::split_args(&format!("--describe --group {group} --members @"), address),
         "",
     );
     output.stdout.lines().filter(|line| line.split(' ').next() == Some(group)).count()
@@ -92,7 +92,7 @@ fn member_count(address: &str, group: &str) -> usize {
 
 fn await_stable(address: &str, group: &str, members: usize) {
     let started = Instant::now();
-    let state = script::split_args(&format!("--describe --group {group} --state @"), address);
+    let state = command_lines::split_args(&format!("--describe --group {group} --state @"), address);
     while member_count(address, group) != members
         || !run_tool("kafka-consumer-groups", &state, "").stdout.contains(" Stable ")
     {
@@ -149,7 +149,7 @@ fn group_list_and_describe_support_both_protocols() {
         assert!(output.status.success(), "{args}: {}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap()
     };
-    let create = script::split_args("@ --create --topic t --partitions 2", &broker.address);
+    let create = command_lines::split_args("@ --create --topic t --partitions 2", &broker.address);
     assert_eq!(run_tool("kafka-topics", &create, "").code, 0);
     let mut members = Members::new();
     members.add_classic(&broker.address, "old t 1");

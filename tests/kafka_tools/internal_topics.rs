@@ -2,7 +2,7 @@
 
 use test_support::tool_broker::ToolBroker;
 
-use super::{apache_tools, run_tool, script};
+use super::{apache_tools, command_lines, run_tool};
 
 const FORMATTERS: [&str; 3] =
     ["OffsetsMessageFormatter", "GroupMetadataMessageFormatter", "TransactionLogMessageFormatter"];
@@ -21,7 +21,7 @@ fn internal_topic_formatters_match_kafka() {
     };
     let broker = ToolBroker::start(&["broker", "--set", "offsets.topic.num.partitions=1"]);
     let run = |tool: &str, arguments: &str, input: &str| {
-        let output = run_tool(tool, &script::split_args(arguments, &broker.address), input);
+        let output = run_tool(tool, &command_lines::split_args(arguments, &broker.address), input);
         assert_eq!(output.code, 0, "{output:?}");
     };
     run("kafka-console-producer", "@ --topic t", "a\nb\n");
@@ -35,11 +35,12 @@ fn internal_topic_formatters_match_kafka() {
         &format!("{TRUNCATED_RECORD}{TRANSACTION_RECORD}"),
     );
     // Warm up the JVM, whose first read takes longer than the timeout used below.
-    let first = script::split_args("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
+    let first =
+        command_lines::split_args("@ --topic t --partition 0 --offset earliest --max-messages 1", &broker.address);
     assert_eq!(apache.run("console-consumer", &first, "").stdout, "a\n");
     let mut mismatches = 0;
     let mut compare = |arguments: &str| {
-        let args = script::split_args(
+        let args = command_lines::split_args(
             &format!("@ {arguments} --partition 0 --offset earliest --timeout-ms 1500"),
             &broker.address,
         );

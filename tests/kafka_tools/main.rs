@@ -1,17 +1,17 @@
 //! Compares Apache Kafka's tools with Ottla's compatible tools. Each runs the same command lines against its own Ottla
 //! broker and must print the same output.
 //!
-//! `script.rs` lists the command lines in order, `apache_tools.rs` runs Kafka's tools in one JVM, and `normalize.rs` masks
+//! `command_lines.rs` lists the command lines in order, `apache_tools.rs` runs Kafka's tools in one JVM, and `normalize.rs` masks
 //! permitted differences. Run with `cargo test --test kafka_tools`; `KAFKA_TOOLS_SHOW=1` prints all output.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod apache_tools;
+mod command_lines;
 mod dump_log;
 mod group_members;
 mod internal_topics;
 mod normalize;
-mod script;
 mod secured;
 mod storage_format;
 mod transactions;
@@ -21,10 +21,10 @@ use std::io::Read;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use command_lines::Step;
 use group_members::Members;
-use script::Step;
 use tempfile::TempDir;
-use test_support::command::{ottla, run_to_completion};
+use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::tool_broker::ToolBroker;
 
 /// A tool's exit code and output.
@@ -96,7 +96,7 @@ fn directories() -> TempDir {
         );
         std::fs::write(path(&format!("{name}.properties")), settings).unwrap();
     }
-    for (name, text) in script::FILES {
+    for (name, text) in command_lines::FILES {
         std::fs::write(path(name), text).unwrap();
     }
     secured::write_properties(root.path());
@@ -105,7 +105,7 @@ fn directories() -> TempDir {
 
 /// Runs each script against its own broker.
 fn run_all_scripts(mut run: impl FnMut(&Step<'_>, &[String]) -> ToolOutput) -> Vec<(String, ToolOutput)> {
-    let mut outputs = run_script(&["broker"], script::COMMAND_LINES, &mut run);
+    let mut outputs = run_script(&["broker"], command_lines::COMMAND_LINES, &mut run);
     outputs.extend(run_script(secured::BROKER_ARGS, secured::COMMAND_LINES, &mut run));
     outputs
 }
@@ -137,7 +137,7 @@ fn run_script(
         }
         let arguments = step.arguments.replace(" #", " --command-config TMP/admin.properties");
         let arguments = arguments.replace("TMP", directory).replace("HMAC", &hmac);
-        let mut output = run(&step, &script::split_args(&arguments, &broker.address));
+        let mut output = run(&step, &command_lines::split_args(&arguments, &broker.address));
         hmac = secured::parse_hmac(&output.stdout).unwrap_or(hmac);
         output.stdout = output.stdout.replace(directory, "TMP");
         output.stderr = output.stderr.replace(directory, "TMP");
@@ -234,15 +234,15 @@ fn kafka_server_start_and_cub_kafka_ready_work_together() {
     let settings =
         format!("listeners=PLAINTEXT://{address}\nlog.dirs={}\nnum.partitions=2\n", directory.path().display());
     std::fs::write(&file, settings).unwrap();
-    let not_ready = run_tool("cub", &script::split_args(&format!("kafka-ready -b {address} 1 0"), &address), "");
+    let not_ready = run_tool("cub", &command_lines::split_args(&format!("kafka-ready -b {address} 1 0"), &address), "");
     assert_eq!(not_ready.code, 1, "the broker is not running yet: {not_ready:?}");
     let mut command = ottla();
     command.arg("kafka-server-start.sh").arg(&file).args(["--override", "num.partitions=3"]);
     let broker = KillOnDrop(command.stderr(Stdio::null()).spawn().unwrap());
-    let ready = run_tool("cub", &script::split_args(&format!("kafka-ready -b {address} 1 60"), &address), "");
+    let ready = run_tool("cub", &command_lines::split_args(&format!("kafka-ready -b {address} 1 60"), &address), "");
     assert_eq!(ready.code, 0, "{ready:?}");
-    assert_eq!(run_tool("kafka-topics", &script::split_args("@ --create --topic t", &address), "").code, 0);
-    let described = run_tool("kafka-topics", &script::split_args("@ --describe --topic t", &address), "");
+    assert_eq!(run_tool("kafka-topics", &command_lines::split_args("@ --create --topic t", &address), "").code, 0);
+    let described = run_tool("kafka-topics", &command_lines::split_args("@ --describe --topic t", &address), "");
     assert!(described.stdout.contains("PartitionCount: 3"), "--override wins: {}", described.stdout);
     drop(broker);
 }
@@ -252,7 +252,7 @@ fn kafka_server_start_and_cub_kafka_ready_work_together() {
 #[test]
 fn wrong_dynamic_advertised_listener_can_be_deleted() {
     let broker = ToolBroker::start(&["broker"]);
-    let run = |name: &str, arguments: &str| run_tool(name, &script::split_args(arguments, &broker.address), "");
+    let run = |name: &str, arguments: &str| run_tool(name, &command_lines::split_args(arguments, &broker.address), "");
     // Find an unused port by binding it and closing it again.
     let unused_address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let alter = "@ --alter --entity-type brokers --entity-name 1";
@@ -271,7 +271,7 @@ fn wrong_dynamic_advertised_listener_can_be_deleted() {
 fn perf_tools_report_their_results() {
     let broker = ToolBroker::start(&["broker"]);
     let run = |name: &str, arguments: &str| {
-        let output = run_tool(name, &script::split_args(arguments, &broker.address), "");
+        let output = run_tool(name, &command_lines::split_args(arguments, &broker.address), "");
         assert_eq!(output.code, 0, "{output:?}");
         output.stdout
     };
@@ -319,16 +319,20 @@ fn console_consumer_include_matches_topics_created_later() {
         let consumer_args = format!("@ --include late.* --from-beginning --max-messages 1 {group}");
         let consumer_args = format!("{consumer_args} --consumer-property metadata.max.age.ms=50");
         let mut command = ottla();
-        command.arg("kafka-console-consumer").args(script::split_args(&consumer_args, &broker.address));
+        command.arg("kafka-console-consumer").args(command_lines::split_args(&consumer_args, &broker.address));
         let mut reader = command.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
-        let write = script::split_args(&format!("@ --topic {topic}"), &broker.address);
+        let write = command_lines::split_args(&format!("@ --topic {topic}"), &broker.address);
         assert_eq!(run_tool("kafka-console-producer", &write, &format!("{text}\n")).code, 0);
         let mut output = String::new();
         reader.stdout.take().unwrap().read_to_string(&mut output).unwrap();
         assert_eq!((output.as_str(), reader.wait().unwrap().code()), (format!("{text}\n").as_str(), Some(0)));
         assert_eq!(
-            run_tool("kafka-topics", &script::split_args(&format!("@ --delete --topic {topic}"), &broker.address), "")
-                .code,
+            run_tool(
+                "kafka-topics",
+                &command_lines::split_args(&format!("@ --delete --topic {topic}"), &broker.address),
+                ""
+            )
+            .code,
             0
         );
     }

@@ -1,7 +1,7 @@
 //! Normalizes tool output that may differ between two clusters or between equivalent tools.
 
 use super::ToolOutput;
-use super::script::Step;
+use super::command_lines::Step;
 
 /// The normalized output.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Stdio;
 
-use test_support::command::ottla;
+use test_support::binary_under_test::ottla;
 
-use super::{KillOnDrop, ToolOutput, run_tool, script};
+use super::{KillOnDrop, ToolOutput, command_lines, run_tool};
 
 /// A cluster ID in standard padded base64, as some clients generate it.
 const CLUSTER_ID: &str = "+9/Ax6o1SkSd+2Hn/2Zq3A==";
@@ -27,7 +27,7 @@ fn write_properties(directory: &Path, node_id: i32) -> String {
 fn format(directory: &Path, arguments: &str) -> ToolOutput {
     let file = directory.join("server.properties");
     let mut args = vec!["format".into(), "-c".into(), file.display().to_string()];
-    args.extend(script::split_args(arguments, ""));
+    args.extend(command_lines::split_args(arguments, ""));
     run_tool("kafka-storage", &args, "")
 }
 
@@ -40,9 +40,9 @@ fn cluster_id_after_start(directory: &Path, address: &str) -> String {
     let mut command = ottla();
     command.arg("kafka-server-start").arg(directory.join("server.properties"));
     let broker = KillOnDrop(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-    let ready = run_tool("cub", &script::split_args(&format!("kafka-ready -b {address} 1 60"), address), "");
+    let ready = run_tool("cub", &command_lines::split_args(&format!("kafka-ready -b {address} 1 60"), address), "");
     assert_eq!(ready.code, 0, "{ready:?}");
-    let output = run_tool("kafka-cluster", &script::split_args("cluster-id @", address), "");
+    let output = run_tool("kafka-cluster", &command_lines::split_args("cluster-id @", address), "");
     assert_eq!(output.code, 0, "{output:?}");
     drop(broker);
     output.stdout
@@ -91,7 +91,7 @@ fn add_scram_user_can_authenticate_on_first_start() {
     let properties = directory.join("alice.properties");
     std::fs::write(&properties, client).unwrap();
     let ready = format!("kafka-ready -b {address} -c {} 1 60", properties.display());
-    let ready = run_tool("cub", &script::split_args(&ready, &address), "");
+    let ready = run_tool("cub", &command_lines::split_args(&ready, &address), "");
     assert_eq!(ready.code, 0, "{ready:?}");
     drop(broker);
 }

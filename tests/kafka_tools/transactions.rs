@@ -6,7 +6,7 @@ use client::{Cluster, OutgoingRecord, TransactionalProducer};
 use protocol::records::Codec;
 use test_support::tool_broker::ToolBroker;
 
-use super::{ToolOutput, run_tool, script};
+use super::{ToolOutput, command_lines, run_tool};
 
 /// The transaction timeout: close to the broker's maximum, and longer than any test.
 const TIMEOUT: Duration = Duration::from_secs(600);
@@ -25,7 +25,7 @@ pub(crate) fn leave_open(address: &str, id: &str, topic: &str) {
 }
 
 fn run_transactions_tool(broker: &ToolBroker, arguments: &str) -> ToolOutput {
-    run_tool("kafka-transactions", &script::split_args(&format!("@ {arguments}"), &broker.address), "")
+    run_tool("kafka-transactions", &command_lines::split_args(&format!("@ {arguments}"), &broker.address), "")
 }
 
 /// Runs the tool and returns the trimmed cells of its table.
@@ -38,15 +38,18 @@ fn table(broker: &ToolBroker, arguments: &str) -> Vec<Vec<String>> {
 
 fn read_committed(broker: &ToolBroker) -> String {
     let consumer_args = "@ --topic t --from-beginning --timeout-ms 1000 --isolation-level read_committed";
-    run_tool("kafka-console-consumer", &script::split_args(consumer_args, &broker.address), "").stdout
+    run_tool("kafka-console-consumer", &command_lines::split_args(consumer_args, &broker.address), "").stdout
 }
 
 #[test]
 fn abort_ends_open_transaction_by_producer_id_and_epoch() {
     let broker = ToolBroker::start(&["broker"]);
-    assert_eq!(run_tool("kafka-topics", &script::split_args("@ --create --topic t", &broker.address), "").code, 0);
+    assert_eq!(
+        run_tool("kafka-topics", &command_lines::split_args("@ --create --topic t", &broker.address), "").code,
+        0
+    );
     leave_open(&broker.address, "id", "t");
-    let write = script::split_args("@ --topic t", &broker.address);
+    let write = command_lines::split_args("@ --topic t", &broker.address);
     assert_eq!(run_tool("kafka-console-producer", &write, "after\n").code, 0);
     let open = table(&broker, "describe-producers --topic t --partition 0");
     let open = open.iter().find(|producer| producer[5] != "None").unwrap();
@@ -65,7 +68,10 @@ fn abort_ends_open_transaction_by_producer_id_and_epoch() {
 #[test]
 fn force_terminate_ends_open_transaction_by_transactional_id() {
     let broker = ToolBroker::start(&["broker"]);
-    assert_eq!(run_tool("kafka-topics", &script::split_args("@ --create --topic t", &broker.address), "").code, 0);
+    assert_eq!(
+        run_tool("kafka-topics", &command_lines::split_args("@ --create --topic t", &broker.address), "").code,
+        0
+    );
     leave_open(&broker.address, "id", "t");
     assert_eq!(table(&broker, "list --transactional-id-pattern i.")[0][3], "Ongoing");
     let terminated = run_transactions_tool(&broker, "forceTerminateTransaction --transactionalId id");

@@ -4,7 +4,7 @@
 use serde_json::{Map, Value};
 use test_support::tool_broker::ToolBroker;
 
-use super::{ToolOutput, apache_tools, run_tool, script};
+use super::{ToolOutput, apache_tools, command_lines, run_tool};
 
 /// The command lines, in execution order.
 const COMMAND_LINES: &[&str] = &[
@@ -61,12 +61,12 @@ fn without_volatile_fields(mut event: Map<String, Value>) -> String {
 
 fn run_script(run: impl Fn(&str, &[String]) -> ToolOutput) -> Vec<ToolOutput> {
     let broker = ToolBroker::start(&["broker"]);
-    let create = |arguments: &str| run_tool("kafka-topics", &script::split_args(arguments, &broker.address), "");
+    let create = |arguments: &str| run_tool("kafka-topics", &command_lines::split_args(arguments, &broker.address), "");
     assert_eq!(create("@ --create --topic v --partitions 2").code, 0);
     assert_eq!(create("@ --create --topic one").code, 0);
     let run_line = |line: &&str| {
         let (tool, arguments) = line.split_once(' ').unwrap();
-        run(tool, &script::split_args(arguments, &broker.address))
+        run(tool, &command_lines::split_args(arguments, &broker.address))
     };
     COMMAND_LINES.iter().map(run_line).collect()
 }

@@ -6,7 +6,7 @@ use protocol::ErrorCode;
 use protocol::messages::CreateTopicsRequest;
 use serde_json::{Value, json};
 use test_support::http_client::{exchange, send};
-use test_support::routes;
+use test_support::http_routes;
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, LimitedBroker, all_ok, in_parallel, new_topic};
 
@@ -36,7 +36,7 @@ fn bodies() -> Vec<String> {
 #[test]
 fn every_route_stays_within_the_limit_with_amplified_input() {
     let broker = LimitedBroker::start(&AUTHORIZER_SETTINGS);
-    let mut all = routes::lines(&broker.process);
+    let mut all = http_routes::lines(&broker.process);
     all.extend(EXTRA_ROUTES.map(str::to_owned));
     // Call the DELETE routes last.
     all.sort_by_key(|route| route.contains("DELETE"));

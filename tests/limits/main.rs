@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod client_isolation;
+mod decompression_bombs;
 mod every_api;
 mod every_route;
 mod large_requests;
 mod limited_broker;
-mod records;
-mod stalls;
-mod state;
+mod state_budget;

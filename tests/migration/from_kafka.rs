@@ -11,7 +11,7 @@ use std::sync::Arc;
 use protocol::Uuid;
 use protocol::records::{Batch, BatchBuilder, ControlType, Header, Record, batches};
 use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, PartitionLog, SharedLimits};
-use test_support::command::ottla_path;
+use test_support::binary_under_test::ottla_path;
 
 use crate::KAFKA_TOPICS;
 use crate::files::all_paths;

@@ -27,8 +27,8 @@ use protocol::messages::end_txn::EndTxnRequest;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::{Batch, BatchBuilder, Codec, patch};
 use protocol::wire::Records;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use test_support::transactional_producer::read_visible_values;
 
 use self::coordinator_state::{await_transaction_markers, describe_transaction, producers};

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 
 #[test]
 fn newer_data_format_is_rejected_with_remedy_and_not_modified() {

@@ -13,8 +13,8 @@ use protocol::ErrorCode;
 use protocol::records::Codec;
 
 use tempfile::TempDir;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use test_support::topics::{create_topic, now_ms};
 
 use crate::total_retention::{alter_config, consume_offsets};

@@ -13,8 +13,8 @@ use protocol::messages::incremental_alter_configs::{
 };
 use protocol::records::Codec;
 use protocol::{ErrorCode, messages::MetadataRequest};
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use test_support::topics::{create_topic, read_values, record};
 
 use crate::transactions::delete_topics;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use client::{Acks, Cluster, GroupConfig, GroupConsumer, Producer, StartOffset};
 use protocol::records::Codec;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 use test_support::topics::{create_topic, record};
 
 const FSYNC_DELAY: Duration = Duration::from_millis(700);

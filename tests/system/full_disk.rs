@@ -11,8 +11,8 @@ use protocol::messages::delete_topics::DeleteTopicState;
 use protocol::messages::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use protocol::records::{BatchBuilder, Codec};
 use protocol::wire::Records;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 use test_support::topics::{create_topic, read_values, record};
 
 const MIB: usize = 1 << 20;

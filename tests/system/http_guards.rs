@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use security::base64;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use test_support::http_client::{HttpResponse, get, send, send_raw};
 
 /// Sends a request without a body. `line` is its method and path.

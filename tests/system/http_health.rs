@@ -5,8 +5,8 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 use test_support::http_client::{exchange, get};
 
 fn free_port() -> u16 {

@@ -6,11 +6,11 @@ use std::process::Command;
 use client::{Acks, Cluster, Producer};
 use protocol::ErrorCode;
 use protocol::records::Codec;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 use test_support::fault_injection::InjectedFault;
 use test_support::http_client::get;
-use test_support::journal::{JOURNAL_FILE, erase_journaled_records};
+use test_support::journal_power_loss::{JOURNAL_FILE, erase_journaled_records};
 use test_support::topics::{create_topic, read_values, record, send_once};
 
 const SMALL_JOURNAL: &str = "ottla.log.journal.bytes=1048576";

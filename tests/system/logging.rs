@@ -11,8 +11,8 @@ use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfi
 use protocol::messages::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
-use test_support::command::ottla_path;
 
 use crate::metrics::scrape;
 

@@ -9,8 +9,8 @@ use protocol::messages::DeleteRecordsRequest;
 use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsTopic};
 use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 use protocol::records::Codec;
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 use test_support::topics::{create_topic, read_values, record};
 
 async fn fill(cluster: &Cluster) {

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
+use test_support::binary_under_test::{ottla_path, run_to_completion};
 use test_support::broker_process::BrokerProcess;
-use test_support::command::{ottla_path, run_to_completion};
 use test_support::http_client::{get, send};
 
 const SCHEMA: &str = r#"{"schema":"\"string\""}"#;

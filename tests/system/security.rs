@@ -2,8 +2,8 @@
 
 use std::process::{Command, Output};
 
+use test_support::binary_under_test::ottla_path;
 use test_support::broker_process::BrokerProcess;
-use test_support::command::ottla_path;
 
 use crate::authorization::any_file_contains;
 

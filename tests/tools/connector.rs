@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::sync::mpsc;
 use std::thread;
 
-use test_support::command::ottla;
+use test_support::binary_under_test::ottla;
 use test_support::tool_broker::DEADLINE;
 
 const STATUS: &str = r#"{"name":"a/b","connector":{"state":"RUNNING","worker_id":"w:8083"},"type":"sink",

@@ -3,8 +3,8 @@
 use std::net::TcpListener;
 
 use serde_json::{Value, json};
+use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::BrokerProcess;
-use test_support::command::{ottla, run_to_completion};
 use test_support::tool_broker::ToolBroker;
 
 fn split_args(line: &str) -> Vec<&str> {

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use std::time::Instant;
 
 use serde_json::{Value, json};
-use test_support::command::interrupt;
+use test_support::binary_under_test::interrupt;
 use test_support::tool_broker::ToolBroker;
 
 /// Creates a topic with partitions of four and two records, and a group at offset 2 of the first partition.

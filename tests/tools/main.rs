@@ -1,11 +1,11 @@
 //! End-to-end tests of the command-line tools against a broker in a child process.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-mod cli;
 mod client;
 mod connector;
 mod consume;
 mod doctor;
+mod every_tool;
 mod group;
 mod perf;
 mod schema;

@@ -4,7 +4,7 @@ use std::process::{Output, Stdio};
 use std::time::Instant;
 
 use serde_json::Value;
-use test_support::command::{interrupt, ottla};
+use test_support::binary_under_test::{interrupt, ottla};
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 fn perf(broker: &ToolBroker, args: &str) -> Output {

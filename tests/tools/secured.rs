@@ -8,7 +8,7 @@ use std::sync::mpsc;
 use std::thread;
 
 use serde_json::Value;
-use test_support::command::ottla;
+use test_support::binary_under_test::ottla;
 use test_support::tool_broker::ToolBroker;
 
 /// A broker with SASL over TLS, and a directory with certificates and the properties of two users.

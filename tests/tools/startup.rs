@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::time::Instant;
 
-use test_support::command::{interrupt, ottla};
+use test_support::binary_under_test::{interrupt, ottla};
 use test_support::tool_broker::DEADLINE;
 
 /// A broker whose output goes to files.

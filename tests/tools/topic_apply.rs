@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Output;
 
 use serde_json::{Value, json};
-use test_support::command::{ottla, run_to_completion};
+use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::tool_broker::ToolBroker;
 
 const TOPICS: &str = "\

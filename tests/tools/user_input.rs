@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use tempfile::TempDir;
-use test_support::command::{ottla, run_to_completion};
+use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::tool_broker::ToolBroker;
 
 struct Fixture {

@@ -1,5 +1,5 @@
 //! `cargo xtask gate`: checks the broker's per-request cost relative to the baseline server. See
-//! `benches/src/gate.rs`.
+//! `benches/src/regression_gate.rs`.
 
 use std::process::Command;
 

@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::contender::{BROKER_IDS, BrokerCluster};
-use crate::{BenchResult, scenarios};
+use crate::{BenchResult, scale_benchmarks};
 
 const TOPIC: &str = "faults";
 /// The topic's partition count, chosen so that each of the three brokers leads two partitions.
@@ -64,14 +64,14 @@ pub(crate) async fn longest_gap(brokers: &mut BrokerCluster, fault: Fault) -> Be
         configs: settings,
         ..Default::default()
     };
-    scenarios::create_topic_from(&cluster, topic).await?;
+    scale_benchmarks::create_topic_from(&cluster, topic).await?;
     let topic = wait_for_full_isr(&cluster).await?;
     let producers = Producers::start(&brokers.bootstrap).await?;
     sleep(STEADY_PERIOD).await;
     let result = inject(brokers, fault, &cluster, &topic, &producers).await;
     let gap = producers.stop().await?;
     result?;
-    scenarios::delete_topics(&cluster, &[TOPIC.to_owned()]).await?;
+    scale_benchmarks::delete_topics(&cluster, &[TOPIC.to_owned()]).await?;
     Ok(gap)
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use security::ClientSecurity;
 
-use crate::workspace;
+use crate::cargo_build;
 
 /// The directory that holds the certificates.
 pub(crate) struct Certificates(pub(crate) PathBuf);
@@ -16,7 +16,7 @@ impl Certificates {
     pub(crate) fn generate(directory: &Path, ottla: &Path) -> Result<Certificates, String> {
         let mut command = Command::new(ottla);
         command.args(["cert", "server", "--dir"]).arg(directory);
-        workspace::output(command)?;
+        cargo_build::output(command)?;
         Ok(Certificates(directory.to_owned()))
     }
 

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::signals::POLL_INTERVAL;
-use crate::workspace;
+use crate::cargo_build;
 
 const MEMORY_BYTES: u64 = 64 << 20;
 const CPU_QUOTA_US: u32 = 10_000;
@@ -41,7 +41,7 @@ impl Cgroup {
         let membership = fs::read_to_string("/proc/self/cgroup")
             .map_err(|error| format!("cannot read /proc/self/cgroup: {error}"))?;
         let cgroup = Cgroup::create_in(&hierarchies(Path::new("/sys/fs/cgroup"), &membership)?)?;
-        workspace::output(cgroup.command(Path::new("true")))
+        cargo_build::output(cgroup.command(Path::new("true")))
             .map_err(|error| format!("cannot move a process into the new cgroup: {error}"))?;
         Ok(cgroup)
     }

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use super::{RunningServer, signals};
-use crate::workspace;
+use crate::cargo_build;
 
 /// Ports for the plaintext, controller and TLS listeners.
 const PORT_COUNT: u16 = 3;
@@ -18,11 +18,11 @@ pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> R
     };
     let (pid, directory) = (pid(directory, 1)?, directory.to_owned());
     let stop = move || {
-        let mut command = workspace::xtask();
+        let mut command = cargo_build::xtask();
         command.args(["oracle", "stop"]).arg(&directory);
         // Errors are ignored: `oracle stop` kills a broker that does not exit, and a process that still survived would
         // show in the next round's memory figures.
-        let _ = workspace::output(command);
+        let _ = cargo_build::output(command);
     };
     Ok(RunningServer { bootstrap, pid, stop: Box::new(stop) })
 }
@@ -56,9 +56,9 @@ fn start_with_tls(directory: &Path, heap: &str, key_store: &Path) -> Result<Stri
 
 /// Starts Apache Kafka with `xtask oracle start` and returns that command's output once all brokers are ready.
 fn launch(directory: &Path, heap: &str, arguments: &[String]) -> Result<String, String> {
-    let mut command = workspace::xtask();
+    let mut command = cargo_build::xtask();
     command.args(["oracle", "start"]).arg(directory).args(["--heap", heap]).args(arguments).args(super::SETTINGS);
-    workspace::output(command)
+    cargo_build::output(command)
 }
 
 /// Returns the first of `PORT_COUNT` consecutive free ports. They are below the ephemeral range, so outgoing connections
@@ -74,7 +74,7 @@ fn find_free_port_range() -> Result<u16, String> {
 pub(super) fn live_heap_bytes(pid: u32) -> Result<u64, String> {
     let mut command = Command::new("jcmd");
     command.args([&pid.to_string(), "GC.class_histogram"]);
-    let table = workspace::output(command)?;
+    let table = cargo_build::output(command)?;
     // The last line has the total object count and bytes.
     let total = table.lines().rev().find_map(|line| line.strip_prefix("Total"));
     let bytes = total.and_then(|total| total.split_whitespace().next_back()?.parse().ok());
@@ -95,8 +95,8 @@ fn pid(directory: &Path, id: i32) -> Result<u32, String> {
 
 /// Restarts a broker that has exited.
 pub(super) fn restart(directory: &Path, id: i32, heap: &str) -> Result<RunningServer, String> {
-    let mut command = workspace::xtask();
+    let mut command = cargo_build::xtask();
     command.args(["oracle", "restart"]).arg(directory).args([&id.to_string(), "--heap", heap]);
-    let bootstrap = workspace::output(command)?;
+    let bootstrap = cargo_build::output(command)?;
     running_node(directory, id, bootstrap.trim())
 }

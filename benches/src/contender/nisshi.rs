@@ -7,13 +7,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use super::{RunningServer, START_TIMEOUT};
-use crate::workspace;
+use crate::cargo_build;
 
 const VERSION: &str = "0.8.1";
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 fn install_dir() -> PathBuf {
-    workspace::target_dir().join(format!("benches-nisshi-{VERSION}"))
+    cargo_build::target_dir().join(format!("benches-nisshi-{VERSION}"))
 }
 
 fn binary_path() -> PathBuf {
@@ -26,11 +26,11 @@ pub(crate) fn prepare() -> Result<(), String> {
         return Ok(());
     }
     eprintln!("building nisshi {VERSION}, which takes about 15 minutes");
-    let mut install = workspace::cargo();
+    let mut install = cargo_build::cargo();
     // Some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
     install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(install_dir());
-    workspace::output(install).map(drop)
+    cargo_build::output(install).map(drop)
 }
 
 pub(super) fn start(directory: &Path) -> Result<RunningServer, String> {

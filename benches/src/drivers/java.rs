@@ -3,8 +3,8 @@
 use std::process::Command;
 
 use super::{Task, ToolReport};
+use crate::cargo_build;
 use crate::metrics::{Measurements, Metric};
-use crate::workspace;
 
 /// The heap size that the tool's launch script uses.
 const HEAP: &str = "512m";
@@ -38,7 +38,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
             tool.args(["--record-size", &value_bytes.to_string()]);
             tool.args(["--throughput", &rate.map_or_else(|| "-1".to_owned(), |rate| rate.to_string())]);
             tool.args(["--command-property", &format!("acks={acks}")]);
-            let output = workspace::output(tool)?;
+            let output = cargo_build::output(tool)?;
             parse_producer_output(&output)
                 .ok_or_else(|| format!("unexpected output from kafka-producer-perf-test:\n{output}"))
         }
@@ -46,7 +46,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
             let records = bytes / task.record_bytes();
             let mut tool = tool("consumer-perf-test", bootstrap);
             tool.args(["--num-records", &records.to_string(), "--hide-header"]);
-            let output = workspace::output(tool)?;
+            let output = cargo_build::output(tool)?;
             let report = parse_consumer_output(&output);
             let report = report.ok_or_else(|| format!("unexpected output from kafka-consumer-perf-test:\n{output}"))?;
             if report.records < records as f64 {
@@ -58,9 +58,9 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
 }
 
 fn tool(name: &str, bootstrap: &str) -> Command {
-    let mut command = workspace::xtask();
+    let mut command = cargo_build::xtask();
     command.env("ORACLE_HEAP", HEAP).args(["oracle", "tool", name]);
-    command.args(["--bootstrap-server", bootstrap, "--topic", crate::traffic::TOPIC_NAME]);
+    command.args(["--bootstrap-server", bootstrap, "--topic", crate::load_builders::TOPIC_NAME]);
     command
 }
 

@@ -10,11 +10,11 @@ use std::future::pending;
 use client::Cluster;
 
 use crate::contender::RunningServer;
+use crate::load_builders::{TOPIC_NAME, backlog_across};
 use crate::metrics::{Measurements, Metric};
-use crate::stream::ensure_no_losses;
-use crate::traffic::{TOPIC_NAME, backlog_across};
+use crate::streaming_benchmark::ensure_no_losses;
 use crate::usage::Usage;
-use crate::{BenchResult, scenarios, workspace};
+use crate::{BenchResult, cargo_build, scale_benchmarks};
 
 /// A third-party client and the task that it runs.
 #[derive(Clone, Debug)]
@@ -64,7 +64,7 @@ pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
         rdkafka::prepare()?;
     }
     if tools.contains(&Tool::JavaTools) {
-        workspace::fetch_kafka()?;
+        cargo_build::fetch_kafka()?;
     }
     Ok(())
 }
@@ -73,7 +73,7 @@ pub(crate) fn prepare(tools: &[Tool]) -> Result<(), String> {
 pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Cluster) -> BenchResult<Measurements> {
     let topic = [TOPIC_NAME.to_owned()];
     match &job.task {
-        Task::Produce { .. } => scenarios::create_topic(cluster, TOPIC_NAME, job.partitions).await?,
+        Task::Produce { .. } => scale_benchmarks::create_topic(cluster, TOPIC_NAME, job.partitions).await?,
         Task::Consume { bytes } => {
             let backlog = backlog_across(*bytes, job.partitions);
             ensure_no_losses(&load::run(&server.bootstrap, &backlog, &mut |_| (), pending()).await?)?;
@@ -83,7 +83,7 @@ pub(crate) async fn run(job: &DriverJob, server: &RunningServer, cluster: &Clust
         }
     }
     let measurements = run_timed(job, server).await;
-    scenarios::delete_topics(cluster, &topic).await?;
+    scale_benchmarks::delete_topics(cluster, &topic).await?;
     measurements
 }
 

@@ -6,8 +6,8 @@ use std::process::Command;
 use serde::Deserialize;
 
 use super::{Task, ToolReport};
+use crate::cargo_build;
 use crate::metrics::{Measurements, Metric};
-use crate::workspace;
 
 /// The same version that the client tests use.
 const PACKAGE: &str = "confluent-kafka==2.16.1";
@@ -26,7 +26,7 @@ struct ScriptOutput {
 }
 
 fn venv_dir() -> PathBuf {
-    workspace::target_dir().join("benches-python")
+    cargo_build::target_dir().join("benches-python")
 }
 
 fn python() -> Command {
@@ -37,23 +37,24 @@ fn python() -> Command {
 pub(super) fn prepare() -> Result<(), String> {
     let mut probe = python();
     probe.args(["-c", "import confluent_kafka"]);
-    if workspace::output(probe).is_ok() {
+    if cargo_build::output(probe).is_ok() {
         return Ok(());
     }
     eprintln!("installing {PACKAGE}");
     let mut create_venv = Command::new("python3");
     create_venv.args(["-m", "venv", "--clear"]).arg(venv_dir());
-    workspace::output(create_venv)
+    cargo_build::output(create_venv)
         .map_err(|error| format!("the librdkafka driver requires Python with the venv module: {error}"))?;
     let mut install = python();
     install.args(["-m", "pip", "-q", "install", "--disable-pip-version-check", "--only-binary=:all:", PACKAGE]);
-    workspace::output(install).map(|_| ())
+    cargo_build::output(install).map(|_| ())
 }
 
 pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
     let mut command = python();
     command.args(["-c", SCRIPT]).args(script_args(task, bootstrap));
-    let output: ScriptOutput = serde_json::from_str(&workspace::output(command)?).map_err(|error| error.to_string())?;
+    let output: ScriptOutput =
+        serde_json::from_str(&cargo_build::output(command)?).map_err(|error| error.to_string())?;
     let latencies = [
         (Metric::P50Ms, output.p50_ms),
         (Metric::P99Ms, output.p99_ms),
@@ -69,7 +70,7 @@ pub(super) fn run(task: &Task, bootstrap: &str) -> Result<ToolReport, String> {
 }
 
 fn script_args(task: &Task, bootstrap: &str) -> Vec<String> {
-    let topic = crate::traffic::TOPIC_NAME;
+    let topic = crate::load_builders::TOPIC_NAME;
     match task {
         Task::Produce { value_bytes, acks, seconds, rate } => [
             "produce",

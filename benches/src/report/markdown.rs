@@ -6,8 +6,8 @@ use super::{Image, RunInfo};
 use crate::contender::Contender;
 use crate::metrics::ResultTable;
 use crate::number_format::format_number;
+use crate::performance_targets;
 use crate::statistics::Spread;
-use crate::targets;
 
 /// Ratio columns: title, numerator and denominator.
 const RATIOS: [(&str, Contender, Contender); 7] = [
@@ -29,7 +29,7 @@ pub(super) struct Images<'a> {
 pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_>) -> String {
     let mut text = String::from("# Ottla, Apache Kafka and the baseline server\n\n");
     write_run_info(&mut text, run_info);
-    let verdicts = targets::evaluate(table);
+    let verdicts = performance_targets::evaluate(table);
     if !verdicts.is_empty() {
         text.push_str(
             "\n## Targets\n\n| workload | metric | target | median of rounds | met |\n|---|---|---|---|---|\n",
@@ -37,7 +37,7 @@ pub(super) fn report(run_info: &RunInfo, table: &ResultTable, images: &Images<'_
     }
     for verdict in verdicts {
         let met = if verdict.is_met { "yes" } else { "**no**" };
-        let targets::Verdict { workload, metric, target, measured, .. } = verdict;
+        let performance_targets::Verdict { workload, metric, target, measured, .. } = verdict;
         let _ = writeln!(text, "| {workload} | {metric} | {target} | {measured} | {met} |");
     }
     if !table.failures().is_empty() {

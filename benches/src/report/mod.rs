@@ -12,7 +12,7 @@ use crate::contender::Contender;
 use crate::machine::Machine;
 use crate::metrics::{Measurements, ResultTable};
 use crate::number_format::format_number;
-use crate::targets;
+use crate::performance_targets;
 
 pub(crate) use plot::escape_xml;
 
@@ -88,10 +88,10 @@ pub(crate) fn progress_line(measurements: &Measurements) -> String {
 }
 
 /// Formats the target results for the final summary.
-pub(crate) fn format_verdicts(verdicts: &[targets::Verdict]) -> String {
+pub(crate) fn format_verdicts(verdicts: &[performance_targets::Verdict]) -> String {
     let mut text = String::new();
     for verdict in verdicts {
-        let targets::Verdict { workload, metric, target, measured, is_met } = verdict;
+        let performance_targets::Verdict { workload, metric, target, measured, is_met } = verdict;
         let status = if *is_met { "met   " } else { "MISSED" };
         text.push_str(&format!("{status} {workload}: {metric}: {measured}; target {target}\n"));
     }
@@ -113,9 +113,9 @@ fn json(run_info: &RunInfo, table: &ResultTable) -> String {
             }
         }
     }
-    let verdicts: Vec<_> = targets::evaluate(table)
+    let verdicts: Vec<_> = performance_targets::evaluate(table)
         .into_iter()
-        .map(|targets::Verdict { workload, metric, target, measured, is_met }| {
+        .map(|performance_targets::Verdict { workload, metric, target, measured, is_met }| {
             serde_json::json!({
                 "workload": workload, "measure": metric, "bar": target, "found": measured, "reached": is_met,
             })

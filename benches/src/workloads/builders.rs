@@ -5,7 +5,7 @@ use std::time::Duration;
 use load::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Topics, Workload};
 
 use super::{Benchmark, Group, Kind};
-use crate::traffic::{backlog_across, consumers_from, produce_only, timed};
+use crate::load_builders::{backlog_across, consumers_from, produce_only, timed};
 
 /// Backlog sizes for reads from the page cache and from disk.
 const WARM_BYTES: u64 = 1 << 29;

@@ -7,7 +7,7 @@ use super::builders::benchmark;
 use super::{Benchmark, CLUSTER_LARGE, Group, Kind};
 use crate::clusters::{ClusterBench, Fault};
 use crate::contender::BROKER_IDS;
-use crate::traffic::{KIB, produce_only, producers};
+use crate::load_builders::{KIB, produce_only, producers};
 
 const PARTITIONS: i32 = 12;
 

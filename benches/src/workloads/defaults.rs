@@ -15,7 +15,7 @@ use super::{
     LIBRDKAFKA_CONSUME,
 };
 use crate::drivers::{DriverJob, Task, Tool};
-use crate::traffic::{KIB, produce_only, producers};
+use crate::load_builders::{KIB, produce_only, producers};
 
 /// Workloads that are defined in other workload groups but also belong to `defaults`.
 pub(super) const SHARED: [&str; 6] =

@@ -3,7 +3,7 @@
 mod builders;
 mod clusters;
 mod defaults;
-mod files;
+mod openmessaging;
 mod scaling;
 mod tls;
 
@@ -16,11 +16,11 @@ use protocol::records::Codec;
 use crate::clusters::ClusterBench;
 use crate::contender::Contender;
 use crate::drivers::{DriverJob, Task, Tool};
+use crate::load_builders::{KIB, consumers_from, producers};
 use crate::tls::TlsBench;
-use crate::traffic::{KIB, consumers_from, producers};
 use builders::{benchmark, catch_up, cold_catch_up, core, end_to_end, produce, scenario};
 
-pub(crate) use files::from_file;
+pub(crate) use openmessaging::from_file;
 
 pub(crate) const START: &str = "start to first acknowledged produce";
 pub(crate) const LARGE_BATCHES: &str = "produce 64 KB batches, acks=1";
@@ -244,7 +244,7 @@ impl Benchmark {
                 BASE_FDS + topics * (u64::from(partitions) + writers as u64)
             }
             Kind::Driver(job) => BASE_FDS + u64::from(job.partitions.unsigned_abs()),
-            Kind::IdleConnections => BASE_FDS + crate::scenarios::IDLE_CONNECTIONS as u64,
+            Kind::IdleConnections => BASE_FDS + crate::scale_benchmarks::IDLE_CONNECTIONS as u64,
             Kind::Tls(TlsBench::Idle) => BASE_FDS + crate::tls::CONNECTIONS as u64,
             Kind::WideMetadata | Kind::ThousandPartitions => BASE_FDS + 5000,
             _ => BASE_FDS,
@@ -261,7 +261,7 @@ pub(crate) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     benchmarks.extend(scaling::benchmarks(seconds));
     benchmarks.extend(drivers(seconds));
     benchmarks.extend(defaults::benchmarks(seconds));
-    benchmarks.extend(files::example(seconds));
+    benchmarks.extend(openmessaging::example(seconds));
     benchmarks
 }
 

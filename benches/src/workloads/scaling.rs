@@ -9,8 +9,8 @@ use load::ProducerSettings;
 
 use super::builders::{benchmark, catch_up_with_backlog, produce};
 use super::{Benchmark, Group, Kind};
+use crate::load_builders::{KIB, TOPIC_NAME, producers};
 use crate::number_format::format_count;
-use crate::traffic::{KIB, TOPIC_NAME, producers};
 
 const PARTITIONS: [i32; 5] = [1, 10, 100, 1000, 10_000];
 const CONNECTIONS: [usize; 4] = [1, 16, 200, 2000];

@@ -7,8 +7,8 @@ use load::{ProducerSettings, Workload};
 
 use super::builders::{benchmark, catch_up};
 use super::{Benchmark, Group, Kind, TLS_CONSUME, TLS_IDLE, TLS_LARGE, TLS_NEW, TLS_RESUMED, TLS_SMALL};
+use crate::load_builders::{KIB, produce_only, producers};
 use crate::tls::TlsBench;
-use crate::traffic::{KIB, produce_only, producers};
 
 /// A short warm-up for a workload's new topics and connections. The broker itself is already warmed up.
 const WARM_UP: Duration = Duration::from_millis(500);

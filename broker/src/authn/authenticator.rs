@@ -7,8 +7,8 @@ use std::time::Duration;
 use security::{CertificateInfo, ServerTls};
 use tracing::info;
 
-use super::accounts::ListenerAccounts;
 use super::certificates::ListenerCertificates;
+use super::credential_lookup::ListenerAccounts;
 use super::failure_tracker::{FailureOutcome, FailureTracker};
 use crate::clock::Clock;
 use crate::config::Listener;

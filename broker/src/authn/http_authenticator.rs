@@ -13,8 +13,8 @@ use std::time::Duration;
 use security::{HmacAlgorithm, Mechanism, SaslStep, Secret, ServerExchange, base64};
 use state::cluster::ScramCredentials;
 
-use super::accounts::{CommonAccounts, ListenerAccounts};
 use super::authenticator::Authenticator;
+use super::credential_lookup::{CommonAccounts, ListenerAccounts};
 use super::crypto_pool::run_limited;
 use crate::config::SaslSettings;
 use crate::mutex::lock;

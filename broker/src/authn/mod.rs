@@ -3,21 +3,21 @@
 //! Each listener has an authenticator ([`Authenticator`]), created at startup. The TLS and SASL protocols are in the `security`
 //! crate. This module holds the broker's side: credential lookup and the tracking of failed attempts.
 
-mod accounts;
 mod authenticator;
+mod cert_and_jwks_refresh;
 mod certificates;
+mod credential_lookup;
 mod crypto_pool;
 mod failure_tracker;
 mod http_authenticator;
 mod jwks_cache;
-mod refresh;
 mod sasl_session;
 
 use std::sync::Arc;
 
 use security::TlsSettings;
 
-use accounts::{CommonAccounts, ListenerAccounts};
+use credential_lookup::{CommonAccounts, ListenerAccounts};
 use failure_tracker::FailureTracker;
 
 use crate::config::{BrokerConfig, Listener};
@@ -25,10 +25,10 @@ use crate::instruments::ListenerTraffic;
 use crate::partition::Partitions;
 
 pub(crate) use authenticator::{Authenticator, principal_by_certificate};
+pub(crate) use cert_and_jwks_refresh::{fetch_jwks, run_refresh};
 pub(crate) use certificates::ListenerCertificates;
 pub(crate) use crypto_pool::run_limited;
 pub(crate) use http_authenticator::{HttpAuthenticator, RequestSource};
-pub(crate) use refresh::{fetch_jwks, run_refresh};
 pub(crate) use sasl_session::{HandshakeOutcome, SaslReply, SaslSession, SessionValidity};
 
 /// The authenticators and certificates of all listeners.

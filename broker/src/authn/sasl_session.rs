@@ -12,8 +12,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use security::{Mechanism, SaslStep, ServerExchange, bearer_token};
 
-use super::accounts::ListenerAccounts;
 use super::authenticator::Authenticator;
+use super::credential_lookup::ListenerAccounts;
 use super::crypto_pool::run_limited;
 use crate::mutex::lock;
 use crate::principal::Principal;

@@ -12,7 +12,7 @@ use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, 
 use tracing::{error, info};
 
 use super::Cluster;
-use super::topics::layout;
+use super::topic_admin::layout;
 
 /// The maximum total size of the topics files, equal to the size limit of a Kubernetes ConfigMap.
 const FILES_MAX_BYTES: u64 = 1 << 20;

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::Cluster;
-use super::topics::SCHEMAS_REPLICATION_FACTOR;
+use super::topic_admin::SCHEMAS_REPLICATION_FACTOR;
 use crate::config::Roles;
 
 const MIN_ISR: &str = "min.insync.replicas";

@@ -1,6 +1,6 @@
 //! This broker's view of the cluster: the metadata image and configuration that requests use, and metadata changes.
 //!
-//! `propose` submits a command to the metadata log and applies the resulting image. `topics.rs` builds the commands
+//! `propose` submits a command to the metadata log and applies the resulting image. `topic_admin.rs` builds the commands
 //! that the broker needs itself, and `declared_topics.rs` those for a topics file.
 
 mod controller_session;
@@ -12,9 +12,9 @@ mod peer_credentials;
 mod peers;
 mod producer_ids;
 mod random_id;
-mod schemas_topic;
+mod schemas_topic_guard;
 mod token_expiry;
-mod topics;
+mod topic_admin;
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(crate) use internal_topic_replication::replicate_internal_topics;
 pub(crate) use peer_credentials::PeerCredentials;
 pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
 pub(crate) use random_id::{new_id, random_uuid};
-pub(crate) use schemas_topic::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
+pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
 pub(crate) use token_expiry::remove_expired_tokens;
 
 /// How long a broker waits, on a new cluster's first start, for all brokers to register.

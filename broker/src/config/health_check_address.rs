@@ -7,9 +7,9 @@ use state::cluster::Image;
 use super::resolved::broker_config::BrokerConfig;
 use super::security::peer_security::PeerSecurity;
 use super::security::resolver::SecurityResolver;
-use super::sources::config_source::ConfigSource;
 use super::sources::layers::Layers;
 use super::sources::roles::Roles;
+use super::sources::static_config::ConfigSource;
 
 impl ConfigSource {
     /// The addresses of the quorum listener, if this node is controller-only.

@@ -13,14 +13,14 @@ use declared::properties;
 use super::keys::key::ConfigType;
 use super::keys::unsupported::{self, Handling};
 use super::keys::{key_table, per_listener};
-use super::limits;
+use super::memory_limits;
 use super::resolved::broker_config::BrokerConfig;
-use super::sources::config_source::ConfigSource;
 use super::sources::layers::Layers;
 use super::sources::listener_settings::known_listener_names;
 use super::sources::roles::NodeMode;
 use super::sources::setting::{Origin, Setting, strip_invisible};
-use super::sources::{cgroup, container_security, environment, indirect_values, initial_topics};
+use super::sources::static_config::ConfigSource;
+use super::sources::{cgroup, environment, file_and_provider_values, image_security_env, initial_topics};
 use super::values::byte_size;
 
 /// The maximum size of a configuration file.
@@ -92,7 +92,7 @@ impl ConfigSource {
     pub fn load(input: &ConfigInput) -> Result<(ConfigSource, Vec<String>), ConfigError> {
         let mut loader = Loader::default();
         let mut raw_settings = loader.merge_sources(input);
-        loader.problems.extend(container_security::translate(&mut raw_settings, &mut loader.config));
+        loader.problems.extend(image_security_env::translate(&mut raw_settings, &mut loader.config));
         loader.take_initial_topics(&mut raw_settings);
         let listeners = known_listener_names(&raw_settings);
         for (name, setting) in raw_settings {
@@ -196,7 +196,7 @@ impl Loader {
             }
             raw_settings.entry(key).or_insert(setting);
         }
-        let resolution = indirect_values::resolve(&mut raw_settings, &input.environment);
+        let resolution = file_and_provider_values::resolve(&mut raw_settings, &input.environment);
         self.provider_resolved = resolution.fully_resolved;
         self.problems.extend(resolution.problems);
         raw_settings
@@ -288,9 +288,11 @@ impl Loader {
         let setting = self.config.get("ottla.memory.limit");
         let configured = setting.and_then(|setting| byte_size::parse_size(&setting.value));
         let origin = self.config.name_with_origin("ottla.memory.limit");
-        match limits::check_memory_limit(cgroup_bytes, configured) {
-            Some(limits::MemoryLimitProblem::TooLow(text)) => self.problems.push(text),
-            Some(limits::MemoryLimitProblem::ExceedsCgroup(text)) => self.warnings.push(format!("{origin}: {text}")),
+        match memory_limits::check_memory_limit(cgroup_bytes, configured) {
+            Some(memory_limits::MemoryLimitProblem::TooLow(text)) => self.problems.push(text),
+            Some(memory_limits::MemoryLimitProblem::ExceedsCgroup(text)) => {
+                self.warnings.push(format!("{origin}: {text}"))
+            }
             None => {}
         }
     }

@@ -10,8 +10,8 @@ mod health_check_address;
 #[cfg(test)]
 mod kafka_samples_tests;
 mod keys;
-mod limits;
 mod load;
+mod memory_limits;
 mod node_identity;
 mod resolved;
 mod security;
@@ -28,8 +28,8 @@ pub(crate) use dynamic::validate::{
 };
 pub(crate) use keys::reference::reference;
 pub(crate) use keys::unsupported::harmless_keys as harmless_key_names;
-pub(crate) use limits::Limits;
 pub use load::{ConfigError, ConfigInput};
+pub(crate) use memory_limits::Limits;
 pub(crate) use node_identity::ClusterLayout;
 pub(crate) use resolved::broker_config::BrokerConfig;
 pub(crate) use resolved::connect_clusters::ConnectClusters;
@@ -41,10 +41,10 @@ pub(crate) use security::cors::CorsConfig;
 pub(crate) use security::generated_certificates::GeneratedCertificates;
 pub(crate) use security::http_listener::HttpListener;
 pub(crate) use security::peer_security::PeerSecurity;
-pub use sources::config_source::ConfigSource;
 pub(crate) use sources::environment::special_variables;
 pub(crate) use sources::initial_topics::{InitialTopic, KEYS as INITIAL_TOPICS_KEYS};
 pub(crate) use sources::roles::Roles;
+pub use sources::static_config::ConfigSource;
 pub(crate) use values::http::HttpService;
 #[cfg(test)]
 pub(crate) use values::listener_security::ListenerSecurity;

@@ -11,10 +11,10 @@ use state::cluster::Image;
 
 use super::resolved::broker_config::BrokerConfig;
 use super::resolved::membership::Membership;
-use super::sources::config_source::{ConfigSource, UnlistedEndpoint};
-use super::sources::controller_list::{VOTERS_KEY, parse_node};
+use super::sources::quorum_settings::{VOTERS_KEY, parse_node};
 use super::sources::roles::Roles;
 use super::sources::setting::{Origin, Setting};
+use super::sources::static_config::{ConfigSource, UnlistedEndpoint};
 use super::values::listeners::{self, Listener};
 
 /// Holds the host name of the machine, container or pod.
@@ -289,7 +289,7 @@ fn stored_id(data_dir: &Path) -> Option<i32> {
 mod tests {
     use super::*;
     use crate::config::ConfigInput;
-    use crate::config::sources::controller_list::address;
+    use crate::config::sources::quorum_settings::address;
 
     fn membership(list: &str) -> Membership {
         let key = if list.contains('@') { "voters" } else { "bootstrap.servers" };

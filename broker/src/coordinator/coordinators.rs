@@ -7,7 +7,7 @@ use client::partition_for_id;
 use dashmap::{DashMap, Entry};
 use protocol::ErrorCode;
 use state::cluster::{Image, NO_LEADER, Topic};
-use state::machine::Machine;
+use state::coordinator_trait::Machine;
 
 use super::handle::{CoordinatorHandle, CoordinatorResponseFuture};
 use super::runtime::PartitionLeadership;

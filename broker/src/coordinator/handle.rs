@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
 
 use protocol::ErrorCode;
-use state::machine::Machine;
+use state::coordinator_trait::Machine;
 use storage::{TransactionCheck, TxnMarker, VerificationRequest};
 use tokio::sync::{Notify, mpsc, oneshot};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::records::{self, Batch};
-use state::machine::Machine;
+use state::coordinator_trait::Machine;
 use tokio::time::Instant;
 use tracing::{debug, info};
 

@@ -11,9 +11,9 @@ use storage::TxnMarker;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::partition_codes::each_partition;
-use super::remote;
+use super::partition_errors::each_partition;
 use super::transaction::TransactionCoordinators;
+use super::txn_rpcs;
 use crate::error::{AppendRejection, append_failure};
 use crate::partition::{DurabilityResult, append_markers};
 
@@ -43,7 +43,7 @@ impl TransactionCoordinators {
         }
         let local = by_leader.remove(&self.cluster.node_id()).unwrap_or_default();
         let send = |(leader, partitions)| {
-            tokio::spawn(remote::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))
+            tokio::spawn(txn_rpcs::send_markers(Arc::clone(&self.cluster), leader, marker, partitions))
         };
         let remote_sends: Vec<_> = by_leader.into_iter().map(send).collect();
         results.extend(self.write_local_markers(marker, &local).await.into_iter().map(|(topic, index, code)| {

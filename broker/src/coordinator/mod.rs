@@ -11,13 +11,13 @@ mod leadership;
 mod leadership_tests;
 mod loading;
 mod markers;
-mod partition_codes;
+mod partition_errors;
 mod pausable_clock;
-mod remote;
 mod runtime;
 mod transaction;
 #[cfg(test)]
 mod transactional_tests;
+mod txn_rpcs;
 mod verification;
 #[cfg(test)]
 mod verification_tests;
@@ -27,6 +27,6 @@ pub(crate) use group::{GROUP_LOAD_TIMES, GroupCoordinators};
 pub(crate) use handle::{CoordinatorResponseFuture, TransactionalRequest};
 pub(crate) use leadership::track_leadership;
 pub(crate) use loading::LoadTimes;
-pub(crate) use partition_codes::{PartitionCodes, each_partition, same_code_for_all};
+pub(crate) use partition_errors::{PartitionCodes, each_partition, same_code_for_all};
 pub(crate) use transaction::{TRANSACTION_LOAD_TIMES, TransactionCoordinators};
 pub(crate) use verification::{TxnProducer, TxnSupport};

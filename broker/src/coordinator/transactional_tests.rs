@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use protocol::ErrorCode;
-use state::machine::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
+use state::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use storage::{TransactionCheck, TxnMarker, Verification, VerificationRequest};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;

@@ -12,9 +12,9 @@ use state::transaction::{
 };
 use storage::{TransactionCheck, Verification, VerificationRequest};
 
-use super::partition_codes::{PartitionCodes, same_code_for_all};
-use super::remote;
+use super::partition_errors::{PartitionCodes, same_code_for_all};
 use super::transaction::TransactionCoordinators;
+use super::txn_rpcs;
 use crate::disk_pool::WriterClass;
 use crate::error::{AppendRejection, append_failure};
 use crate::partition::{Partition, begin_verifications};
@@ -111,7 +111,7 @@ impl TransactionCoordinators {
             supports_producer_fenced: true,
         };
         match self.remote_coordinator(&request.transactional_id) {
-            Some(broker_id) => remote::add_or_verify(&self.cluster, broker_id, request, !is_implicit_add).await,
+            Some(broker_id) => txn_rpcs::add_or_verify(&self.cluster, broker_id, request, !is_implicit_add).await,
             None => self.add_or_verify(request, !is_implicit_add).await,
         }
     }

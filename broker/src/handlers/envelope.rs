@@ -1,6 +1,6 @@
 //! Envelope: a client request forwarded by another broker (KIP-590).
 //!
-//! It contains either a Kafka request, which `dispatch/internal.rs` dispatches, or a Schema Registry request.
+//! It contains either a Kafka request, which `dispatch/internal_requests.rs` dispatches, or a Schema Registry request.
 
 use std::net::IpAddr;
 

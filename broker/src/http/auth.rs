@@ -5,11 +5,11 @@ use std::sync::Arc;
 use state::acl::{Operation, Resource};
 use tokio::time::sleep;
 
+use super::concurrency_limits::Pool;
 use super::csrf::{GuardContext, matches_pattern};
-use super::exchange::Exchange;
 use super::framing::HttpRejection;
 use super::head::RequestHead;
-use super::pools::Pool;
+use super::request_pipeline::Exchange;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, HttpClient, RoutePolicy};
 use super::{ListenerState, cors};

@@ -17,11 +17,11 @@ use tokio_rustls::server::TlsStream;
 use tracing::info;
 
 use super::ListenerState;
-use super::exchange::Exchange;
+use super::connection_slots::{Phase, Slot};
 use super::framing::FramingCheck;
+use super::request_pipeline::Exchange;
 use super::response::ResponseBody;
 use super::routes::HttpClient;
-use super::slots::{Phase, Slot};
 use super::transport::{Stream, Transport};
 use crate::authn::{ListenerCertificates, principal_by_certificate, run_limited};
 use crate::mutex::lock;

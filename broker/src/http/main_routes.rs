@@ -9,8 +9,8 @@ use serde_json::json;
 use state::acl::Operation;
 use tokio::sync::mpsc;
 
+use super::concurrency_limits::Pool;
 use super::console;
-use super::pools::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
 use crate::config::{HttpListener, Listener, Roles};

@@ -1,27 +1,27 @@
 //! The HTTP/1.1 server for health checks, metrics, the console and the Schema Registry.
 //!
 //! [`serve`] opens a listener from its settings and its [`Routes`]. hyper parses and frames the messages
-//! (`connection.rs`), `exchange.rs` dispatches each request, and `slots.rs` enforces the connection limit and the
+//! (`connection.rs`), `request_pipeline.rs` dispatches each request, and `connection_slots.rs` enforces the connection limit and the
 //! timeouts. An idle listener holds no buffers. Listeners run from before recovery until the end of shutdown, because
 //! probes need responses during both.
 
 mod auth;
+mod concurrency_limits;
 mod connection;
+mod connection_slots;
 mod console;
 mod cors;
 mod csrf;
-mod exchange;
 mod framing;
 #[cfg(test)]
 #[path = "../../../tests/fuzz/src/http.rs"]
 mod fuzzed;
 mod head;
 mod main_routes;
-mod pools;
 mod registry_routes;
+mod request_pipeline;
 mod response;
 mod routes;
-mod slots;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -42,8 +42,8 @@ use crate::health::Health;
 use crate::memory::ByteBudget;
 use crate::server;
 
-use pools::PoolPermits;
-use slots::Slots;
+use concurrency_limits::PoolPermits;
+use connection_slots::Slots;
 
 pub(crate) use main_routes::MainRoutes;
 pub(crate) use registry_routes::RegistryRoutes;

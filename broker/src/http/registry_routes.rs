@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use registry::Response as RegistryResponse;
 
-use super::pools::Pool;
+use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, HostCheck, Request, ResponseFuture, RoutePolicy, Routes};
 use crate::health::Health;

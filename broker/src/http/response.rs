@@ -11,7 +11,7 @@ use hyper::body::{Frame, SizeHint};
 use hyper::header::{self, HeaderName, HeaderValue};
 use tokio::sync::{mpsc, oneshot};
 
-use super::slots::Slot;
+use super::connection_slots::Slot;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";

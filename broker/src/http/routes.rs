@@ -11,8 +11,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use state::acl::{Operation, Resource};
 
+use super::concurrency_limits::Pool;
 use super::head::RequestHead;
-use super::pools::Pool;
 use super::response::HttpResponse;
 use crate::authz::{AccessControl, Caller, HTTP_API_KEY};
 use crate::principal::Principal;

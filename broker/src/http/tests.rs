@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::pools::Pool;
+use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::{AuthRequirement, Guard, Request, ResponseFuture, RoutePolicy, Routes};
 use super::{HttpServer, fuzzed, serve};

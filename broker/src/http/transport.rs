@@ -10,8 +10,8 @@ use bytes::Bytes;
 use hyper::rt::ReadBufCursor;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::connection_slots::Slot;
 use super::framing::FramingCheck;
-use super::slots::Slot;
 use crate::mutex::lock;
 
 const READ_BYTES: usize = 8 << 10;

@@ -1,7 +1,7 @@
 //! Metric primitives: plain atomics that cost one relaxed addition on the hot path. `metrics/` exports them.
 
 mod api;
-mod clients;
+mod client_latency;
 mod ewma;
 mod histogram;
 mod listeners;
@@ -11,7 +11,7 @@ mod replication;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 pub(crate) use api::ApiStats;
-pub(crate) use clients::{ClientLatency, client_mean_latencies_ms, rotate_client_windows};
+pub(crate) use client_latency::{ClientLatency, client_mean_latencies_ms, rotate_client_windows};
 pub(crate) use ewma::EwmaRate;
 pub(crate) use histogram::{Histogram, HistogramSnapshot};
 pub(crate) use listeners::{AuthnCounts, ListenerTraffic, OpenConnectionGuard};

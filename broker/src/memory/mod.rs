@@ -3,13 +3,13 @@
 //! What happens when a budget is used up depends on what it holds:
 //! * Bytes in transit (requests, responses, decompressed batches) move to a spill file, so a slow client or a
 //!   large request never blocks other clients.
-//! * Work (decoded requests and the responses being built) waits for a permit; `dispatch/admission.rs` splits it into pages.
-//! * State (metadata, groups, transactions, producers, schemas) is rejected; see `state.rs`.
+//! * Work (decoded requests and the responses being built) waits for a permit; `dispatch/memory_admission.rs` splits it into pages.
+//! * State (metadata, groups, transactions, producers, schemas) is rejected; see `state_budget.rs`.
 
 mod budget;
 mod resident;
 mod spill_buffer;
-mod state;
+mod state_budget;
 
 use std::future::poll_fn;
 use std::io::{self, Write};
@@ -29,7 +29,7 @@ pub(crate) use budget::{ByteBudget, BytePermit};
 use resident::ResidentMemory;
 pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
-pub(crate) use state::{StateAccount, StateBudget, StateKind};
+pub(crate) use state_budget::{StateAccount, StateBudget, StateKind};
 
 /// Only charges up to this size may use the last quarter of a budget, so that large charges cannot starve small ones.
 const SMALL_BYTES: usize = 64 << 10;

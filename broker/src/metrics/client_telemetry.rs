@@ -3,7 +3,7 @@
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge};
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let telemetry = view.broker.telemetry();

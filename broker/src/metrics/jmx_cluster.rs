@@ -5,8 +5,8 @@ use state::cluster::NO_LEADER;
 use super::elections::{ELECTIONS, UNCLEAN_ELECTIONS};
 use super::exposition::Exposition;
 use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
-use super::view::ScrapeView;
-use super::windows;
+use super::scrape_snapshot::ScrapeView;
+use super::window_rotation;
 use crate::health::Phase;
 use crate::partition::FLUSH_STATS;
 
@@ -79,7 +79,7 @@ fn write_controller(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 
 /// One worker pool handles both sockets and requests, so both of Kafka's idle ratios have the same value.
 fn write_idle(out: &mut Exposition<'_>) {
-    let [idle, minute] = windows::idle_ratios();
+    let [idle, minute] = window_rotation::idle_ratios();
     let name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate";
     out.single(
         name,

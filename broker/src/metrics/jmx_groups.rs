@@ -3,9 +3,9 @@
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Gauge, Untyped};
-use super::groups::GroupCounts;
+use super::group_snapshot::GroupCounts;
+use super::scrape_snapshot::ScrapeView;
 use super::transactions::write_load_times;
-use super::view::ScrapeView;
 use crate::coordinator::GROUP_LOAD_TIMES;
 use crate::instruments::RateWindow;
 

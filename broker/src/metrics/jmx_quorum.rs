@@ -3,7 +3,7 @@
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::Gauge;
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 use crate::cluster::METADATA_ERRORS;
 use crate::instruments::RateWindow;
 

@@ -4,7 +4,7 @@ use super::elections::{ISR_EXPANDS, ISR_SHRINKS};
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::exposition::{Exposition, Label};
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 use crate::instruments::{FAILED_ISR_UPDATES, FetcherTraffic, REPLICATED_OUT_BYTES};
 
 /// Both spellings of the fetchers' client id label; dashboards for Confluent's exporter use `clientid`.

@@ -3,7 +3,7 @@
 use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Summary, Untyped};
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 use crate::dispatch::ROUTES;
 use crate::instruments::{ApiStats, Histogram};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge};
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 use crate::config::Listener;
 use crate::instruments::{AuthnCounts, Counter as Total, CounterDeltas, ListenerTraffic};
 

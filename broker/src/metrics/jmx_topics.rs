@@ -10,7 +10,7 @@ use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::kafka_exporter::labels;
-use super::view::{PartitionView, ScrapeView};
+use super::scrape_snapshot::{PartitionView, ScrapeView};
 use crate::instruments::EwmaRate;
 use crate::mutex::lock;
 use crate::partition::{ALL_TRAFFIC, TrafficMetric};

@@ -9,8 +9,8 @@ use state::cluster::Topic;
 use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::Gauge;
-use super::groups::GroupView;
-use super::view::{PartitionView, ScrapeView};
+use super::group_snapshot::GroupView;
+use super::scrape_snapshot::{PartitionView, ScrapeView};
 use crate::clock::wall_ms;
 use crate::instruments::client_mean_latencies_ms;
 

@@ -12,7 +12,7 @@
 mod client_telemetry;
 mod elections;
 mod exposition;
-mod groups;
+mod group_snapshot;
 mod jmx_cluster;
 mod jmx_groups;
 mod jmx_quorum;
@@ -25,9 +25,9 @@ mod ottla;
 mod process;
 mod quotas;
 mod redpanda;
+mod scrape_snapshot;
 mod transactions;
-mod view;
-mod windows;
+mod window_rotation;
 
 use std::sync::Arc;
 
@@ -36,13 +36,13 @@ use tokio::sync::{Semaphore, mpsc};
 
 use crate::health::Health;
 use exposition::Exposition;
-use groups::GroupViews;
+use group_snapshot::GroupViews;
+use scrape_snapshot::ScrapeView;
 use transactions::TransactionView;
-use view::ScrapeView;
 
 pub(crate) use elections::count_elections;
 pub(crate) use process::resident_bytes;
-pub(crate) use windows::rotate_windows;
+pub(crate) use window_rotation::rotate_windows;
 
 /// Selects the Prometheus text format explicitly, because OpenMetrics forbids some of the metric names that Kafka
 /// dashboards expect.
@@ -66,7 +66,7 @@ pub(crate) async fn scrape(health: &Arc<Health>, set: MetricSet) -> mpsc::Receiv
     let (sender, receiver) = mpsc::channel(BUFFERED_CHUNKS);
     let permit = SCRAPE_PERMITS.acquire().await.expect("the semaphore is never closed");
     let (groups, transactions) = match health.broker() {
-        Some(broker) => tokio::join!(groups::collect(&broker), transactions::collect(&broker)),
+        Some(broker) => tokio::join!(group_snapshot::collect(&broker), transactions::collect(&broker)),
         None => (GroupViews::default(), None),
     };
     let health = Arc::clone(health);

@@ -6,8 +6,8 @@ use std::sync::atomic::Ordering;
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Histogram};
-use super::view::ScrapeView;
-use super::{exposition::MetricType, groups};
+use super::scrape_snapshot::ScrapeView;
+use super::{exposition::MetricType, group_snapshot};
 use crate::clock::wall_ms;
 use crate::dispatch::ROUTES;
 use crate::logging::SUPPRESSED_LINES;
@@ -51,7 +51,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let help = "Repeated log lines suppressed by rate limiting.";
     out.single("ottla_log_lines_left_out_total", Counter, help, SUPPRESSED_LINES.get());
     let help = "Scrapes that omitted some groups because a coordinator did not respond.";
-    out.single("ottla_metrics_groups_unanswered_total", Counter, help, groups::INCOMPLETE_SCRAPES.get());
+    out.single("ottla_metrics_groups_unanswered_total", Counter, help, group_snapshot::INCOMPLETE_SCRAPES.get());
 }
 
 fn write_memory(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {

@@ -3,7 +3,7 @@
 use super::exposition::Exposition;
 use super::exposition::Label::{self, Text};
 use super::exposition::MetricType::Gauge;
-use super::view::ScrapeView;
+use super::scrape_snapshot::ScrapeView;
 use crate::quota::{QUOTA_TYPES, QuotaType, Usage};
 
 /// A metric's name suffix, help text and value accessor.

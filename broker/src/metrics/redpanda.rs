@@ -4,8 +4,8 @@ use super::exposition::Exposition;
 use super::exposition::Label::{Number, Text};
 use super::exposition::MetricType::{Counter, Gauge, Histogram};
 use super::kafka_exporter::{GroupPosition, positions};
-use super::view::{PartitionView, ScrapeView};
-use super::{process, windows};
+use super::scrape_snapshot::{PartitionView, ScrapeView};
+use super::{process, window_rotation};
 use crate::dispatch::ROUTES;
 use crate::partition::{ALL_TRAFFIC, TrafficMetric};
 
@@ -67,7 +67,7 @@ fn write_memory_and_cpu(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     }
     let name = "redpanda_cpu_busy_seconds_total";
     out.family(name, Counter, "Time that each worker thread was busy, in seconds.");
-    for (worker, busy) in (0..).zip(windows::busy_times()) {
+    for (worker, busy) in (0..).zip(window_rotation::busy_times()) {
         out.sample(name, &[("shard", Number(worker))], busy.as_secs_f64());
     }
 }

@@ -1,6 +1,7 @@
 //! The broker's partitions: each combines a log, a replication role and the requests waiting on it.
 
 mod append;
+mod apply_metadata;
 mod change_feed;
 mod checkpoints;
 mod cleaner;
@@ -19,7 +20,6 @@ mod journal;
 mod leader_state;
 mod leadership_transfer;
 mod log_repair;
-mod metadata;
 mod read;
 mod registry;
 mod repair_state;

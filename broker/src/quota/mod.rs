@@ -4,15 +4,15 @@
 //! sent the throttle time after which its rate will be within the quota again. The response is sent immediately and the
 //! connection is muted for that time. If no quotas are configured, a request costs one relaxed atomic load.
 //!
-//! `limits.rs` resolves quotas, `window.rs` measures usage, `account.rs` identifies the client to charge, and
+//! `limits.rs` resolves quotas, `window.rs` measures usage, `request_accounting.rs` identifies the client to charge, and
 //! `throttle.rs` throttles a request. `connections.rs` limits the number of connections.
 
-mod account;
 mod connections;
+mod controller_mutations;
 mod limits;
-mod mutations;
 mod mute;
 mod replication;
+mod request_accounting;
 mod sensors;
 mod throttle;
 mod window;
@@ -28,12 +28,12 @@ use state::cluster::Image;
 use crate::config::{QuotaWindows, SampleWindows};
 use crate::mutex::lock;
 
-pub(crate) use account::QuotaAccount;
 pub(crate) use connections::ConnectionLimiter;
+pub(crate) use controller_mutations::MutationQuota;
 pub(crate) use limits::{QUOTA_TYPES, QuotaClient, QuotaKey, QuotaType};
-pub(crate) use mutations::MutationQuota;
 pub(crate) use mute::Mute;
 pub(crate) use replication::ReplicationQuota;
+pub(crate) use request_accounting::QuotaAccount;
 pub(crate) use throttle::{CpuMeter, RequestThrottle};
 
 use limits::QuotaLimits;

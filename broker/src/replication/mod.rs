@@ -4,12 +4,12 @@
 
 mod disk_failover;
 mod disk_full;
+mod election_log_reports;
 mod failed_appends;
 mod fetcher;
 mod follower_sessions;
 mod isr;
 mod leader_offsets;
-mod log_reports;
 mod preferred_leader;
 mod repair;
 mod replica_reports;
@@ -23,8 +23,8 @@ use tokio::sync::watch;
 use crate::cluster::Cluster;
 use fetcher::ReplicaFetcher;
 
+pub(crate) use election_log_reports::pending_election;
 pub(crate) use follower_sessions::{FollowerSessionRequest, FollowerSessions, SentOffsets, SessionFetch};
-pub(crate) use log_reports::pending_election;
 pub(crate) use replica_reports::REPORTS_PER_COMMAND;
 pub(crate) use throttle::{ReplicaThrottle, ReplicationSide};
 

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::disk_failover::resign_partitions;
-use super::log_reports::LogReporter;
+use super::election_log_reports::LogReporter;
 use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
 use crate::partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};

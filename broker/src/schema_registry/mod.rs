@@ -6,13 +6,13 @@
 //! issued twice. Other brokers serve immutable lookups locally and forward everything else to the leader. If the
 //! leader is unavailable, they serve reads from their local state.
 
+mod envelope_codec;
 mod limits;
 mod loaded_state;
-mod other_writers;
 mod permissions;
-mod raw_request;
-mod validation;
+mod record_validation;
 mod work_queues;
+mod writer_conflicts;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +22,7 @@ use protocol::ErrorCode;
 use protocol::records::BatchBuilder;
 use registry::{Outcome, Record, Response, Settings};
 use schemas::Schema;
-use schemas::framing::SchemaId;
+use schemas::wire_format::SchemaId;
 use state::cluster::{Image, NO_LEADER, SCHEMAS_TOPIC, Topic};
 use storage::AppendError;
 use tokio::sync::{Mutex, OwnedMutexGuard, Semaphore};
@@ -39,7 +39,7 @@ use crate::partition::Partition;
 use loaded_state::LoadedState;
 use work_queues::WorkQueues;
 
-pub(crate) use raw_request::{RawRequest, encode_response};
+pub(crate) use envelope_codec::{RawRequest, encode_response};
 pub(crate) use work_queues::internal_error;
 
 /// How long a request waits for a broker that can handle it. This is longer than a leader failover.
@@ -331,7 +331,7 @@ impl SchemaRegistry {
             _ = images.wait_for(|image| current_leader(image) != Some(leader)) => return None,
         };
         match responded {
-            Ok(Ok(envelope)) if envelope.error_code == ErrorCode::NONE => raw_request::decode_response(envelope),
+            Ok(Ok(envelope)) if envelope.error_code == ErrorCode::NONE => envelope_codec::decode_response(envelope),
             _ => None,
         }
     }

@@ -23,10 +23,10 @@ use crate::admin::acls::{
 };
 use crate::admin::configs::{self, ResourceType, source};
 use crate::admin::nodes;
-use crate::failure::{Failure, Outcome};
-use crate::output::{OutputArgs, print_as, print_text};
+use crate::error::{Failure, Outcome};
 use crate::static_users;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, print_as, print_text};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AclCommand {

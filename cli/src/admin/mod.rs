@@ -1,19 +1,19 @@
 //! Admin operations shared by the native subcommands and the Kafka-compatible tools, which differ in their output.
 
 pub(crate) mod acls;
-pub(crate) mod best_effort;
 pub(crate) mod configs;
+pub(crate) mod delete_records;
 pub(crate) mod elections;
 pub(crate) mod endpoint;
 pub(crate) mod features;
 pub(crate) mod groups;
 pub(crate) mod nodes;
 pub(crate) mod offsets;
+pub(crate) mod partial_queries;
 pub(crate) mod partition_args;
 pub(crate) mod quorum;
 pub(crate) mod quotas;
 pub(crate) mod reassignments;
-pub(crate) mod records;
 pub(crate) mod scram;
 pub(crate) mod tokens;
 pub(crate) mod topics;

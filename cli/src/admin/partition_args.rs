@@ -3,7 +3,7 @@
 use client::{Cluster, TopicPartition};
 
 use super::topics;
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Splits an argument into the topic and its optional partition list.
 pub(crate) fn parse(text: &str) -> Result<(&str, Option<Vec<i32>>), Failure> {

@@ -10,7 +10,7 @@ use protocol::messages::alter_user_scram_credentials::{
 use protocol::messages::describe_user_scram_credentials::{DescribeUserScramCredentialsRequest, UserName};
 use security::{Mechanism, Secret, salted_password};
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The default and minimum PBKDF2 iteration count, as in Kafka.
 pub(crate) const ITERATIONS: u32 = 4096;

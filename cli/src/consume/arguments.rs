@@ -6,7 +6,7 @@ use clap::{Args, ValueEnum};
 use client::{GroupProtocol, Isolation};
 use readable::Filter;
 
-use crate::print::PrintArgs;
+use crate::record_printer::PrintArgs;
 use crate::schema::RegistryArgs;
 use crate::topic_pattern::TopicPattern;
 use crate::value_parsers::{duration_ms, timestamp_ms};

@@ -1,7 +1,7 @@
 //! Consumes topics and writes the records to standard output.
 
 mod arguments;
-mod range;
+mod bounded_read;
 mod subscription;
 
 use std::collections::BTreeMap;
@@ -19,12 +19,12 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 pub(crate) use self::arguments::{ConsumeArgs, ReadArgs, ReadSettings};
 use self::subscription::Subscription;
-use crate::admin::best_effort;
-use crate::failure::{Failure, Outcome};
+use crate::admin::partial_queries;
+use crate::error::{Failure, Outcome};
 use crate::interrupts::Interrupts;
-use crate::output::print_data;
-use crate::print::{RecordFormat, write_record, write_row};
+use crate::record_printer::{RecordFormat, write_record, write_row};
 use crate::schema::Decoder;
+use crate::terminal_output::print_data;
 
 /// The duration of one poll when no timeout is set.
 const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -69,15 +69,15 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         Ok(true)
     };
     if args.is_bounded() && args.read.group.is_none() {
-        return range::read(cluster, args, &mut write).await;
+        return bounded_read::read(cluster, args, &mut write).await;
     }
     let mut read_args = args.read.clone();
     read_args.settings.isolation = args.isolation();
     if args.exit_at_end {
         // A group member cannot skip a partition, so fail before joining the group if any partition is unavailable.
         let (_, partitions) = Subscription::open(cluster, &read_args).await?;
-        range::require_all_available(
-            &best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
+        bounded_read::require_all_available(
+            &partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?.unavailable,
         )?;
         (read_args.stops_at_end, read_args.from_beginning) = (true, true);
     }
@@ -142,7 +142,7 @@ async fn open(cluster: &Cluster, args: &ReadArgs) -> Result<Option<Source>, Clie
 
 /// Prints records until the record limit or the timeout is reached.
 async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<'_>, printed: &mut u64) -> Outcome {
-    let mut out = crate::output::data_writer();
+    let mut out = crate::terminal_output::data_writer();
     let idle_timeout = args.timeout_ms.map(Duration::from_millis);
     while args.max_messages.is_none_or(|max| *printed < max) {
         // As in Kafka's tool, the time spent joining a group counts toward the timeout.

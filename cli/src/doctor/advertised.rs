@@ -17,7 +17,7 @@ use super::report::Finding;
 use super::tls_sasl;
 use crate::CLIENT_ID;
 use crate::health::Membership;
-use crate::quorum_watch::RESIGN_TIME;
+use crate::quorum_loss::RESIGN_TIME;
 
 /// The maximum number of brokers to check. They are checked sequentially.
 const BROKERS_MAX: usize = 64;

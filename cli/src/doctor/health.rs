@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::advertised::ConnectedBroker;
 use super::report::Finding;
-use crate::admin::best_effort;
+use crate::admin::partial_queries;
 use crate::health::{Membership, listed_controllers, min_isrs};
 
 /// The maximum number of groups to check for lag. Each takes several requests.
@@ -114,7 +114,7 @@ fn lag_warning(name: &str, group: &GroupLag) -> Finding {
 
 /// The lag of each group, and descriptions of what could not be measured.
 async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<String>), ClientError> {
-    let best_effort::PartialGroups { found, gaps, caveat } = best_effort::groups(cluster).await?;
+    let partial_queries::PartialGroups { found, gaps, caveat } = partial_queries::groups(cluster).await?;
     let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
     let mut unavailable = BTreeSet::new();
     let listed = found.into_iter().take(GROUPS_MAX);
@@ -124,7 +124,7 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
         let committed = fetch_committed(cluster, name, None).await?;
         let partitions: Vec<TopicPartition> =
             committed.keys().filter(|partition| !unavailable.contains(*partition)).cloned().collect();
-        let offsets = best_effort::offsets(cluster, &partitions, StartOffset::Latest).await?;
+        let offsets = partial_queries::offsets(cluster, &partitions, StartOffset::Latest).await?;
         unavailable.extend(offsets.unavailable);
         let ends = offsets.found;
         let partition_lags = committed.iter().filter_map(|(partition, committed_offset)| {
@@ -133,7 +133,7 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
         lag.records = partition_lags.sum();
     }
     if !unavailable.is_empty() {
-        gaps.push(format!("consumer lag is partly unknown: {}", best_effort::unavailable_message(&unavailable)));
+        gaps.push(format!("consumer lag is partly unknown: {}", partial_queries::unavailable_message(&unavailable)));
     }
     Ok((groups, gaps))
 }

@@ -1,7 +1,7 @@
 //! `ottla doctor`: diagnoses why clients cannot use a cluster, and suggests remedies.
 //!
 //! The checks follow the steps that a client takes: reaching the bootstrap address (`connectivity.rs`, `detect_protocol.rs`), TLS
-//! and SASL (`tls_sasl.rs`), the advertised addresses (`advertised.rs`), memory and disk (`resources.rs`), cluster health
+//! and SASL (`tls_sasl.rs`), the advertised addresses (`advertised.rs`), memory and disk (`memory_and_disk.rs`), cluster health
 //! (`health.rs`), and producing and consuming a record (`round_trip.rs`). A check is skipped if an earlier failure
 //! prevents it from working. Every check has a timeout.
 
@@ -9,9 +9,9 @@ mod advertised;
 mod connectivity;
 mod detect_protocol;
 mod health;
+mod memory_and_disk;
 mod node_authentication;
 mod report;
-mod resources;
 mod round_trip;
 mod tls_sasl;
 
@@ -26,9 +26,9 @@ use protocol::messages::metadata::MetadataResponse;
 use tokio::time::timeout;
 
 use crate::CLIENT_ID;
-use crate::failure::Outcome;
+use crate::error::Outcome;
 use crate::health::partition_risks;
-use crate::output::OutputArgs;
+use crate::terminal_output::OutputArgs;
 use connectivity::{ReachedBroker, format_addresses};
 use report::{Finding, Report};
 
@@ -74,7 +74,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
         return Ok(());
     }
     if bootstrap.peer.ip().is_loopback() {
-        report.add(resources::memory(Path::new("/")))?;
+        report.add(memory_and_disk::memory(Path::new("/")))?;
     }
     let metadata = match advertised::fetch_metadata(&address, security, check_timeout).await {
         Ok(metadata) => metadata,
@@ -83,7 +83,7 @@ async fn run_checks(target: &Target, args: &DoctorArgs, report: &mut Report) -> 
     let (connected, findings) = advertised::connect_all(&metadata, bootstrap.peer.ip(), security, check_timeout).await;
     report.add_all(findings)?;
     for broker in &connected {
-        report.add_all(resources::disk(broker, check_timeout).await)?;
+        report.add_all(memory_and_disk::disk(broker, check_timeout).await)?;
     }
     check_cluster(connected.first(), &metadata, check_timeout, report).await?;
     report.add_all(node_authentication::check(&connected).await)?;
@@ -140,7 +140,7 @@ async fn check_bootstrap(
     target: &Target,
     check_timeout: Duration,
     report: &mut Report,
-) -> Result<Option<(String, ReachedBroker)>, crate::failure::Failure> {
+) -> Result<Option<(String, ReachedBroker)>, crate::error::Failure> {
     let mut bootstrap = None;
     for address in target.bootstrap.split(',').map(str::trim).filter(|address| !address.is_empty()) {
         match connectivity::reach(address, &target.security, check_timeout).await {

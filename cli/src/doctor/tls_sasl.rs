@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::report::Finding;
 use crate::CLIENT_ID;
 use crate::clock::now_ms;
-use crate::failure::authentication_remedy;
+use crate::error::authentication_remedy;
 
 const TLS_CHECK: &str = "tls";
 const SASL_CHECK: &str = "login";

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use client::StartOffset;
 
 use crate::clock::parse_timestamp_ms;
-use crate::output::OutputArgs;
+use crate::terminal_output::OutputArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {

@@ -4,8 +4,8 @@ use client::Cluster;
 
 use super::arguments::{GroupDeleteArgs, GroupDeleteOffsetsArgs};
 use crate::admin::{groups, partition_args};
-use crate::failure::{Outcome, add_failure};
-use crate::output::{print_line, print_text};
+use crate::error::{Outcome, add_failure};
+use crate::terminal_output::{print_line, print_text};
 
 pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome {
     let mut outcome = Ok(());

@@ -2,7 +2,7 @@
 
 mod arguments;
 mod delete;
-mod history;
+mod lag_history;
 mod reset;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,11 +15,11 @@ use serde::Serialize;
 
 pub(crate) use self::arguments::GroupCommand;
 use self::arguments::GroupDescribeArgs;
-use crate::admin::{best_effort, groups};
+use crate::admin::{groups, partial_queries};
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::{OutputArgs, or_empty, print_as};
+use crate::error::{Failure, Outcome};
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, or_empty, print_as};
 
 /// The maximum number of partitions for which the time lag (the age of the oldest unconsumed record) is looked up.
 const TIME_LAG_PARTITIONS_MAX: usize = 1000;
@@ -28,7 +28,7 @@ pub(crate) async fn run(cluster: &Cluster, subcommand: &GroupCommand) -> Outcome
     match subcommand {
         GroupCommand::List(output) => list(cluster, *output).await,
         GroupCommand::Describe(args) => describe(cluster, args).await,
-        GroupCommand::History(args) => history::run(cluster, args).await,
+        GroupCommand::History(args) => lag_history::run(cluster, args).await,
         GroupCommand::Reset(args) => reset::run(cluster, args).await,
         GroupCommand::Delete(args) => delete::groups(cluster, args).await,
         GroupCommand::DeleteOffsets(args) => delete::offsets(cluster, args).await,
@@ -51,7 +51,7 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
         group_type: group.group_type,
         protocol_type: group.protocol_type,
     };
-    let best_effort::PartialGroups { found, gaps, caveat } = best_effort::groups(cluster).await?;
+    let partial_queries::PartialGroups { found, gaps, caveat } = partial_queries::groups(cluster).await?;
     let groups: Vec<ListedGroup> = found.into_iter().map(listed).collect();
     print_as(output, &groups, |groups| {
         let mut table = Table::new(&["GROUP", "STATE", "TYPE", "PROTOCOL"]);
@@ -157,9 +157,10 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
     print_as(args.output, &description, format_description)?;
     match description.complete {
         true => Ok(()),
-        false => {
-            Err(Failure::incomplete(format!("the lag is unknown: {}", best_effort::unavailable_message(&unavailable))))
-        }
+        false => Err(Failure::incomplete(format!(
+            "the lag is unknown: {}",
+            partial_queries::unavailable_message(&unavailable)
+        ))),
     }
 }
 
@@ -175,8 +176,8 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
         }
     }
     let topic_partitions: Vec<TopicPartition> = owners.keys().cloned().collect();
-    let best_effort::PartialOffsets { found: ends, unavailable } =
-        best_effort::offsets(cluster, &topic_partitions, StartOffset::Latest).await?;
+    let partial_queries::PartialOffsets { found: ends, unavailable } =
+        partial_queries::offsets(cluster, &topic_partitions, StartOffset::Latest).await?;
     let lag = |topic_partition: &TopicPartition| {
         Some((ends.get(topic_partition)? - committed.get(topic_partition)?.offset).max(0))
     };

@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use super::arguments::{GroupResetArgs, ResetTarget};
 use crate::admin::{groups, partition_args};
-use crate::failure::{Failure, Outcome};
-use crate::output::{or_empty, print_as};
+use crate::error::{Failure, Outcome};
 use crate::table::Table;
+use crate::terminal_output::{or_empty, print_as};
 
 /// The offset change of one partition.
 #[derive(Serialize)]

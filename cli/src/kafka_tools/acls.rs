@@ -12,8 +12,8 @@ use crate::admin::acls::{
     self, AccessControlEntry, AclBinding, AclFilter, CLUSTER_NAME, Operation, Pattern, Permission, Resource,
     ResourcePattern, WILDCARD,
 };
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

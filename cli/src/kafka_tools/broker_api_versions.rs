@@ -9,8 +9,8 @@ use protocol::messages::api_versions::ApiVersionsResponse;
 use super::flags::{Flag, ParsedArgs};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect_without_retries};
 use crate::admin::nodes;
-use crate::failure::Outcome;
-use crate::output::print_text;
+use crate::error::Outcome;
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[BOOTSTRAP_SERVER, COMMAND_CONFIG];
 

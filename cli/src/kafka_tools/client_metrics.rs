@@ -7,8 +7,8 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::storage::random_uuid;
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::configs::{self, Change, ResourceType};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -10,9 +10,9 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::formatter::Formatter;
 use super::{BOOTSTRAP_SERVER, connect_with, iso8601};
 use crate::consume::{self, ReadArgs, ReadSettings};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[

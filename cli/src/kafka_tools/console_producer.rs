@@ -9,7 +9,7 @@ use protocol::records::Codec;
 use super::flags::{Flag, ParsedArgs, java_only, switch, value};
 use super::schema_reader::SchemaReader;
 use super::{BOOTSTRAP_SERVER, connect_with};
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::produce::{Line, ProduceSettings, produce_stdin, split};
 use crate::properties::Properties;
 use crate::schema::Encoder;

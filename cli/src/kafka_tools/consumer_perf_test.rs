@@ -12,9 +12,9 @@ use super::flags::{Flag, ParsedArgs, java_only, switch, value};
 use crate::admin::topics;
 use crate::clock::now_ms;
 use crate::consume::leave;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, Datelike};
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The maximum repeat count of a pattern letter, far above the digit count of any field.
 const WIDTH_MAX: usize = 100;

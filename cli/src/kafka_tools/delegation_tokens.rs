@@ -7,8 +7,8 @@ use super::date_format::DateFormat;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, joined, parse_principal, require_one_action};
 use crate::admin::tokens::{self, Principal, Token};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

@@ -8,11 +8,11 @@ use serde::Deserialize;
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
-use crate::admin::records;
-use crate::failure::{Failure, Outcome};
-use crate::json_file;
-use crate::output::print_text;
+use crate::admin::delete_records;
+use crate::error::{Failure, Outcome};
+use crate::json_key_check;
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
@@ -47,7 +47,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let before = parse_offset_file(&read_text(parsed.required("offset-json-file")?)?)?;
     let cluster = connect(parsed).await?;
     print_text("Executing records delete operation\n")?;
-    let results = records::delete(&cluster, &before).await?;
+    let results = delete_records::delete(&cluster, &before).await?;
     print_text("Records delete operation completed:\n")?;
     for (topic_partition, result) in results {
         print_text(&match result {
@@ -59,7 +59,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
 }
 
 fn parse_offset_file(text: &str) -> Result<BTreeMap<TopicPartition, i64>, Failure> {
-    json_file::check_keys(text, "partitions", &["topic", "partition", "offset"])?;
+    json_key_check::check_keys(text, "partitions", &["topic", "partition", "offset"])?;
     let offsets: OffsetFile = serde_json::from_str(text)
         .map_err(|error| Failure::Input(format!("The input string is not a valid JSON: {error}")))?;
     if offsets.version != 1 {

@@ -12,9 +12,9 @@ use super::flags::{Flag, ParsedArgs, value};
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::admin::topics;
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 use crate::value_parsers::acks;
 
 pub(crate) const FLAGS: &[Flag] = &[

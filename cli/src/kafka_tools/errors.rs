@@ -3,7 +3,7 @@
 use client::ClientError;
 use protocol::ErrorCode;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Formats a failure for standard error. The message comes before any hint, because scripts match the start of the
 /// output.

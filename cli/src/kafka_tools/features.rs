@@ -6,8 +6,8 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::release_features::{self, FEATURES, HIGHEST_KNOWN_LEVEL, METADATA_VERSION};
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
 use crate::admin::features::{self, UpgradeType};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

@@ -4,7 +4,7 @@
 use std::fmt::Write;
 use std::str::FromStr;
 
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The declaration of a flag.
 pub(crate) struct Flag {

@@ -6,10 +6,10 @@ use client::FetchedRecord;
 use protocol::records::TimestampType;
 use readable::{Coordinator, DecodedRecord};
 
+use super::default_formatter::RecordFormat;
 use super::flags::ParsedArgs;
-use super::record_format::RecordFormat;
-use super::schema_format::SchemaFormat;
-use crate::failure::Failure;
+use super::schema_formatter::SchemaFormat;
+use crate::error::Failure;
 use crate::properties::Properties;
 
 /// The current and former Java packages of the formatter classes.

@@ -9,8 +9,8 @@ use super::flags::{Flag, ParsedArgs, java_split, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::offsets::{EARLIEST, EARLIEST_LOCAL, EARLIEST_PENDING_UPLOAD, LATEST, LATEST_TIERED, MAX_TIMESTAMP};
 use crate::admin::{offsets, topics};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 use crate::topic_pattern::TopicPattern;
 
 pub(crate) const FLAGS: &[Flag] = &[

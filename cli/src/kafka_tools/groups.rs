@@ -6,8 +6,8 @@ use security::escape;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect};
 use crate::admin::groups;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,

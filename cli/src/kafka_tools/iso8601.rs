@@ -1,7 +1,7 @@
 //! Parses ISO 8601 timestamps and durations.
 
 use crate::clock::{DAY_MS, now_ms, parse_timestamp_ms};
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// Durations are clamped to this length, which exceeds the range of supported timestamps.
 const DURATION_DAYS_MAX: i64 = 4_000_000;

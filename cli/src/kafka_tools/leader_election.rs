@@ -10,10 +10,10 @@ use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{connect, joined};
 use crate::admin::elections::{self, ElectionType};
-use crate::failure::{Failure, Outcome};
-use crate::json_file;
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::json_key_check;
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
@@ -117,7 +117,7 @@ struct Partition {
 
 fn parse_election_file(text: &str) -> Result<Vec<TopicPartition>, Failure> {
     let invalid = |text: &str| Failure::Input(text.into());
-    json_file::check_keys(text, "partitions", &["topic", "partition"])?;
+    json_key_check::check_keys(text, "partitions", &["topic", "partition"])?;
     let election: ElectionFile = serde_json::from_str(text).map_err(|error| match text.contains('{') {
         true => invalid(&format!("Replica election data is not valid: {error}")),
         false => invalid("Replica election data is empty"),

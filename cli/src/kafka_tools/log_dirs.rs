@@ -5,8 +5,8 @@ use serde::Serialize;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{COMMAND_CONFIG, connect};
 use crate::admin::nodes;
-use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{commas, print_text};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

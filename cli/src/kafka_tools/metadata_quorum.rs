@@ -7,8 +7,8 @@ use super::table::table;
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
 use crate::admin::quorum::{self, QuorumInfo, ReplicaState};
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

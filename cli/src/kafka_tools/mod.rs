@@ -5,7 +5,6 @@
 
 mod acls;
 mod broker_api_versions;
-mod catalog;
 mod client_metrics;
 mod cluster;
 mod configs;
@@ -14,8 +13,9 @@ mod console_consumer;
 mod console_producer;
 mod consumer_groups;
 mod consumer_perf_test;
-mod cub;
+mod cub_kafka_ready;
 mod date_format;
+mod default_formatter;
 mod delegation_tokens;
 mod delete_records;
 mod dump_log;
@@ -35,13 +35,13 @@ mod perf_payload;
 mod perf_producer;
 mod producer_perf_test;
 mod reassign_partitions;
-mod record_format;
 mod release_features;
-mod schema_format;
+mod schema_formatter;
 mod schema_reader;
 mod server_start;
 mod storage;
 mod table;
+mod tool_table;
 mod topics;
 mod transactions;
 mod verifiable_consumer;
@@ -57,16 +57,16 @@ use client::{ClientError, Cluster, Target};
 use protocol::ErrorCode;
 use security::ClientSecurity;
 
-pub(crate) use self::catalog::KAFKA_TOOLS;
 use self::connect_retry::ConnectRetry;
 pub(crate) use self::flags::{Arity, Flag};
 use self::flags::{ParsedArgs, switch, value};
+pub(crate) use self::tool_table::KAFKA_TOOLS;
 use crate::admin::endpoint::Endpoint;
 use crate::admin::tokens::Principal;
-use crate::broker_settings::BrokerSettingsLoader;
-use crate::failure::{Failure, Outcome};
+use crate::connection_settings::CONFIG_VARIABLE;
+use crate::error::{Failure, Outcome};
+use crate::local_broker_config::BrokerSettingsLoader;
 use crate::properties::Properties;
-use crate::target::CONFIG_VARIABLE;
 
 /// The Apache Kafka release that these tools are compatible with.
 const KAFKA_VERSION: &str = "4.3.1";
@@ -185,7 +185,7 @@ pub(crate) fn launch_broker(call: &KafkaToolCall) -> Option<BrokerLaunch> {
 
 fn run_tool(call: &KafkaToolCall, settings: BrokerSettingsLoader) -> Outcome {
     match call.tool.runner {
-        Runner::NoOp(text) => return crate::output::print_text(&format!("{}: {text}\n", call.tool.name)),
+        Runner::NoOp(text) => return crate::terminal_output::print_text(&format!("{}: {text}\n", call.tool.name)),
         Runner::Unimplemented(text) => {
             return Err(Failure::Input(format!("{} is not included in Ottla: {text}", call.tool.name)));
         }
@@ -195,10 +195,10 @@ fn run_tool(call: &KafkaToolCall, settings: BrokerSettingsLoader) -> Outcome {
     let parsed = ParsedArgs::parse(&flags, &call.arguments)?;
     if parsed.has("help") || call.arguments.is_empty() && HELP_WITHOUT_ARGUMENTS.contains(&call.tool.name) {
         let (name, purpose) = (call.tool.name, call.tool.purpose);
-        return crate::output::print_text(&format!("{name}: {purpose}\n\n{}", flags::format_help(&flags)));
+        return crate::terminal_output::print_text(&format!("{name}: {purpose}\n\n{}", flags::format_help(&flags)));
     }
     if parsed.has("version") {
-        return crate::output::print_text(&format!("{KAFKA_VERSION} (Ottla {})\n", env!("CARGO_PKG_VERSION")));
+        return crate::terminal_output::print_text(&format!("{KAFKA_VERSION} (Ottla {})\n", env!("CARGO_PKG_VERSION")));
     }
     match &call.tool.runner {
         Runner::Online(run) => {

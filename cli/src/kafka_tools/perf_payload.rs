@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::flags::ParsedArgs;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 /// The maximum record size.
 const RECORD_MAX_BYTES: usize = 64 << 20;

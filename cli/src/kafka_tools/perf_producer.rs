@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::flags::ParsedArgs;
 use crate::clock::now_ms;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::properties::Properties;
 
 const DEFAULT_TRANSACTION_DURATION_MS: u64 = 3000;

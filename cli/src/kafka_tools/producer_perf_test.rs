@@ -11,9 +11,9 @@ use super::perf_latency::LatencyHistogram;
 use super::perf_payload::{Payload, print_warmup_notice, warmup};
 use super::perf_producer::PerfProducer;
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("topic", "name", "Topic to produce to"),

@@ -2,8 +2,8 @@
 //! `kafka-features` and `kafka-storage`.
 
 use super::flags::ParsedArgs;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(super) const METADATA_VERSION: &str = "metadata.version";
 /// The level of the first entry in [`METADATA_VERSIONS`].

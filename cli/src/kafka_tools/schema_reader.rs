@@ -3,8 +3,8 @@
 use schemas::SchemaKind;
 
 use super::flags::ParsedArgs;
-use super::schema_format::registry;
-use crate::failure::Failure;
+use super::schema_formatter::registry;
+use crate::error::Failure;
 use crate::properties::Properties;
 use crate::schema::Encoder;
 use crate::small_file;

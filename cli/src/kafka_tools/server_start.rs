@@ -9,8 +9,8 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use crate::arguments::starts_broker;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("override", "key=value", "Override a property in the file; can be repeated"),

@@ -17,8 +17,8 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::topics::{BROKER_DEFAULT, TopicListing};
 use crate::admin::{configs, nodes, reassignments, topics};
-use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{commas, print_text};
 use crate::topic_pattern::TopicPattern;
 
 type Reassignments = BTreeMap<TopicPartition, OngoingPartitionReassignment>;

@@ -11,7 +11,7 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with};
 use crate::consume::leave;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::properties::Properties;
 

@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::flags::ParsedArgs;
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 #[derive(Serialize)]
 struct EventLine<'a, T: Serialize> {

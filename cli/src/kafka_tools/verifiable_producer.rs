@@ -13,7 +13,7 @@ use super::flags::{Flag, ParsedArgs, value};
 use super::verifiable_events::{EmptyEvent, argument_error, number, print_event};
 use super::{BOOTSTRAP_SERVER, connect_with, errors};
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::properties::Properties;
 

@@ -10,7 +10,7 @@ use load::{ConsumerSettings, FetchSettings, NewTopic, ProducerSettings, RunLengt
 use protocol::records::Codec;
 
 use super::quantity::{bytes, duration};
-use crate::output::OutputArgs;
+use crate::terminal_output::OutputArgs;
 use crate::value_parsers::{acks, codec, key_value};
 
 /// The default measurement and warm-up durations.

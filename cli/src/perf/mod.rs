@@ -17,7 +17,7 @@ use load::{ConsumerSettings, LoadError, ProducerSettings, RunLength, StartPositi
 pub(crate) use self::arguments::PerfCommand;
 use self::arguments::{PerfConsumeArgs, PerfProduceArgs, PerfRunArgs};
 use self::progress::ProgressPrinter;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::interrupts::Interrupts;
 use crate::small_file::read_text;
 

@@ -5,10 +5,10 @@ use load::{RebalanceBenchmark, RebalanceResults};
 
 use super::arguments::PerfRebalanceArgs;
 use super::topic_name;
-use crate::failure::Outcome;
+use crate::error::Outcome;
 use crate::interrupts::Interrupts;
-use crate::output::print_as;
 use crate::table::Table;
+use crate::terminal_output::print_as;
 
 pub(super) async fn run(target: &Target, args: &PerfRebalanceArgs) -> Outcome {
     let workload = RebalanceBenchmark {

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use load::{ClientSummary, Latency, Summary};
 
-use crate::failure::{Failure, Outcome};
-use crate::output::{OutputArgs, print_as};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{OutputArgs, print_as};
 
 pub(super) fn print(output: OutputArgs, summary: &Summary) -> Outcome {
     print_as(output, summary, text)

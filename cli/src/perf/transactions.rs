@@ -6,9 +6,9 @@ use load::{TransactionBenchmark, TransactionResults, TransactionSize, Values};
 use super::arguments::PerfTransactionsArgs;
 use super::report::{latency, with_separators};
 use super::topic_name;
-use crate::failure::Outcome;
+use crate::error::Outcome;
 use crate::interrupts::Interrupts;
-use crate::output::print_as;
+use crate::terminal_output::print_as;
 
 pub(super) async fn run(target: &Target, args: &PerfTransactionsArgs) -> Outcome {
     let topic = topic_name(args.topic.topic.as_deref())?;

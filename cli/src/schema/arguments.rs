@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueEnum};
 use schemas::SchemaKind;
 
-use super::versions::SchemaReference;
-use crate::failure::Failure;
-use crate::output::OutputArgs;
+use super::version_json::SchemaReference;
+use crate::error::Failure;
+use crate::terminal_output::OutputArgs;
 
 /// The Schema Registry option.
 #[derive(Clone, Debug, Default, Args)]

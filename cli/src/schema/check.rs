@@ -7,11 +7,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::arguments::SchemaCheckArgs;
-use super::registry::RegistryClient;
+use super::registry_client::RegistryClient;
 use super::request_body;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_as;
+use crate::error::{Failure, Outcome};
 use crate::registry_error::RegistryError;
+use crate::terminal_output::print_as;
 
 /// The result of a compatibility check.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]

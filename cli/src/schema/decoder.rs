@@ -5,15 +5,15 @@ use std::io;
 
 use bytes::Bytes;
 use client::{FetchedRecord, Target};
-use schemas::framing::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
+use schemas::wire_format::{KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope, Schema};
 use serde::Deserialize;
 
 use super::discovery::discover;
 use super::references::load_schema;
-use super::registry::RegistryClient;
-use super::versions::SchemaVersion;
-use crate::failure::Failure;
+use super::registry_client::RegistryClient;
+use super::version_json::SchemaVersion;
+use crate::error::Failure;
 use crate::properties::Properties;
 
 /// After this many consecutive unknown schema IDs, the decoder assumes that the records have no schema and merely start

@@ -5,9 +5,9 @@ use serde::Deserialize;
 
 use super::arguments::SchemaDeleteArgs;
 use super::ranges;
-use super::registry::RegistryClient;
-use crate::failure::Outcome;
-use crate::output::print_text;
+use super::registry_client::RegistryClient;
+use crate::error::Outcome;
+use crate::terminal_output::print_text;
 
 /// The deleted version numbers in the registry's response.
 #[derive(Deserialize)]

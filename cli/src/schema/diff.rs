@@ -5,11 +5,11 @@ use schemas::{Difference, Schema};
 use super::arguments::SchemaDiffArgs;
 use super::pretty::pretty_print;
 use super::references::load_schema;
-use super::registry::RegistryClient;
-use super::versions::SchemaVersion;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use super::registry_client::RegistryClient;
+use super::version_json::SchemaVersion;
+use crate::error::{Failure, Outcome};
 use crate::small_file;
+use crate::terminal_output::print_text;
 
 /// The number of context lines around a change.
 const CONTEXT_LINES: usize = 3;

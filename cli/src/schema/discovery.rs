@@ -9,12 +9,12 @@ use std::net::IpAddr;
 use client::{ClientError, Target};
 use serde_json::Value;
 
-use super::registry::{DEFAULT_PORT, RegistryClient};
+use super::registry_client::{DEFAULT_PORT, RegistryClient};
 use crate::CLIENT_ID;
 use crate::admin::nodes;
-use crate::failure::Failure;
+use crate::connection_settings::DEFAULT_BOOTSTRAP;
+use crate::error::Failure;
 use crate::properties::Properties;
-use crate::target::DEFAULT_BOOTSTRAP;
 
 const LISTENER_KEY: &str = "ottla.registry.listener";
 const REMEDY: &str = "set --registry URL or $OTTLA_REGISTRY_URL";

@@ -4,15 +4,15 @@ use std::path::Path;
 
 use bytes::Bytes;
 use http_client::percent_encoded;
-use schemas::framing::encode_with_budget;
+use schemas::wire_format::encode_with_budget;
 use schemas::{Budget, Schema, SchemaKind};
 use serde_json::json;
 
 use super::arguments::kind_from_extension;
 use super::references::load_schema;
-use super::registry::{RegisterResponse, RegistryClient};
-use super::versions::{SchemaReference, SchemaVersion};
-use crate::failure::Failure;
+use super::registry_client::{RegisterResponse, RegistryClient};
+use super::version_json::{SchemaReference, SchemaVersion};
+use crate::error::Failure;
 use crate::small_file;
 
 /// An encoder for one schema.

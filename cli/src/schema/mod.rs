@@ -7,12 +7,12 @@ mod delete;
 mod diff;
 mod discovery;
 mod encoder;
+mod export_import;
 mod pretty;
 mod references;
-mod registry;
+mod registry_client;
 mod settings;
-mod transfer;
-mod versions;
+mod version_json;
 
 use std::collections::BTreeMap;
 
@@ -26,18 +26,18 @@ pub(crate) use arguments::{RegistryArgs, SchemaArgs};
 pub(crate) use decoder::{Decoder, Part};
 pub(crate) use discovery::locate;
 pub(crate) use encoder::Encoder;
-pub(crate) use registry::RegistryClient;
+pub(crate) use registry_client::RegistryClient;
 
 use self::arguments::{SchemaCommand, SchemaFileArgs, SchemaListArgs, SchemaRegisterArgs, SchemaShowArgs};
 use self::pretty::pretty_print;
-use self::registry::RegisterResponse;
+use self::registry_client::RegisterResponse;
 use self::settings::Setting;
-use self::versions::SchemaVersion;
-use crate::failure::{Failure, Outcome};
-use crate::output::{print_as, print_text};
+use self::version_json::SchemaVersion;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
 use crate::small_file;
 use crate::table::Table;
+use crate::terminal_output::{print_as, print_text};
 
 /// Runs a subcommand. Requests to the registry are blocking.
 pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -> Outcome {
@@ -54,8 +54,8 @@ pub(crate) fn run(args: &SchemaArgs, properties: &Properties, target: &Target) -
         SchemaCommand::Delete(args) => delete::run(&registry, args),
         SchemaCommand::Config(args) => settings::run(&registry, Setting::CompatibilityLevel, args),
         SchemaCommand::Mode(args) => settings::run(&registry, Setting::Mode, args),
-        SchemaCommand::Export(args) => transfer::export(&registry, &args.path),
-        SchemaCommand::Import(args) => transfer::import(&registry, &args.path),
+        SchemaCommand::Export(args) => export_import::export(&registry, &args.path),
+        SchemaCommand::Import(args) => export_import::import(&registry, &args.path),
     }
 }
 
@@ -123,7 +123,7 @@ fn show(registry: &RegistryClient, args: &SchemaShowArgs) -> Outcome {
         }
     };
     if args.raw {
-        return crate::output::print_data(&format!("{}\n", version.schema));
+        return crate::terminal_output::print_data(&format!("{}\n", version.schema));
     }
     print_as(args.output, &version, format_version)
 }

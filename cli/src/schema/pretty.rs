@@ -1,7 +1,7 @@
 //! Pretty-prints JSON schemas. Short values stay on one line and each field gets its own line, so that a diff shows
 //! which field changed.
 
-use schemas::document::{Quoted, Value};
+use schemas::json_parser::{Quoted, Value};
 
 const WIDTH: usize = 100;
 const INDENT: usize = 2;

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 
 use schemas::{Import, Schema, SchemaKind, Strictness, TEXT_MAX_BYTES};
 
-use super::registry::RegistryClient;
-use super::versions::{SchemaReference, SchemaVersion};
-use crate::failure::Failure;
+use super::registry_client::RegistryClient;
+use super::version_json::{SchemaReference, SchemaVersion};
+use crate::error::Failure;
 
 /// The maximum number of direct and transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;

@@ -5,10 +5,10 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::arguments::SchemaSettingArgs;
-use super::registry::RegistryClient;
-use crate::failure::Outcome;
-use crate::output::{print_as, print_text};
+use super::registry_client::RegistryClient;
+use crate::error::Outcome;
 use crate::registry_error::RegistryError;
+use crate::terminal_output::{print_as, print_text};
 
 /// A registry setting, which is either global or set for one subject.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

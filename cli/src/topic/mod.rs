@@ -15,11 +15,11 @@ use serde::Serialize;
 use self::apply::TopicApplyArgs;
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::topics::{self, BROKER_DEFAULT};
-use crate::admin::{best_effort, records};
-use crate::failure::{Outcome, add_failure};
-use crate::output::{OutputArgs, commas, or_empty, print_as, print_text};
-use crate::quorum_watch::warn_if_stale;
+use crate::admin::{delete_records, partial_queries};
+use crate::error::{Outcome, add_failure};
+use crate::quorum_loss::warn_if_stale;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, commas, or_empty, print_as, print_text};
 use crate::value_parsers::config_entry;
 
 /// The maximum number of topics that `topic list` warns about by name.
@@ -286,10 +286,10 @@ async fn describe(cluster: &Cluster, args: &TopicDescribeArgs) -> Outcome {
 async fn describe_one(cluster: &Cluster, name: &str) -> Result<DescribedTopic, ClientError> {
     let topic = cluster.topic(name).await?;
     let all: Vec<_> = topic.all_partitions().collect();
-    let best_effort::PartialOffsets { found: end_offsets, unavailable } =
-        best_effort::offsets(cluster, &all, StartOffset::Latest).await?;
+    let partial_queries::PartialOffsets { found: end_offsets, unavailable } =
+        partial_queries::offsets(cluster, &all, StartOffset::Latest).await?;
     if !unavailable.is_empty() {
-        eprintln!("ottla: warning: offsets are unknown: {}", best_effort::unavailable_message(&unavailable));
+        eprintln!("ottla: warning: offsets are unknown: {}", partial_queries::unavailable_message(&unavailable));
     }
     let partitions: Vec<_> = end_offsets.keys().cloned().collect();
     let start_offsets = list_offsets(cluster, &partitions, StartOffset::Earliest).await?;
@@ -389,10 +389,12 @@ async fn purge(cluster: &Cluster, args: &TopicPurgeArgs) -> Outcome {
             ClientError::check(format!("{}-{partition}", args.name), ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, None)?;
         }
     }
-    let before =
-        partitions.into_iter().map(|topic_partition| (topic_partition, args.before.unwrap_or(records::ALL))).collect();
+    let before = partitions
+        .into_iter()
+        .map(|topic_partition| (topic_partition, args.before.unwrap_or(delete_records::ALL)))
+        .collect();
     let mut outcome = Ok(());
-    for (topic_partition, result) in records::delete(cluster, &before).await? {
+    for (topic_partition, result) in delete_records::delete(cluster, &before).await? {
         match result {
             Ok(start_offset) => print_text(&format!("{topic_partition} now starts at offset {start_offset}\n"))?,
             Err(error) => add_failure(&mut outcome, error),

@@ -21,8 +21,8 @@ use crate::admin::acls::{
 use crate::admin::quotas;
 use crate::admin::scram::ITERATIONS;
 use crate::declaration_files;
-use crate::failure::{Failure, Outcome};
-use crate::output::{Format, OutputArgs, print_as, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
 
 /// The quota entity type of users.
 const USER_ENTITY_TYPE: &str = "user";

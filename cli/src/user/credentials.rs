@@ -4,7 +4,7 @@ use client::Cluster;
 use security::{Mechanism, Secret};
 
 use crate::admin::scram::{self, NewCredential};
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 
 /// The length of a generated password, which gives about 139 bits of entropy.
 const PASSWORD_LENGTH: usize = 24;

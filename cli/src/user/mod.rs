@@ -14,11 +14,11 @@ use serde::Serialize;
 use self::apply::UserApplyArgs;
 use self::credentials::{describe_user, exists, generate_password};
 use crate::admin::scram::{self, ITERATIONS};
-use crate::failure::{Failure, Outcome, add_failure};
-use crate::output::{OutputArgs, or_empty, print_as, print_text};
+use crate::error::{Failure, Outcome, add_failure};
 use crate::small_file::read_text;
 use crate::static_users;
 use crate::table::Table;
+use crate::terminal_output::{OutputArgs, or_empty, print_as, print_text};
 
 /// The maximum size of a password read from standard input.
 const PASSWORD_MAX_BYTES: u64 = 64 << 10;

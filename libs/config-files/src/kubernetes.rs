@@ -1,6 +1,6 @@
 //! The parts that all Kubernetes objects share: kind, metadata, status and lists.
 
-use crate::keys::{self, KeySections, closest_match};
+use crate::unknown_keys::{self, KeySections, closest_match};
 use crate::yaml::{LineError, Node, Value, get, scalar};
 
 const STRIMZI_GROUP: &str = "kafka.strimzi.io";
@@ -54,7 +54,7 @@ impl Resource {
         if !is_intended {
             return Ok(false);
         }
-        keys::check(node, &OBJECT_KEYS, self.sections)?;
+        unknown_keys::check(node, &OBJECT_KEYS, self.sections)?;
         let line_of = |key| get(node, key).map_or(node.line, |value| value.key_line);
         match kind {
             None => return Err(LineError::new(node.line, "the object has no kind".into())),
@@ -82,10 +82,10 @@ impl Resource {
     }
 
     pub(crate) fn check_metadata(&self, metadata: &Node) -> Result<(), LineError> {
-        keys::check(metadata, &METADATA_KEYS, self.sections)?;
+        unknown_keys::check(metadata, &METADATA_KEYS, self.sections)?;
         for (part, map) in ["labels", "annotations"].into_iter().filter_map(|part| Some((part, get(metadata, part)?))) {
             let is_nested = |(_, value): &&(String, Node)| matches!(value.value, Value::Map(_) | Value::List(_));
-            if let Some((key, value)) = keys::entries(map)?.iter().find(is_nested) {
+            if let Some((key, value)) = unknown_keys::entries(map)?.iter().find(is_nested) {
                 return Err(LineError::new(
                     value.key_line,
                     format!("{key}: {part} must be strings; check its indentation"),
@@ -98,7 +98,7 @@ impl Resource {
     /// Checks an object's `status`. Kubernetes operators add status fields in each release, so only keys that belong in
     /// another section are errors.
     fn check_status(&self, status: &Node) -> Result<(), LineError> {
-        for (key, value) in keys::entries(status)? {
+        for (key, value) in unknown_keys::entries(status)? {
             let section = self.sections.iter().find(|(_, keys)| keys.contains(&key.as_str()));
             if let Some((section, _)) = section.filter(|_| key != "topicName") {
                 return Err(LineError::new(
@@ -116,7 +116,7 @@ impl Resource {
         let Some(item_kind) = scalar(node, "kind").and_then(|kind| kind.strip_suffix("List")) else { return Ok(None) };
         let may_hold_this_kind = item_kind.is_empty() || item_kind == self.kind;
         if may_hold_this_kind {
-            keys::check(node, &LIST_KEYS, self.sections)?;
+            unknown_keys::check(node, &LIST_KEYS, self.sections)?;
         }
         match get(node, "items").map(|items| &items.value) {
             Some(Value::List(_)) if depth == LIST_DEPTH_MAX => {

@@ -1,6 +1,6 @@
 //! Parses Java `.properties` files with the syntax of `java.util.Properties`.
 
-use crate::text;
+use crate::text_encoding;
 
 /// One key-value pair.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ struct LogicalLine {
 /// # Errors
 /// A malformed `\u` escape. The message includes the line number.
 pub fn parse(bytes: &[u8]) -> Result<Vec<Property>, String> {
-    logical_lines(&text::to_utf8(bytes)).into_iter().map(property).collect()
+    logical_lines(&text_encoding::to_utf8(bytes)).into_iter().map(property).collect()
 }
 
 fn is_space(c: char) -> bool {
@@ -53,7 +53,7 @@ fn logical_lines(bytes: &[u8]) -> Vec<LogicalLine> {
     let mut lines = Vec::new();
     let mut continued: Option<LogicalLine> = None;
     for (index, natural) in natural_lines(bytes).enumerate() {
-        let (natural, is_utf8) = text::decode_lenient(natural);
+        let (natural, is_utf8) = text_encoding::decode_lenient(natural);
         // Strip byte-order marks on every line, because concatenated files have them in the middle.
         let natural = natural.trim_start_matches(|c| is_space(c) || c == '\u{feff}');
         if continued.is_none() && (natural.is_empty() || natural.starts_with(['#', '!'])) {

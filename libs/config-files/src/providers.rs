@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use regex_lite::Regex;
 
-use crate::values::list_items;
-use crate::{properties, read_file, text};
+use crate::topic_config_values::list_items;
+use crate::{properties, read_file, text_encoding};
 
 /// The setting that lists the providers' names.
 pub const PROVIDERS: &str = "config.providers";
@@ -93,7 +93,7 @@ impl<'a> Providers<'a> {
             let text = provider
                 .get(path, key, self.environment)
                 .map_err(|problem| format!("contains {reference}, which cannot be resolved: {problem}"))?;
-            if text::is_blank(&text) {
+            if text_encoding::is_blank(&text) {
                 resolved.blank_reference.get_or_insert(reference);
             }
             if matches!(provider, Provider::Environment(_)) {
@@ -176,8 +176,8 @@ impl Provider {
                 if key.contains('/') {
                     return Err("the key must name a file directly in the directory".into());
                 }
-                let content = text::decode(&read_file(&directory.join(key), FILE_MAX_BYTES)?)?;
-                Ok(text::trim_trailing_blank_lines(&content).to_owned())
+                let content = text_encoding::decode(&read_file(&directory.join(key), FILE_MAX_BYTES)?)?;
+                Ok(text_encoding::trim_trailing_blank_lines(&content).to_owned())
             }
             Provider::Environment(_) if !path.is_empty() => Err("this provider takes no path and no default".into()),
             Provider::Environment(Some(allowlist)) if !allowlist.is_match(key) => {

@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::{error, fmt};
 
-use crate::text;
+use crate::text_encoding;
 
 /// The file extensions read from a directory. Subdirectories are not searched.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
@@ -53,7 +53,7 @@ pub fn read_path(path: &Path, bytes_max: u64) -> Result<Vec<Source>, SourceError
 /// Reads a stream to its end, using `name` in messages.
 ///
 /// # Errors
-/// The read fails, the stream exceeds `bytes_max`, or [`text::decode`] does not support its encoding.
+/// The read fails, the stream exceeds `bytes_max`, or [`text_encoding::decode`] does not support its encoding.
 pub fn read_stream(name: &str, from: impl Read, bytes_max: u64) -> Result<Source, SourceError> {
     read(name, from, bytes_max).map(|(source, _)| source)
 }
@@ -64,7 +64,7 @@ fn read(name: &str, from: impl Read, bytes_max: u64) -> Result<(Source, u64), So
     let Some(bytes) = read_limited(from, bytes_max).map_err(|error| problem(&error))? else {
         return Err(problem(&format_args!("the file exceeds the remaining size limit of {bytes_max} bytes")));
     };
-    let text = text::decode(&bytes).map_err(|reason| problem(&reason))?;
+    let text = text_encoding::decode(&bytes).map_err(|reason| problem(&reason))?;
     Ok((Source { name: name.into(), text }, bytes.len() as u64))
 }
 

@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::keys::{self, closest_match};
 use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
-use crate::values;
+use crate::topic_config_values;
+use crate::unknown_keys::{self, closest_match};
 use crate::yaml::{self, LineError, Node, Value, get, scalar, text_of};
 
 const KAFKA_TOPIC: Resource = Resource {
@@ -151,7 +151,9 @@ impl Reader<'_> {
                 let charts = std::iter::once(node).chain(entries.iter().map(|(_, chart)| chart));
                 let mut provisionings = charts.filter_map(|chart| get(chart, "provisioning"));
                 match provisionings.find(|provisioning| get(provisioning, "topics").is_some()) {
-                    Some(disabled) if scalar(disabled, "enabled").and_then(values::parse_bool) == Some(false) => {
+                    Some(disabled)
+                        if scalar(disabled, "enabled").and_then(topic_config_values::parse_bool) == Some(false) =>
+                    {
                         vec![ParsedTopic::Skipped {
                             description: "provisioning.topics, because provisioning.enabled is false".into(),
                             location: self.location_of(disabled),
@@ -193,15 +195,18 @@ impl Reader<'_> {
             Err(error) => return vec![self.error(&description, error)],
         }
         let annotations = get(node, "metadata").and_then(|metadata| get(metadata, "annotations"));
-        let annotation_flag =
-            |name| annotations.and_then(|annotations| scalar(annotations, name)).and_then(values::parse_bool);
+        let annotation_flag = |name| {
+            annotations.and_then(|annotations| scalar(annotations, name)).and_then(topic_config_values::parse_bool)
+        };
         if let Some((name, value)) = UNMANAGED.into_iter().find(|(name, value)| annotation_flag(name) == Some(*value)) {
             return vec![ParsedTopic::Skipped {
                 description: format!("{description}, because {name} is {value}"),
                 location: self.location_of(node),
             }];
         }
-        for (key, value) in annotations.and_then(|annotations| keys::entries(annotations).ok()).unwrap_or_default() {
+        for (key, value) in
+            annotations.and_then(|annotations| unknown_keys::entries(annotations).ok()).unwrap_or_default()
+        {
             if let Some(suggestion) =
                 closest_match(key, &UNMANAGED.map(|(name, _)| name)).filter(|suggestion| suggestion != key)
             {
@@ -227,7 +232,7 @@ impl Reader<'_> {
                 && list_default(key).is_none()
                 && (normalize_key(key) == "config" || closest_match(key, &LIST_KEYS).is_some())
         };
-        match keys::entries(node).unwrap_or_default().iter().find(is_stray) {
+        match unknown_keys::entries(node).unwrap_or_default().iter().find(is_stray) {
             Some((key, node)) => vec![self.error("the list", unknown_list_key(key, node))],
             None => self.list(node),
         }
@@ -264,9 +269,12 @@ impl Reader<'_> {
         let mut found: Vec<ParsedTopic> = Vec::with_capacity(items.len());
         for item in items {
             let has = |canonical_key| {
-                keys::entries(item).unwrap_or_default().iter().any(|(key, _)| normalize_key(key) == canonical_key)
+                unknown_keys::entries(item)
+                    .unwrap_or_default()
+                    .iter()
+                    .any(|(key, _)| normalize_key(key) == canonical_key)
             };
-            let is_stray_config = has("config") && keys::entries(item).is_ok_and(|entries| entries.len() == 1);
+            let is_stray_config = has("config") && unknown_keys::entries(item).is_ok_and(|entries| entries.len() == 1);
             // An extra dash makes `config` a list item of its own. Reject the preceding topic, whose settings would
             // otherwise be reset to the defaults.
             match found.last_mut() {
@@ -288,7 +296,7 @@ impl Reader<'_> {
         let mut found = Vec::with_capacity(topics.len());
         for (name, node) in topics {
             let topic = self.native_topic(node, name);
-            let is_number = text_of(node).and_then(values::parse_integer).is_some();
+            let is_number = text_of(node).and_then(topic_config_values::parse_integer).is_some();
             if is_number || (normalize_key(name) == "config" && matches!(topic, ParsedTopic::Invalid { .. })) {
                 let reason =
                     format!("{name}: expected a topic with partitions, replicas and config; check its indentation");
@@ -338,7 +346,7 @@ impl Reader<'_> {
                 let reason = match normalize_key(key) {
                     "name" if key != "name" => format!("{key}: unknown key; did you mean {name_key}?"),
                     canonical if canonical != key => format!("{key}: unknown key; did you mean {canonical}?"),
-                    _ => keys::unknown_key_message(key, &known, sections),
+                    _ => unknown_keys::unknown_key_message(key, &known, sections),
                 };
                 return Err(LineError::new(node.key_line, reason));
             }
@@ -406,7 +414,7 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineE
             Value::Map(_) => None,
         };
         let text = text.ok_or_else(|| problem("expected a number, a string or a list of them"))?;
-        let value = values::canonical(key, &text).map_err(|reason| problem(&reason))?;
+        let value = topic_config_values::canonical(key, &text).map_err(|reason| problem(&reason))?;
         if config.insert(key.clone(), value).is_some() {
             return Err(problem("set more than once"));
         }
@@ -418,7 +426,11 @@ fn config(settings: &[(String, Node)]) -> Result<BTreeMap<String, String>, LineE
 fn unknown_list_key(key: &str, node: &Node) -> LineError {
     LineError::new(
         node.key_line,
-        keys::unknown_key_message(key, &LIST_KEYS, &[("in a topic of the list", &["name", "config", "configs"])]),
+        unknown_keys::unknown_key_message(
+            key,
+            &LIST_KEYS,
+            &[("in a topic of the list", &["name", "config", "configs"])],
+        ),
     )
 }
 
@@ -463,7 +475,7 @@ fn parse_setting_pair(node: &Node) -> Option<(String, Node)> {
 }
 
 fn parse_count<T: TryFrom<i64>>(text: &str) -> Result<T, String> {
-    let number = values::parse_integer(text).filter(|number| *number >= 1);
+    let number = topic_config_values::parse_integer(text).filter(|number| *number >= 1);
     number
         .and_then(|number| number.try_into().ok())
         .ok_or_else(|| format!("{text} is not a positive integer in the allowed range"))

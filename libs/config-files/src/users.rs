@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::keys;
 use crate::kubernetes::{Resource, object_name};
 use crate::sources::Source;
 use crate::topics::SourceLocation;
+use crate::unknown_keys;
 use crate::yaml::{self, LineError, Node, Value, get, scalar, text_of};
 
 const KAFKA_USER: Resource = Resource {
@@ -218,7 +218,7 @@ impl Reader<'_> {
             return Ok(DeclaredAuthentication::PasswordFromSecret { secret: name.into(), password: None });
         };
         // The error does not name the unknown key, because a line that lost its indentation may hold a password.
-        keys::check(secret, &SECRET_KEYS, &[]).map_err(|LineError { line, .. }| {
+        unknown_keys::check(secret, &SECRET_KEYS, &[]).map_err(|LineError { line, .. }| {
             error_at(
                 node,
                 &format!("the Secret {name} has an unknown key on line {line} (expected {})", SECRET_KEYS.join(", ")),
@@ -299,7 +299,7 @@ fn quotas(node: &Node) -> Result<BTreeMap<&'static str, f64>, LineError> {
 }
 
 fn check(node: &Node, known: &[&str]) -> Result<(), LineError> {
-    keys::check(node, known, KAFKA_USER.sections)
+    unknown_keys::check(node, known, KAFKA_USER.sections)
 }
 
 /// The value of `key` in a map that may have no other key.

@@ -10,26 +10,26 @@
 //! connections. Each connection has a task that sends a request as soon as it is due and the in-flight limit allows.
 //!
 //! Start at `workload.rs` (the workload description) and `run.rs` (its execution). `schedule.rs` computes due times
-//! without reading a clock. `sender.rs` and `reader.rs` implement the producer and consumer connections, and
+//! without reading a clock. `producer.rs` and `consumer.rs` implement the producer and consumer connections, and
 //! `stats.rs` collects the statistics.
 
 mod clock;
 mod connection;
+mod consumer;
 mod error;
 mod fetch_session;
 mod group_member;
 #[cfg(test)]
 mod leader_change_tests;
+mod leader_routing;
 mod openmessaging;
 mod payload;
 mod produce_encoder;
+mod producer;
 mod rate_search;
-mod reader;
 mod rebalance;
-mod routes;
 mod run;
 mod schedule;
-mod sender;
 mod setup;
 mod stats;
 mod summary;

@@ -12,10 +12,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 
 use crate::CLIENT_ID;
 use crate::clock::{Clock, NANOS_PER_SECOND, nanos};
+use crate::consumer::Reader;
 use crate::error::{LoadError, flatten_join_result};
 use crate::group_member::GroupMember;
 use crate::rate_search::{PERIOD_NS, RateSearch, TargetRate, Totals};
-use crate::reader::Reader;
 use crate::setup::{RunContext, WeightedSender, random_u64, schedules};
 use crate::stats::{Counts, StatsCollector};
 use crate::summary::{ClientSummary, IntervalStats, Latency, Summary};

@@ -12,7 +12,7 @@ use protocol::messages::create_topics::{
 use protocol::messages::delete_topics::{DeleteTopicState, DeleteTopicsRequest, DeleteTopicsResponse};
 
 use crate::error::LoadError;
-use crate::routes::is_leader_change;
+use crate::leader_routing::is_leader_change;
 use crate::workload::{NewTopic, Topics};
 
 const TIMEOUT_MS: i32 = 30_000;

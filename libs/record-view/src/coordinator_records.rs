@@ -8,7 +8,7 @@ use protocol::internal::{
     TransactionLogValue, Versioned,
 };
 
-use super::record_json::{json, json_with_embedded};
+use super::internal_record_json::{json, json_with_embedded};
 
 /// The key types that classic groups write to `__consumer_offsets`.
 const LEGACY_OFFSET: i16 = 0;

@@ -8,7 +8,7 @@ use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 use serde_json::{Number, Value};
 
 use crate::filter::{Filter, Operator, PartName, Predicate, Selector, Step};
-use crate::json_text;
+use crate::lazy_json;
 
 /// The maximum number of steps in a filter's path when the JSON is too large to parse into a tree, so that each step
 /// has to scan the text. The tree parser has the same depth limit.
@@ -71,15 +71,15 @@ impl<'a> Part<'a> {
     }
 
     fn json(&self) -> Option<&Value> {
-        let small = || Some(self.json_bytes()).filter(|json| !json_text::is_large(json));
+        let small = || Some(self.json_bytes()).filter(|json| !lazy_json::is_large(json));
         self.json.get_or_init(|| serde_json::from_slice(small()?).ok()).as_ref()
     }
 
     fn any_at(&self, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
         match self.json() {
             Some(json) => any_in(json, path, test),
-            None if path.len() > LARGE_STEPS_MAX || !json_text::is_large(self.json_bytes()) => false,
-            None => json_text::validated(self.json_bytes()).is_some_and(|json| any_in_text(json, path, test)),
+            None if path.len() > LARGE_STEPS_MAX || !lazy_json::is_large(self.json_bytes()) => false,
+            None => lazy_json::validated(self.json_bytes()).is_some_and(|json| any_in_text(json, path, test)),
         }
     }
 }
@@ -120,12 +120,12 @@ fn any_in(json: &Value, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> b
 
 /// Like [`any_in`], but on valid JSON text. Only sufficiently small parts are parsed into trees.
 fn any_in_text(json: &str, path: &[Step], test: &dyn Fn(SelectedValue<'_, '_>) -> bool) -> bool {
-    if !json_text::is_large(json.as_bytes()) {
+    if !lazy_json::is_large(json.as_bytes()) {
         return serde_json::from_str(json).is_ok_and(|json| any_in(&json, path, test));
     }
     let Some((step, rest)) = path.split_first() else { return test(SelectedValue::Large(json)) };
-    let below = |child: json_text::Child<'_>| any_in_text(child.value, rest, test);
-    let mut children = json_text::children(json);
+    let below = |child: lazy_json::Child<'_>| any_in_text(child.value, rest, test);
+    let mut children = lazy_json::children(json);
     match step {
         Step::Name(name) => children.filter(|child| child.has_name(name)).last().is_some_and(below),
         Step::Index(index) => json.starts_with('[') && children.nth(*index).is_some_and(below),
@@ -284,7 +284,7 @@ mod tests {
         let items = r#"{"n": 1}, "#.repeat(20_000);
         let value =
             format!(r#" {{"id": 6, "items": [ {items} {{"n": 2, "s": "a,]"}} ], "i\u0064": 7, "none": null}} "#);
-        assert!(json_text::is_large(value.as_bytes()));
+        assert!(lazy_json::is_large(value.as_bytes()));
         for filter in ["value.id == 7", "value.items[*].n == 2", r#"value.items[20000].s == "a,]""#, "value.items"] {
             assert!(is_match(filter, None, Some(&value)), "{filter}");
         }

@@ -7,8 +7,8 @@ mod coordinator_records;
 pub mod csv;
 mod evaluate;
 mod filter;
-mod json_text;
-mod record_json;
+mod internal_record_json;
+mod lazy_json;
 
 /// Returns the bytes as a string if they are UTF-8 without NUL. Binary integers often start with NUL and are otherwise
 /// valid UTF-8.

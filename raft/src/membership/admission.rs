@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::consensus::raft_requests::lost_entries_message;
+use crate::consensus::request_validation::lost_entries_message;
 use crate::meta_properties::is_same_directory;
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
 use crate::types::{LogId, Member, RaftId, generation, is_quorum, log_ids_conflict, node_id};

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::peer_poll::{PollRound, WaitReporter};
-use crate::directory;
+use crate::data_dir;
 use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, random_uuid};
 use crate::node::Node;
@@ -198,7 +198,7 @@ impl Node {
             recovery: self.me.recovery().unwrap_or_default(),
             ..MetaProperties::new(own_cluster_id.clone(), node_id, directory_id)
         };
-        let written = crate::runtime::blocking(move || directory::write_identity(&*disk, &dir, &properties)).await;
+        let written = crate::runtime::blocking(move || data_dir::write_identity(&*disk, &dir, &properties)).await;
         written.map_err(|error| RaftError::NotStarted(error.to_string()))?
     }
 }

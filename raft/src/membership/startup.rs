@@ -16,13 +16,13 @@ use super::admission::{self, AdmissionDecision, AdmissionInputs, NodeReport};
 use super::bootstrap::BootstrapDecision;
 use super::peer_poll::WaitReporter;
 use crate::config::QuorumConfig;
-use crate::directory::{self, Directory, MetadataLog, OpenedDirectory, run_blocking};
+use crate::data_dir::{self, Directory, MetadataLog, OpenedDirectory, run_blocking};
+use crate::data_dir_state::NodeState;
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
 use crate::node::{LogSummary, Node};
-use crate::node_state::NodeState;
+use crate::quarantine::set_aside;
 use crate::runtime::blocking;
-use crate::set_aside::set_aside;
 use crate::transport::message::LogHealth;
 use crate::transport::peer_positions::PeerPositions;
 use crate::transport::secret_rollout::{NodeIds, SecretRollout};
@@ -275,7 +275,7 @@ impl Node {
                     MetadataLog::open(config, &directory.dir)?
                 }
             };
-            directory::write_identity(disk, &config.dir, &meta)?;
+            data_dir::write_identity(disk, &config.dir, &meta)?;
             directory.state.meta = meta;
             Ok(OpenedDirectory::new(directory, log))
         })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use openraft::StorageHelper;
 
 use crate::config::{METADATA_DIR, QuorumConfig};
-use crate::directory::{Directory, MetadataLog, run_blocking};
+use crate::data_dir::{Directory, MetadataLog, run_blocking};
 use crate::error::RaftError;
 use crate::types::node_id;
 

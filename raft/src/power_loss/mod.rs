@@ -18,9 +18,9 @@ use simdisk::{SimDisk, run_seeds};
 
 use self::model::{History, LogContent};
 use crate::config::QuorumConfig;
-use crate::directory::{Directory, check_no_gap};
+use crate::data_dir::{Directory, check_no_gap};
+use crate::data_dir_state::NodeState;
 use crate::error::RaftError;
-use crate::node_state::NodeState;
 use crate::state_machine::StateMachine;
 use crate::types::{Entry, LogId, Vote};
 use crate::wal::{WalStore, WriterThread};
@@ -248,7 +248,7 @@ fn cluster_id_survives_crashes_after_the_first_start() {
             // Sometimes format the directory explicitly, as an operator may do before the first start.
             if rng.u32(..3) == 0 && crate::format(&config).is_ok() {
                 crash(&disk, &mut rng);
-                let written = storage::files::read_file(&disk, &config.dir.join("meta.properties")).unwrap();
+                let written = storage::file_io::read_file(&disk, &config.dir.join("meta.properties")).unwrap();
                 assert!(written.is_some(), "the directory is no longer formatted");
             }
             if let Ok(Directory { state: NodeState { meta, .. }, .. }) = Directory::open(&config) {

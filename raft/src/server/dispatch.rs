@@ -2,7 +2,7 @@
 
 use std::io;
 
-use crate::consensus::{keepalive, raft_requests};
+use crate::consensus::{keepalive, request_validation};
 use crate::membership::{bootstrap, voters};
 use crate::network::PeerRequest;
 use crate::node::Node;
@@ -24,10 +24,12 @@ pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut F
     };
     Ok(match request {
         Request::AppendEntries(request) => {
-            raft_requests::handle(node, handles, PeerRequest::AppendEntries(request)).await
+            request_validation::handle(node, handles, PeerRequest::AppendEntries(request)).await
         }
-        Request::Vote(request) => raft_requests::handle(node, handles, PeerRequest::Vote(request)).await,
-        Request::Snapshot { vote, meta } => raft_requests::receive_snapshot(node, handles, vote, meta, framed).await?,
+        Request::Vote(request) => request_validation::handle(node, handles, PeerRequest::Vote(request)).await,
+        Request::Snapshot { vote, meta } => {
+            request_validation::receive_snapshot(node, handles, vote, meta, framed).await?
+        }
         Request::ImageHash { index } => Reply::ImageHash(node.image_hashes.hash_at(handles, index).await),
         Request::NodeInfo => node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo),
         Request::PrepareBootstrap { cluster_id } => bootstrap::handle_prepare_bootstrap(node, cluster_id).await,

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::sync::{Semaphore, watch};
 
-use super::address_check::{self, AddressChecks};
+use super::address_authn::{self, AddressChecks};
 use super::dispatch;
+use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::failure_detector;
-use crate::frame::MAX_RECORD_BYTES;
 use crate::node::Node;
 use crate::runtime::{TcpListener, TcpStream};
 use crate::transport::framed_stream::{FramedStream, REPLY, REQUEST};
@@ -134,7 +134,7 @@ async fn accept_handshake(
     let node = &*listener.node;
     let authorize = |caller: Hello| async move {
         if node.me.must_check_address(&caller) {
-            address_check::check(node, &listener.address_checks, &caller, origin).await?;
+            address_authn::check(node, &listener.address_checks, &caller, origin).await?;
         }
         node.connections.check_not_duplicate(&caller).await
     };

@@ -1,9 +1,9 @@
 //! Runs a node of a multi-node quorum: the controller listener and the background tasks.
 //!
-//! `listener.rs` accepts connections, `address_check.rs` authenticates peers that have no secret, and `dispatch.rs`
+//! `listener.rs` accepts connections, `address_authn.rs` authenticates peers that have no secret, and `dispatch.rs`
 //! routes their requests.
 
-mod address_check;
+mod address_authn;
 mod dispatch;
 mod listener;
 
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use crate::config::{MultiNodeConfig, QuorumConfig};
 use crate::consensus::{election, keepalive};
 use crate::controller::active_controller;
-use crate::directory::{self, run_blocking};
+use crate::data_dir::{self, run_blocking};
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
 use crate::membership::{consistency_monitor, voters};
@@ -65,7 +65,7 @@ pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::
 /// If the data directory cannot be read, or the sockets cannot be used.
 pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) -> Result<(), RaftError> {
     let config = Arc::new(config);
-    let identity = run_blocking(&config, directory::read_identity).await?;
+    let identity = run_blocking(&config, data_dir::read_identity).await?;
     let (_stop, stopped) = watch::channel(false);
     let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
     // A standalone node has no other members.

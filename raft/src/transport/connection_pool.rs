@@ -27,7 +27,7 @@ use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
 use crate::config::{MemberAddress, QuorumConfig};
-use crate::frame::MAX_RECORD_BYTES;
+use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::mutex::lock;
 use crate::runtime::{self, TcpStream, blocking};
 use crate::types::{Address, Member};

@@ -1,4 +1,4 @@
-//! Message framing between nodes, in the same record format as files (`frame.rs`).
+//! Message framing between nodes, in the same record format as files (`disk_frame.rs`).
 
 use std::io::{Error, ErrorKind, Result};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::stream::Stream;
-use crate::frame::{self, HEADER_BYTES};
+use crate::disk_frame::{self, HEADER_BYTES};
 use crate::runtime;
 
 /// A handshake message that identifies the sender.
@@ -51,12 +51,12 @@ impl FramedStream {
     }
 
     pub(crate) async fn send(&mut self, kind: u8, payload: &[u8]) -> Result<()> {
-        if payload.len() >= frame::MAX_RECORD_BYTES {
+        if payload.len() >= disk_frame::MAX_RECORD_BYTES {
             let message = format!("a message of {} bytes is too large", payload.len());
             return Err(Error::new(ErrorKind::InvalidInput, message));
         }
         let mut bytes = Vec::with_capacity(HEADER_BYTES + 1 + payload.len());
-        frame::encode(&mut bytes, kind, |out| out.extend_from_slice(payload));
+        disk_frame::encode(&mut bytes, kind, |out| out.extend_from_slice(payload));
         self.stream.get_mut().write_all(&bytes).await?;
         // TLS may buffer part of the frame.
         self.stream.get_mut().flush().await
@@ -82,7 +82,7 @@ impl FramedStream {
         }
         let mut header = [0; HEADER_BYTES];
         self.stream.read_exact(&mut header).await?;
-        let (length, expected) = frame::split_header(header);
+        let (length, expected) = disk_frame::split_header(header);
         let size = length as usize;
         if size == 0 || size > bytes_max {
             return Err(Error::new(ErrorKind::InvalidData, "the peer does not speak the Ottla controller protocol"));
@@ -101,7 +101,7 @@ impl FramedStream {
         if body.len() < size {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        if frame::checksum(length, &body) != expected {
+        if disk_frame::checksum(length, &body) != expected {
             return Err(Error::new(ErrorKind::InvalidData, "message checksum mismatch"));
         }
         Ok(Some(ReceivedFrame { body }))

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 
 use super::member_map::insert_bounded;
 use crate::error::RaftError;
 use crate::mutex::lock;
 use crate::wal::{WalPosition, WalStore};
-use crate::{frame, runtime};
+use crate::{disk_frame, runtime};
 
 pub(crate) const FILE_NAME: &str = "peer-positions";
 const KIND: u8 = 26;
@@ -36,8 +36,8 @@ impl PeerPositions {
     /// Reads the saved positions. Blocks on disk I/O.
     pub(crate) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Positions, RaftError> {
         let path = dir.join(FILE_NAME);
-        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
-        Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)).unwrap_or_default())
+        let bytes = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.and_then(|bytes| disk_frame::decode_json(&bytes, KIND)).unwrap_or_default())
     }
 
     /// Adds the positions that were saved before this node restarted. A position that a peer has reported since the
@@ -56,8 +56,8 @@ impl PeerPositions {
         if positions == *saved {
             return;
         }
-        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), frame::encode_json(KIND, &positions));
-        match runtime::blocking(move || files::write_file(&*disk, &path, &content?)).await.flatten() {
+        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), disk_frame::encode_json(KIND, &positions));
+        match runtime::blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
             Ok(()) => *saved = positions,
             Err(error) => tracing::debug!(%error, "failed to save the peers' log positions; retrying"),
         }

@@ -10,12 +10,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::error::RaftError;
-use crate::{frame, runtime};
+use crate::{disk_frame, runtime};
 
 const FILE_NAME: &str = "secret-rollout";
 const KIND: u8 = 27;
@@ -48,8 +48,8 @@ impl SecretRollout {
     /// file is damaged. Blocks on disk I/O.
     pub(crate) fn read_file(disk: &dyn Disk, dir: &Path) -> Result<Option<NodeIds>, RaftError> {
         let path = dir.join(FILE_NAME);
-        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
-        Ok(bytes.map(|bytes| frame::decode_json(&bytes, KIND).unwrap_or_default()))
+        let bytes = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.map(|bytes| disk_frame::decode_json(&bytes, KIND).unwrap_or_default()))
     }
 
     /// Removes the `secret-rollout` file on a node that runs without a secret, so that a later rollout can start
@@ -89,8 +89,8 @@ impl SecretRollout {
         if saved.as_ref() == Some(&pending) {
             return;
         }
-        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), frame::encode_json(KIND, &pending));
-        if let Err(error) = runtime::blocking(move || files::write_file(&*disk, &path, &content?)).await.flatten() {
+        let (disk, path, content) = (Arc::clone(disk), dir.join(FILE_NAME), disk_frame::encode_json(KIND, &pending));
+        if let Err(error) = runtime::blocking(move || file_io::write_file(&*disk, &path, &content?)).await.flatten() {
             return tracing::debug!(%error, "failed to save the members that lack the cluster secret; retrying");
         }
         if pending.is_empty() {

@@ -9,10 +9,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use storage::{Disk, DiskFile, files};
+use storage::{Disk, DiskFile, file_io};
 
+use crate::disk_frame;
 use crate::error::RaftError;
-use crate::frame;
 use crate::types::LogId;
 
 pub(super) const FILE_NAME: &str = "wal.checkpoint";
@@ -41,8 +41,8 @@ impl Checkpoint {
     /// Returns `None` if the file is missing or damaged.
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Checkpoint>, RaftError> {
         let path = dir.join(FILE_NAME);
-        let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
-        Ok(bytes.and_then(|bytes| frame::decode_json(&bytes, KIND)))
+        let bytes = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
+        Ok(bytes.and_then(|bytes| disk_frame::decode_json(&bytes, KIND)))
     }
 
     /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that after a power loss it cannot
@@ -58,7 +58,7 @@ impl Checkpoint {
     }
 
     pub(super) fn write(&self, file: &dyn DiskFile) -> io::Result<()> {
-        let mut bytes = frame::encode_json(KIND, self)?;
+        let mut bytes = disk_frame::encode_json(KIND, self)?;
         bytes.resize(FILE_BYTES, 0);
         file.write_at(&bytes, 0)
     }

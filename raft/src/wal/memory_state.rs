@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::record;
-use crate::frame;
+use crate::disk_frame;
 use crate::types::{Entry, LogId, Vote};
 
 /// The size at which a log file rolls.
@@ -105,7 +105,7 @@ impl WalState {
         let mut at = plan.bytes.len() - length;
         for (entry, size) in entries.into_iter().zip(sizes) {
             self.add_entry(entry.log_id, EntryPosition { file, offset, size: *size, seed });
-            seed = frame::checksum_of(&plan.bytes[at..]);
+            seed = disk_frame::checksum_of(&plan.bytes[at..]);
             at += *size as usize;
             self.last = Some(entry.log_id);
             self.cached_bytes += *size as usize;
@@ -211,9 +211,9 @@ impl WalState {
             plan.roll = Some((number, prologue));
         }
         let offset = self.active_bytes + prefix_len as u64;
-        let seed = frame::chain(&mut plan.bytes, self.checksum);
+        let seed = disk_frame::chain(&mut plan.bytes, self.checksum);
         plan.bytes.extend_from_slice(&bytes);
-        self.checksum = frame::chain(&mut plan.bytes[prefix_len..], seed);
+        self.checksum = disk_frame::chain(&mut plan.bytes[prefix_len..], seed);
         self.active_bytes += plan.bytes.len() as u64;
         (plan, u32::try_from(offset).expect("a file ends soon after FILE_BYTES_MAX"), seed)
     }
@@ -223,14 +223,14 @@ impl WalState {
     pub(super) fn file_prologue(&mut self, number: u64) -> Vec<u8> {
         let mut prologue = Vec::new();
         record::encode_file_header(&mut prologue, number, self.checksum);
-        let (header_bytes, header) = (prologue.len(), frame::checksum_of(&prologue));
+        let (header_bytes, header) = (prologue.len(), disk_frame::checksum_of(&prologue));
         if let Some(vote) = &self.vote {
             record::encode_vote(&mut prologue, vote);
         }
         if let Some(purged) = &self.purged {
             record::encode_purge(&mut prologue, purged);
         }
-        self.checksum = frame::chain(&mut prologue[header_bytes..], header);
+        self.checksum = disk_frame::chain(&mut prologue[header_bytes..], header);
         prologue
     }
 

@@ -2,7 +2,7 @@
 
 use openraft::{CommittedLeaderId, EntryPayload, LogId as OpenraftLogId};
 
-use crate::frame;
+use crate::disk_frame;
 use crate::types::{Entry, LogId, Vote};
 
 /// The file format version, stored in each file's header.
@@ -41,7 +41,7 @@ pub(crate) enum Record {
 }
 
 pub(crate) fn encode_file_header(out: &mut Vec<u8>, number: u64, previous_checksum: u32) {
-    frame::encode(out, FILE_HEADER, |out| {
+    disk_frame::encode(out, FILE_HEADER, |out| {
         out.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
         out.extend_from_slice(&number.to_le_bytes());
         out.extend_from_slice(&previous_checksum.to_le_bytes());
@@ -49,7 +49,7 @@ pub(crate) fn encode_file_header(out: &mut Vec<u8>, number: u64, previous_checks
 }
 
 pub(crate) fn encode_vote(out: &mut Vec<u8>, vote: &Vote) {
-    frame::encode(out, VOTE, |out| {
+    disk_frame::encode(out, VOTE, |out| {
         out.extend_from_slice(&vote.leader_id.term.to_le_bytes());
         out.extend_from_slice(&vote.leader_id.node_id.to_le_bytes());
         out.push(u8::from(vote.committed));
@@ -57,15 +57,15 @@ pub(crate) fn encode_vote(out: &mut Vec<u8>, vote: &Vote) {
 }
 
 pub(crate) fn encode_truncate(out: &mut Vec<u8>, from: u64) {
-    frame::encode(out, TRUNCATE_FROM, |out| out.extend_from_slice(&from.to_le_bytes()));
+    disk_frame::encode(out, TRUNCATE_FROM, |out| out.extend_from_slice(&from.to_le_bytes()));
 }
 
 pub(crate) fn encode_purge(out: &mut Vec<u8>, up_to: &LogId) {
-    frame::encode(out, PURGE_UP_TO, |out| put_log_id(out, up_to));
+    disk_frame::encode(out, PURGE_UP_TO, |out| put_log_id(out, up_to));
 }
 
 pub(crate) fn encode_committed(out: &mut Vec<u8>, up_to: &LogId) {
-    frame::encode(out, COMMITTED, |out| put_log_id(out, up_to));
+    disk_frame::encode(out, COMMITTED, |out| put_log_id(out, up_to));
 }
 
 pub(crate) fn encode_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), serde_json::Error> {
@@ -74,7 +74,7 @@ pub(crate) fn encode_entry(out: &mut Vec<u8>, entry: &Entry) -> Result<(), serde
         EntryPayload::Normal(proposal) => serde_json::to_vec(proposal)?,
         EntryPayload::Membership(membership) => serde_json::to_vec(membership)?,
     };
-    frame::encode(out, ENTRY, |out| {
+    disk_frame::encode(out, ENTRY, |out| {
         put_log_id(out, &entry.log_id);
         out.push(match &entry.payload {
             EntryPayload::Blank => BLANK,

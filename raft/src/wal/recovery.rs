@@ -9,7 +9,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use storage::files::{self, FileReader};
+use storage::file_io::{self, FileReader};
 use storage::{Disk, DiskFile};
 
 use super::checkpoint::{self, Checkpoint, WalPosition};
@@ -17,8 +17,8 @@ use super::memory_state::{EntryPosition, WalState};
 use super::record::{self, FORMAT_VERSION, Record};
 use super::salvage;
 use super::writer::{self, ActiveFile};
+use crate::disk_frame::{self, FrameReader, ReadError};
 use crate::error::RaftError;
-use crate::frame::{self, FrameReader, ReadError};
 use crate::types::{LogId, Vote};
 
 /// The result of recovery.
@@ -62,7 +62,7 @@ fn create(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredW
     let mut state = WalState::new(file_bytes_max);
     let prologue = state.file_prologue(number);
     let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
-    let file = files::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
+    let file = file_io::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
     // No flush is needed: the first real write flushes the prologue too.
     file.write_at(&prologue, 0).map_err(RaftError::io("write", &path))?;
     let bytes = prologue.len() as u64;
@@ -77,7 +77,7 @@ pub(crate) fn create_after(disk: &dyn Disk, dir: &Path, vote: Vote, snapshot_end
     state.vote = Some(vote);
     state.apply_purge(snapshot_end);
     let path = writer::path(dir, 0);
-    files::write_file(disk, &path, &state.file_prologue(0)).map_err(RaftError::io("write", &path))
+    file_io::write_file(disk, &path, &state.file_prologue(0)).map_err(RaftError::io("write", &path))
 }
 
 fn corrupt(path: &Path, position: u64, reason: impl Into<String>) -> RaftError {
@@ -221,7 +221,7 @@ impl Replay<'_> {
         // pages but marks them clean.
         let flushed = self.checkpoint.map(|checkpoint| checkpoint.durable).filter(|durable| durable.file == number);
         let unflushed = flushed.map_or(0, |durable| durable.offset)..bytes;
-        files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
+        file_io::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io("flush", path))?;
         self.state.set_active_bytes(bytes);
         Ok((ActiveFile { file, number, bytes }, length - end.position))
     }
@@ -233,7 +233,8 @@ impl Replay<'_> {
             // There is no checkpoint, as in data format 1. Look for a commit record after the bad record instead, which
             // would prove that the bad record was flushed.
             None if end.error.is_some() => {
-                let bytes = files::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();
+                let bytes =
+                    file_io::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();
                 let next = self.state.end_index().or(self.state.purged.map(|purged| purged.index + 1));
                 salvage::commits_entry(bytes.get(end.position as usize..).unwrap_or_default(), next.unwrap_or(0))
             }
@@ -295,7 +296,7 @@ fn read_log_id(disk: &dyn Disk, dir: &Path, position: EntryPosition) -> Result<L
     let path = writer::path(dir, position.file);
     let bytes =
         disk.open(&path, false).and_then(|file| read_record(&*file, position)).map_err(RaftError::io("read", &path))?;
-    match frame::decode(&bytes, position.seed).map(|(kind, payload)| record::decode(kind, payload)) {
+    match disk_frame::decode(&bytes, position.seed).map(|(kind, payload)| record::decode(kind, payload)) {
         Ok(Ok(Record::Entry(log_id))) => Ok(log_id),
         _ => Err(corrupt(&path, u64::from(position.offset), "an entry changed while it was being read")),
     }
@@ -304,6 +305,6 @@ fn read_log_id(disk: &dyn Disk, dir: &Path, position: EntryPosition) -> Result<L
 /// Reads the raw bytes of one record.
 pub(super) fn read_record(file: &dyn DiskFile, position: EntryPosition) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; position.size as usize];
-    files::read_exact(file, &mut bytes, u64::from(position.offset))?;
+    file_io::read_exact(file, &mut bytes, u64::from(position.offset))?;
     Ok(bytes)
 }

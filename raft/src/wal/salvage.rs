@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use storage::{Disk, files};
+use storage::{Disk, file_io};
 
 use super::record::{self, Record};
+use crate::disk_frame::{self, HEADER_BYTES};
 use crate::error::RaftError;
-use crate::frame::{self, HEADER_BYTES};
 use crate::types::{Entry, LogId};
 
 /// The readable part of a log.
@@ -28,7 +28,7 @@ impl SalvagedLog {
     pub(crate) fn read(disk: &dyn Disk, dir: &Path) -> Result<SalvagedLog, RaftError> {
         let mut log = SalvagedLog::default();
         for path in crate::dir_listing::list(disk, dir, ".log")? {
-            let bytes = files::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
+            let bytes = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?.unwrap_or_default();
             chained_records(&bytes).for_each(|(kind, payload)| log.add(kind, payload));
         }
         Ok(log)
@@ -67,7 +67,7 @@ fn chained_records(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
         while start < bytes.len() {
             let next = record_at(bytes, start).and_then(|previous| {
                 let next = record_at(bytes, start + previous.len())?;
-                Some((previous.len(), frame::decode(next, frame::checksum_of(previous)).ok()?))
+                Some((previous.len(), disk_frame::decode(next, disk_frame::checksum_of(previous)).ok()?))
             });
             start += next.map_or(1, |(size, _)| size);
             if let Some((_, record)) = next {
@@ -81,6 +81,6 @@ fn chained_records(bytes: &[u8]) -> impl Iterator<Item = (u8, &[u8])> {
 /// Returns the record at `start`, using the length in its header. The checksum is not verified.
 fn record_at(bytes: &[u8], start: usize) -> Option<&[u8]> {
     let rest = bytes.get(start..)?;
-    let (length, _) = frame::split_header(*rest.first_chunk()?);
+    let (length, _) = disk_frame::split_header(*rest.first_chunk()?);
     rest.get(..HEADER_BYTES + length as usize).filter(|_| length > 0)
 }

@@ -19,7 +19,7 @@ use super::{record, recovery};
 use crate::error::RaftError;
 use crate::mutex::lock;
 use crate::types::{Entry, LogId, RaftStorageError, TypeConfig, Vote, read_failed, write_failed};
-use crate::{frame, runtime};
+use crate::{disk_frame, runtime};
 
 /// The maximum encoded size of the entries that `limited_get_log_entries` returns, unless a single entry is larger.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -149,11 +149,11 @@ fn load(disk: &dyn Disk, dir: &Path, found: Vec<EntrySource>) -> io::Result<Vec<
 
 fn load_from_disk(file: &dyn DiskFile, index: u64, position: EntryPosition) -> io::Result<Entry> {
     let bytes = recovery::read_record(file, position)?;
-    let entry = match frame::decode(&bytes, position.seed) {
+    let entry = match disk_frame::decode(&bytes, position.seed) {
         Ok((record::ENTRY, payload)) => record::decode_entry(payload).map_err(io::Error::other)?,
         Ok(_) => return Err(io::Error::other("found another record type at its position")),
-        Err(frame::ReadError::Invalid(reason)) => return Err(io::Error::other(reason)),
-        Err(frame::ReadError::Io(error)) => return Err(error),
+        Err(disk_frame::ReadError::Invalid(reason)) => return Err(io::Error::other(reason)),
+        Err(disk_frame::ReadError::Io(error)) => return Err(error),
     };
     if entry.log_id.index == index { Ok(entry) } else { Err(io::Error::other("found another entry at its position")) }
 }
@@ -223,7 +223,7 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             let start = bytes.len();
             record::encode_entry(&mut bytes, entry).map_err(write_failed)?;
             let size = bytes.len() - start;
-            if size > frame::HEADER_BYTES + frame::MAX_RECORD_BYTES {
+            if size > disk_frame::HEADER_BYTES + disk_frame::MAX_RECORD_BYTES {
                 // Refuse to write an oversized record, which recovery would treat as corrupt.
                 let message =
                     format!("entry {} is {size} bytes, which exceeds the maximum record size", entry.log_id.index);

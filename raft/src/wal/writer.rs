@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::storage::LogFlushed;
-use storage::{Disk, DiskFile, files};
+use storage::{Disk, DiskFile, file_io};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -233,7 +233,7 @@ impl WriterThread {
                 group.clear();
                 // Flush the old file before creating the new one, because only the last file may be torn.
                 self.active.file.sync()?;
-                let file = files::create_file(&*self.disk, &path(&self.dir, *number))?;
+                let file = file_io::create_file(&*self.disk, &path(&self.dir, *number))?;
                 self.active = ActiveFile { file, number: *number, bytes: 0 };
                 group.extend_from_slice(prologue);
             }

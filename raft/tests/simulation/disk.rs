@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use simdisk::SimDisk;
-use storage::{Disk, DiskFile, files};
+use storage::{Disk, DiskFile, file_io};
 
 pub(crate) const DATA_DIR: &str = "/data";
 
@@ -39,8 +39,8 @@ impl Volume {
     pub(crate) fn restored(backup: &Backup) -> Volume {
         let volume = Volume::new(backup.identity);
         for (path, content) in &backup.files {
-            files::create_dir(&volume.disk, path.parent().unwrap()).unwrap();
-            files::write_file(&volume.disk, path, content).unwrap();
+            file_io::create_dir(&volume.disk, path.parent().unwrap()).unwrap();
+            file_io::write_file(&volume.disk, path, content).unwrap();
         }
         volume
     }
@@ -53,7 +53,7 @@ impl Volume {
                 if is_dir && !name.starts_with("set-aside") {
                     dirs.push(path);
                 } else if !is_dir {
-                    let content = files::read_file(&self.disk, &path).unwrap().unwrap();
+                    let content = file_io::read_file(&self.disk, &path).unwrap().unwrap();
                     found.push((path, content));
                 }
             }

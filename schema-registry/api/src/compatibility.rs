@@ -2,19 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Difference, SchemaKind, Strictness};
 
 use crate::Registry;
 use crate::config::{CompatibilityLevel, CompatibilityPolicy, Config};
-use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::json::{ObjectBuilder, string_array};
 use crate::query::Query;
 use crate::store::Version;
-use crate::submission::{Candidate, Submission};
-use crate::version::VersionId;
+use crate::stored_schema::{Definition, SchemaType};
+use crate::submitted_schema::{Candidate, Submission};
+use crate::version_param::VersionId;
 
 /// Longer schemas are truncated in messages.
 const MESSAGE_SCHEMA_MAX_CHARS: usize = 10 * 1024;

@@ -2,11 +2,11 @@
 
 use std::str::FromStr;
 
+use crate::data_contract_rules::RuleSet;
 use crate::error::Error;
 use crate::heap_size::optional_bytes;
 use crate::json::{Fields, ObjectBuilder};
 use crate::metadata::Metadata;
-use crate::rules::RuleSet;
 
 /// A compatibility level: the earlier versions that a new schema is checked against, and in which direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,9 +5,9 @@ use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::json::{Fields, ObjectBuilder};
 use crate::query::Query;
-use crate::records::{self, Key};
 use crate::subject::{GLOBAL_SCOPE, QualifiedName, is_valid};
-use crate::submission::{check_metadata_and_rules_size, parse_body};
+use crate::submitted_schema::{check_metadata_and_rules_size, parse_body};
+use crate::topic_records::{self, Key};
 use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
 
@@ -33,7 +33,7 @@ impl Registry {
         self.check_writable(scope)?;
         let config = self.store.config(scope).cloned().unwrap_or_default().updated(fields, update);
         let mut plan = WritePlan::default();
-        plan.write(records::config(scope, &config));
+        plan.write(topic_records::config(scope, &config));
         Ok(plan.into_outcome(&self.store, Response::json(config.update_response_json())))
     }
 
@@ -78,7 +78,7 @@ impl Registry {
                 if mode == Mode::Import && self.effective_mode(scope) != Mode::Import && !query.is_true("force") {
                     self.purge_soft_deleted(scope, &mut plan)?;
                 }
-                plan.write(records::mode(scope, mode));
+                plan.write(topic_records::mode(scope, mode));
                 ObjectBuilder::new().optional_text("mode", name.as_deref()).finish()
             }
         };

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use schemas::allocation_bytes;
 
-use crate::definition::{Definition, Guid};
 use crate::heap_size::{tree_entry_bytes, tree_root_bytes};
+use crate::stored_schema::{Definition, Guid};
 
 /// Clients parse IDs as signed 32-bit integers.
 const ID_MAX: u32 = i32::MAX.cast_unsigned();

@@ -6,10 +6,10 @@ use crate::error::Error;
 use crate::http::Response;
 use crate::json::list;
 use crate::query::Query;
-use crate::records::{self, Key};
 use crate::store::{Deletion, Version};
 use crate::subject::QualifiedName;
-use crate::version::VersionId;
+use crate::topic_records::{self, Key};
+use crate::version_param::VersionId;
 use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
 
@@ -47,7 +47,7 @@ impl Registry {
         }
         let mut plan = WritePlan::default();
         if !is_permanent {
-            plan.write(records::schema(subject, version.number, version.id, &version.definition, true));
+            plan.write(topic_records::schema(subject, version.number, version.id, &version.definition, true));
         } else if version.is_live() {
             return Err(Error::version_not_soft_deleted(subject, version.number));
         } else {
@@ -88,7 +88,7 @@ impl Registry {
             // Compaction keeps only the subject's latest DELETE_SUBJECT record, so the new record must also cover the
             // versions that the previous one deleted.
             let covered = all.iter().rev().find(|version| version.deletion != Deletion::ByVersion);
-            covered.into_iter().for_each(|last| plan.write(records::delete_subject(subject, last.number)));
+            covered.into_iter().for_each(|last| plan.write(topic_records::delete_subject(subject, last.number)));
         }
         let numbers = list(versions.iter().map(|version| version.number));
         Ok(plan.into_outcome(&self.store, Response::json(numbers)))
@@ -138,7 +138,7 @@ impl Registry {
             }
         }
         deleted.iter().for_each(|(subject, version)| plan.remove_version(&self.store, subject, *version));
-        plan.write(records::clear_subject(scope));
+        plan.write(topic_records::clear_subject(scope));
         Ok(())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use schemas::document::Quoted;
+use schemas::json_parser::Quoted;
 
 use crate::error::{Error, OVER_MEMORY_LIMIT};
 use crate::json::ObjectBuilder;

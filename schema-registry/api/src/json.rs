@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write as _};
 
-use schemas::document::{Quoted, Value};
+use schemas::json_parser::{Quoted, Value};
 
 use crate::error::Error;
 

@@ -8,7 +8,7 @@ use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::json::{list, string_array};
 use crate::query::Query;
-use crate::read::SCHEMAS_MAX;
+use crate::read_endpoints::SCHEMAS_MAX;
 use crate::route::ParsedRequest;
 use crate::store::Version;
 use crate::subject::{DEFAULT_CONTEXT, WILDCARD_CONTEXT, has_prefix, qualify_relative_to};

@@ -5,15 +5,15 @@ use std::sync::Arc;
 use schemas::{SchemaKind, Strictness};
 
 use crate::Registry;
-use crate::definition::{Definition, Guid, NormalizedHash, SchemaType};
+use crate::data_contract_rules::RuleSet;
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::metadata::{CONFLUENT_VERSION, Metadata};
 use crate::query::Query;
-use crate::rules::RuleSet;
 use crate::store::Version;
+use crate::stored_schema::{Definition, Guid, NormalizedHash, SchemaType};
 use crate::subject::QualifiedName;
-use crate::submission::{Candidate, Submission};
+use crate::submitted_schema::{Candidate, Submission};
 use crate::version_response::VersionView;
 
 /// Options for a lookup.

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use md5::{Digest as _, Md5};
-use schemas::document::Quoted;
+use schemas::json_parser::Quoted;
 
 use crate::error::Error;
 use crate::heap_size::{map_bytes, set_bytes, text_bytes, tree_bytes};

@@ -5,7 +5,7 @@ use crate::config::Mode;
 use crate::json::Fields;
 use crate::route::{ParsedRequest, Route, Subresource};
 use crate::subject::{QualifiedName, normalized, qualify_relative_to};
-use crate::submission::{self, Submission};
+use crate::submitted_schema::{self, Submission};
 use crate::version_response::VersionView;
 
 /// An operation that requires authorization.
@@ -122,6 +122,6 @@ impl Registry {
 
 /// The mode that a request sets.
 fn requested_mode(body: &[u8]) -> Option<Mode> {
-    let body = submission::parse_body(body).ok()?;
+    let body = submitted_schema::parse_body(body).ok()?;
     Mode::from_name(&Fields::from_value(&body, "the body").ok()?.text("mode").ok()??)
 }

@@ -6,15 +6,15 @@ use schemas::{SchemaKind, Strictness};
 
 use crate::config::Config;
 use crate::context::{Context, IdRecord};
-use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::lookup::LookupOptions;
 use crate::query::Query;
-use crate::records;
 use crate::store::{Store, Version};
+use crate::stored_schema::{Definition, SchemaType};
 use crate::subject::{QualifiedName, is_valid};
-use crate::submission::{Candidate, Submission};
+use crate::submitted_schema::{Candidate, Submission};
+use crate::topic_records;
 use crate::version_response::VersionView;
 use crate::write_plan::WritePlan;
 use crate::{Outcome, Registry};
@@ -229,7 +229,7 @@ impl Registry {
         let mut plan = WritePlan::default();
         let context = QualifiedName::parse(subject).context;
         if !QualifiedName::parse(subject).is_in_default_context() && !self.store.is_named_context(context) {
-            plan.write(records::context(context));
+            plan.write(topic_records::context(context));
         }
         for old in self.store.versions(subject) {
             // Remove a soft-deleted version whose ID the new version takes over. Keep it if another schema refers to
@@ -242,7 +242,7 @@ impl Registry {
         if self.store.version(subject, version).is_some() {
             plan.replace_version(subject, version);
         }
-        let record = records::schema(subject, version, id, definition, false);
+        let record = topic_records::schema(subject, version, id, definition, false);
         // Check that the record can be read back. The store skips unreadable records, which would leave the client with
         // an ID that identifies no schema.
         if Store::from_records(std::slice::from_ref(&record)).version(subject, version).is_none() {

@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use schemas::{Import, Schema, SchemaError, Strictness, TEXT_MAX_BYTES, allocation_bytes};
 
-use crate::definition::{Definition, Guid, Reference, SchemaType};
 use crate::store::{Store, Version};
+use crate::stored_schema::{Definition, Guid, Reference, SchemaType};
 use crate::subject::{QualifiedName, qualify_relative_to};
 
 /// The maximum number of transitive references of a schema.

@@ -5,16 +5,16 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use schemas::allocation_bytes;
-use schemas::document::Value;
+use schemas::json_parser::Value;
 
 use crate::Record;
 use crate::config::{Config, Mode};
 use crate::context::{Context, IdUser};
-use crate::definition::{Definition, Guid};
 use crate::heap_size::{table_entry_bytes, text_bytes, tree_entry_bytes, tree_root_bytes};
 use crate::json::Fields;
-use crate::records::{Key, SchemaValue, read_id, read_ids};
+use crate::stored_schema::{Definition, Guid};
 use crate::subject::{DEFAULT_CONTEXT, GLOBAL_SCOPE, QualifiedName, is_within, qualify_relative_to};
+use crate::topic_records::{Key, SchemaValue, read_id, read_ids};
 
 /// Whether a version is soft-deleted, and by which record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

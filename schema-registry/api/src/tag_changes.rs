@@ -1,6 +1,6 @@
 //! Parses the tags that a request adds to or removes from a schema.
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Entity, TaggedEntity};
 
 use crate::error::Error;

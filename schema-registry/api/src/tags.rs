@@ -4,18 +4,18 @@ use std::collections::BTreeSet;
 
 use schemas::{SchemaError, Strictness, TaggedEntity};
 
+use crate::data_contract_rules::RuleSet;
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::json::{Fields, ObjectBuilder, string_array, text};
 use crate::metadata::{CONFLUENT_VERSION, Metadata};
 use crate::query::Query;
 use crate::register::RegisterOptions;
-use crate::rules::RuleSet;
 use crate::schema_cache::{imports, parse};
 use crate::store::Version;
-use crate::submission::{Submission, parse_body};
+use crate::submitted_schema::{Submission, parse_body};
 use crate::tag_changes::TagChanges;
-use crate::version::VersionId;
+use crate::version_param::VersionId;
 use crate::version_response::VersionView;
 use crate::{Outcome, Registry};
 

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use schemas::SchemaKind;
-use schemas::document::Quoted;
+use schemas::json_parser::Quoted;
 
 use crate::Registry;
-use crate::definition::{Definition, SchemaType};
 use crate::error::Error;
 use crate::http::{Request, Response};
 use crate::json::ObjectBuilder;
 use crate::store::Version;
+use crate::stored_schema::{Definition, SchemaType};
 
 /// A schema version to return to the client.
 #[derive(Clone, Debug)]

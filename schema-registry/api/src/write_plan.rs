@@ -2,9 +2,9 @@
 
 use crate::context::IdRecord;
 use crate::http::Response;
-use crate::records::{self, Key};
 use crate::store::Store;
 use crate::subject::QualifiedName;
+use crate::topic_records::{self, Key};
 use crate::{Outcome, Record};
 
 /// The pending changes of one request.
@@ -23,7 +23,7 @@ impl WritePlan {
     }
 
     pub(crate) fn write_ids(&mut self, scope: String, record: IdRecord) {
-        self.records.insert(0, records::ids(&scope, record));
+        self.records.insert(0, topic_records::ids(&scope, record));
         self.ids_scope = Some(scope);
     }
 
@@ -58,7 +58,7 @@ impl WritePlan {
         for scope in scopes {
             let context = store.context(&scope).filter(|context| !context.remembers_last_id_without(&removed_versions));
             if let Some(context) = context {
-                self.records.insert(0, records::ids(&scope, context.id_record()));
+                self.records.insert(0, topic_records::ids(&scope, context.id_record()));
             }
         }
         Outcome::Write { records: self.records, response }

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use registry::{CompatibilityLevel, MemoryLimits, Outcome, Registry, Request, Response, SchemaId, Settings};
-use schemas::document::Quoted;
+use schemas::json_parser::Quoted;
 use test_support::allocator::{CountingAllocator, Scope};
 
 #[global_allocator]

@@ -4,20 +4,20 @@
 //! match Java's byte for byte, and compatibility results must match too.
 
 pub mod avro;
-mod budget;
-pub mod document;
-pub mod framing;
-mod java_order;
+mod java_hashmap_order;
 pub mod json;
+pub mod json_parser;
+mod memory_budget;
 pub mod protobuf;
 mod schema_id;
 mod tags;
 mod varint;
+pub mod wire_format;
 
 use std::fmt;
 
 pub use avro::LogicalScope;
-pub use budget::{Budget, allocation_bytes};
+pub use memory_budget::{Budget, allocation_bytes};
 pub use tags::{Entity, TaggedEntity};
 
 /// The maximum size of a schema, including all schemas that it references.

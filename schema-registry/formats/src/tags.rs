@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 
 use crate::SchemaError;
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// The property that holds tags in Avro and JSON Schema.
 pub(crate) const TAGS_PROPERTY: &str = "confluent:tags";

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Difference, Import, Schema, SchemaError, SchemaKind, Strictness};
 
 const GOLDEN: &str = include_str!("golden/json_schema.jsonl");

@@ -1,7 +1,7 @@
 //! Compares results for schemas, schema pairs and payloads with those of Confluent Schema Registry.
 //! `protobuf/golden.jsonl` has one input and its expected results per line.
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::protobuf::legacy_text;
 use schemas::{Difference, Import, Schema, SchemaKind, Strictness};
 

@@ -3,7 +3,7 @@
 //! To add a case, add its name and schema, run this test with `UPDATE=1`, and then `protobuf/compare_with_protoc.py`, which
 //! checks that protoc reads all three texts alike.
 
-use schemas::document::{Quoted, Value};
+use schemas::json_parser::{Quoted, Value};
 use schemas::{Entity, Import, Schema, SchemaKind, Strictness, TaggedEntity};
 
 const CASES_PATH: &str = "tests/protobuf/protoc.jsonl";

@@ -2,7 +2,7 @@
 //! without a schema reuses the previous one. The `package null;` that Confluent adds to Protobuf files without a
 //! package is omitted.
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Entity, Schema, SchemaKind, Strictness, TaggedEntity};
 
 const GOLDEN: &str = include_str!("golden/tags.jsonl");

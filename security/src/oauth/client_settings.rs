@@ -1,6 +1,6 @@
 //! OAUTHBEARER client settings, in both Java's form (partly JAAS options) and librdkafka's.
 
-use super::location::ResourceLocation;
+use super::endpoint_url::ResourceLocation;
 use super::sasl_client::BearerCredentials;
 use super::token_source::{Endpoint, TokenSource};
 use crate::{JaasModule, SettingLookup, TlsSettings};

@@ -5,9 +5,9 @@
 
 mod claims;
 mod client_settings;
+mod endpoint_url;
 mod jwks;
 mod jwt;
-mod location;
 mod message;
 mod sasl_client;
 mod server;

@@ -1,7 +1,7 @@
 //! A listener's `sasl.oauthbearer.*` settings, which determine the tokens that it accepts.
 
 use super::claims::ClaimRules;
-use super::location::ResourceLocation;
+use super::endpoint_url::ResourceLocation;
 use crate::{SettingLookup, TlsSettings, parse_jaas};
 
 pub(super) const JWKS_URL_KEY: &str = "sasl.oauthbearer.jwks.endpoint.url";

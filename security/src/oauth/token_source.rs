@@ -1,7 +1,7 @@
 //! A client's token sources: a file, an OAuth token endpoint, or self-issued unsigned tokens.
 
+use super::endpoint_url::HTTP_LIMITS;
 use super::jwt::{Jwt, encode_unsigned};
-use super::location::HTTP_LIMITS;
 use crate::escape::sanitize_for_log;
 use crate::{ClientTls, Secret, TlsSettings};
 use http_client::{Authorization, HttpRequest, HttpUrl, http_request};

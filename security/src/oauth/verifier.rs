@@ -1,8 +1,8 @@
 //! Verifies tokens against the issuer's keys, and schedules key refreshes.
 
+use super::endpoint_url::{HTTP_LIMITS, ResourceLocation};
 use super::jwks::{ALGORITHMS, Jwk, read_keys};
 use super::jwt::Jwt;
-use super::location::{HTTP_LIMITS, ResourceLocation};
 use super::settings::{BearerSettings, JWKS_URL_KEY, JwksSettings};
 use crate::escape::sanitize_for_log;
 use crate::tls::concerns_truststore_location;

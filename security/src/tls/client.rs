@@ -9,13 +9,13 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, Error, SignatureScheme};
 
+use super::certificate_errors::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::ciphers::GROUPS;
-use super::explain::explain_https;
-use super::identity::TlsIdentity;
-use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
+use super::handshake_errors::explain_https;
+use super::key_cert_pairs::TlsIdentity;
+use super::key_source::KeystoreSource;
 use super::settings::TlsSettings;
 use super::signatures::handshake_signature_methods;
-use super::source::KeystoreSource;
 use super::system_roots;
 use super::trust::TrustStore;
 use crate::certificate::{Certificate, CertificateInfo};

@@ -8,8 +8,8 @@ use rustls::server::{Acceptor, ServerConnectionData, UnbufferedServerConnection}
 use rustls::unbuffered::{ConnectionState, EncodeError, EncodeTlsData, UnbufferedStatus};
 use rustls::{Error, InvalidMessage, ServerConfig};
 
+use super::record_layer::{RECORD_MAX_BYTES, TlsSession, record_bytes};
 use super::server::ServerTls;
-use super::session::{RECORD_MAX_BYTES, TlsSession, record_bytes};
 
 /// The maximum number of unprocessed bytes from a client. A long certificate chain is about a tenth of this.
 const INCOMING_MAX_BYTES: usize = (64 << 10) + RECORD_MAX_BYTES;

@@ -8,12 +8,12 @@ use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{DistinguishedName, Error, NamedGroup, ServerConfig};
 
+use super::certificate_errors::{CertificateRejection, PeerRole, sanitize_peer_text};
 use super::ciphers::{CHEAP_GROUPS, GROUPS};
-use super::identity::TlsIdentity;
-use super::rejection::{CertificateRejection, PeerRole, sanitize_peer_text};
+use super::key_cert_pairs::TlsIdentity;
+use super::key_source::KeystoreSource;
 use super::settings::{ClientAuth, TlsSettings, content_digest};
 use super::signatures::handshake_signature_methods;
-use super::source::KeystoreSource;
 use super::trust::TrustStore;
 use crate::certificate::{Certificate, CertificateInfo};
 use crate::keystore::write_pem;
@@ -78,7 +78,7 @@ impl ServerTls {
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(keys.clone());
-            // `session.rs` encrypts records with the extracted secrets.
+            // `record_layer.rs` encrypts records with the extracted secrets.
             config.enable_secret_extraction = true;
             if requests_certificate {
                 // Disable resumption: a resumed session skips certificate verification, even if the certificate has

@@ -3,7 +3,7 @@
 use ring::digest::{Context, SHA256};
 
 use super::ciphers::Ciphers;
-use super::source::KeystoreSource;
+use super::key_source::KeystoreSource;
 use crate::{Secret, SettingLookup};
 
 /// JVM-specific settings, which are ignored with a warning.

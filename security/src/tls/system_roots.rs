@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::source::KeystoreSource;
+use super::key_source::KeystoreSource;
 
 /// The bundle paths on Debian and Alpine, Red Hat, SUSE, BSD and macOS.
 const BUNDLE_PATHS: [&str; 6] = [

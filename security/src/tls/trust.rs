@@ -9,11 +9,11 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 
+use super::certificate_errors::{CertificateRejection, PeerRole, TrustProblem, TrustStoreOrigin, sanitize_peer_text};
 use super::ciphers::ring_provider;
-use super::identity::read_store;
-use super::rejection::{CertificateRejection, PeerRole, TrustProblem, TrustStoreOrigin, sanitize_peer_text};
+use super::key_cert_pairs::read_store;
+use super::key_source::KeystoreSource;
 use super::signatures::is_signed_with;
-use super::source::KeystoreSource;
 use crate::certificate::{CLIENT_AUTH, Certificate, SERVER_AUTH};
 
 /// The maximum number of intermediate certificates to try as the issuer. Each one costs signature checks, and an

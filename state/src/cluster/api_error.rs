@@ -5,13 +5,13 @@ use std::fmt;
 use protocol::ErrorCode;
 use serde::{Deserialize, Serialize};
 
-use super::serde_form;
+use super::serde_adapters;
 
 /// The reason why an operation was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ApiError {
     /// The Kafka error code.
-    #[serde(with = "serde_form::error_code")]
+    #[serde(with = "serde_adapters::error_code")]
     pub error: ErrorCode,
     /// The human-readable message.
     pub message: String,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::serde_form;
+use super::serde_adapters;
 
 /// The protocol name of the user entity type.
 pub const USER: &str = "user";
@@ -31,7 +31,7 @@ impl std::fmt::Display for QuotaEntity {
 ///
 /// Compared bitwise, so that images can be compared exactly.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub struct QuotaValue(#[serde(with = "serde_form::float")] pub f64);
+pub struct QuotaValue(#[serde(with = "serde_adapters::float")] pub f64);
 
 impl PartialEq for QuotaValue {
     fn eq(&self, other: &QuotaValue) -> bool {

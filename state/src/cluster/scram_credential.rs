@@ -6,20 +6,20 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::serde_form;
+use super::serde_adapters;
 
 /// A server-side SCRAM credential (RFC 5802). Knowing it is not enough to authenticate as the user, but it is still
 /// redacted in `Debug` output.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredScramCredential {
     /// The PBKDF2 salt.
-    #[serde(with = "serde_form::bytes")]
+    #[serde(with = "serde_adapters::bytes")]
     pub salt: Vec<u8>,
     /// Verifies the client's proof.
-    #[serde(with = "serde_form::bytes")]
+    #[serde(with = "serde_adapters::bytes")]
     pub stored_key: Vec<u8>,
     /// Computes the server's signature.
-    #[serde(with = "serde_form::bytes")]
+    #[serde(with = "serde_adapters::bytes")]
     pub server_key: Vec<u8>,
     /// The PBKDF2 iteration count.
     pub iterations: u32,

@@ -16,7 +16,7 @@ use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
 use super::metadata_version::MetadataVersion;
 use super::partition::PartitionState;
 use super::scram_credential::StoredScramCredential;
-use super::serde_form;
+use super::serde_adapters;
 
 /// One record of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,7 +50,7 @@ pub enum Record {
     /// A topic.
     Topic {
         /// The topic ID.
-        #[serde(with = "serde_form::uuid")]
+        #[serde(with = "serde_adapters::uuid")]
         id: Uuid,
         /// The topic name.
         name: String,

@@ -4,7 +4,7 @@ use protocol::ErrorCode;
 
 use super::response::{join_error_response, sync_error_response};
 use super::{GroupConfig, GroupCoordinator, GroupRecord, GroupResponse, GroupTotals, RebalanceEvent, RebalanceStage};
-use crate::machine::{Now, Output, Reply, ReplyTo, SendWhen};
+use crate::coordinator_trait::{Now, Output, Reply, ReplyTo, SendWhen};
 
 /// The per-call context, bundled to keep argument lists short.
 pub(crate) struct CallContext<'a> {

@@ -5,10 +5,10 @@ use protocol::ErrorCode;
 use super::call_context::CallContext;
 use super::classic::ClassicGroup;
 use super::consumer::{ConsumerGroup, JOIN_EPOCH, LEAVE_EPOCH, LEAVE_STATIC_EPOCH, upgrade};
-use super::footprint::heartbeat_growth;
 use super::group_state::ClassicGroupState;
+use super::heap_size::heartbeat_growth;
 use super::registry::{GroupRegistry, Growth};
-use super::topics::PatternCompiler;
+use super::topic_metadata::PatternCompiler;
 use super::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, GroupRecord};
 use crate::cluster::ApiError;
 

@@ -29,9 +29,9 @@ mod consumer;
 mod consumer_heartbeat;
 mod describe;
 mod expiry;
-mod fetch;
-mod footprint;
 mod group_state;
+mod heap_size;
+mod offset_fetch;
 mod offsets;
 mod rebalance_event;
 mod record;
@@ -40,7 +40,7 @@ mod request;
 mod response;
 #[cfg(test)]
 mod tests;
-mod topics;
+mod topic_metadata;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -54,9 +54,9 @@ pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
 pub use request::*;
 pub use response::*;
-pub use topics::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
+pub use topic_metadata::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 
-use crate::machine::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
+use crate::coordinator_trait::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
 use call_context::CallContext;
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
@@ -250,7 +250,7 @@ impl GroupCoordinator {
     fn admit_join(&mut self, request: &JoinRequest) -> Result<(), ErrorCode> {
         let old_bytes =
             self.groups.get(&request.group_id).and_then(|entry| entry.subscription_bytes(&request.member_id));
-        let bytes = footprint::join_growth(request, old_bytes);
+        let bytes = heap_size::join_growth(request, old_bytes);
         let growth = if old_bytes.is_some() { Growth::Existing(bytes) } else { Growth::New(bytes) };
         if self.groups.admit(&request.group_id, growth) { Ok(()) } else { Err(ErrorCode::GROUP_MAX_SIZE_REACHED) }
     }
@@ -428,8 +428,9 @@ impl Machine for GroupCoordinator {
                 GroupResponse::TxnOffsetCommit(commit::commit_in_transaction(groups, request, ctx))
             }),
             GroupRequest::OffsetFetch(request) => self.with_registry(now, reply_to, |groups, _| {
-                let options = fetch::FetchOptions { require_stable: request.require_stable, topics: &request.topics };
-                let fetch = |group| fetch::fetch(groups, group, options);
+                let options =
+                    offset_fetch::FetchOptions { require_stable: request.require_stable, topics: &request.topics };
+                let fetch = |group| offset_fetch::fetch(groups, group, options);
                 GroupResponse::OffsetFetch(request.groups.into_iter().map(fetch).collect())
             }),
             GroupRequest::OffsetDelete(request) => self.with_registry(now, reply_to, |groups, ctx| {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::Uuid;
 
-use super::footprint::{offset_bytes, topic_bytes};
+use super::heap_size::{offset_bytes, topic_bytes};
 use super::record::{OffsetKey, OffsetValue};
 use super::{CommitPartition, CommitTopic};
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use super::GroupConfig;
 use super::classic::{ClassicGroup, classic_bytes, classic_protocols_bytes};
 use super::consumer::ConsumerGroup;
-use super::footprint::{group_bytes, subscription_bytes};
 use super::group_state::ClassicGroupState;
+use super::heap_size::{group_bytes, subscription_bytes};
 use super::offsets::GroupOffsets;
-use crate::machine::{Footprint, Headroom};
+use crate::coordinator_trait::{Footprint, Headroom};
 
 /// Estimating a group's memory visits every member, so large groups are measured less often: on average, this many
 /// members are visited per change to the group.

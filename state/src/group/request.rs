@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use protocol::Uuid;
 
-use super::topics::Topics;
+use super::topic_metadata::Topics;
 
 /// One request to the coordinator of a partition of `__consumer_offsets`.
 #[derive(Clone, Debug, PartialEq, Eq)]

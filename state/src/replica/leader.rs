@@ -2,9 +2,9 @@
 
 use protocol::ErrorCode;
 
-use super::assignment::{Assignment, Replica};
 use super::isr_request::IsrRequest;
 use super::log_range::{EpochEnd, LogRange, check_leader_epoch};
+use super::partition_metadata::{Assignment, Replica};
 use crate::cluster::{BrokerIncarnation, IsrChange};
 
 /// The leader's settings.

@@ -7,13 +7,13 @@
 //! Neither handles records: a log is described by a [`LogRange`] and its epochs by [`EpochEnd`]s. Times are
 //! milliseconds on a monotonic clock.
 
-mod assignment;
 mod follower;
 mod isr_request;
 mod leader;
 mod log_range;
+mod partition_metadata;
 
-pub use assignment::{Assignment, Replica};
 pub use follower::{FollowerStep, LeaderResponse, PartitionFollower, TruncationGuard};
 pub use leader::{FetchDecision, FollowerFetch, LeaderConfig, PartitionLeader};
 pub use log_range::{EpochEnd, LogRange, check_leader_epoch};
+pub use partition_metadata::{Assignment, Replica};

@@ -6,7 +6,7 @@ use super::config::{SWEEP_IDS_PER_STEP, TransactionConfig};
 use super::metadata::TransactionMetadata;
 use super::record::TransactionRecord;
 use super::registry::TransactionRegistry;
-use crate::machine::Now;
+use crate::coordinator_trait::Now;
 
 /// The periodic scan for expired IDs. It runs in bounded steps so that it does not delay requests.
 #[derive(Default)]

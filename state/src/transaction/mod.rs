@@ -20,14 +20,14 @@
 //! `Machine::handle` dispatches requests to `init`, `partitions` and `end`. `metadata` has the state transitions and
 //! `markers` tracks marker writes. `expire` handles due transactions and the ID expiration in `expiry`.
 
+mod add_partitions;
 mod config;
 mod describe;
-mod end;
+mod end_txn;
 mod expiry;
-mod init;
+mod init_producer_id;
 mod markers;
 mod metadata;
-mod partitions;
 mod record;
 mod registry;
 mod request;
@@ -47,11 +47,11 @@ pub use request::*;
 pub use response::*;
 pub use version::TransactionVersion;
 
-use crate::machine::{Footprint, Headroom, Machine, Now, Output, Reply, ReplyTo, SendWhen};
+use crate::coordinator_trait::{Footprint, Headroom, Machine, Now, Output, Reply, ReplyTo, SendWhen};
 use config::DUE_PER_STEP;
-use end::EndTxnOutcome;
+use end_txn::EndTxnOutcome;
 use expiry::Sweep;
-use init::InitOutcome;
+use init_producer_id::InitOutcome;
 use markers::MarkerProgress;
 use registry::{TransactionRegistry, id_bytes, partitions_bytes};
 
@@ -162,10 +162,10 @@ impl TransactionCoordinator {
         request: &InitProducerIdRequest,
         out: &mut Output<Self>,
     ) -> Result<ProducerResponse, Rejection> {
-        init::validate(request, &self.config)?;
+        init_producer_id::validate(request, &self.config)?;
         let id = &request.transactional_id;
         let outcome = match self.registry.metadata(id) {
-            Some(current) => init::reinitialize(current, request, now.wall_ms)?,
+            Some(current) => init_producer_id::reinitialize(current, request, now.wall_ms)?,
             None if self.registry.counts().transactional_ids >= self.config.max_transactional_ids => {
                 return Err(ErrorCode::POLICY_VIOLATION.into());
             }
@@ -173,7 +173,7 @@ impl TransactionCoordinator {
                 self.has_memory_rejection = true;
                 return Err(ErrorCode::POLICY_VIOLATION.into());
             }
-            None => init::create(request, now.wall_ms)?,
+            None => init_producer_id::create(request, now.wall_ms)?,
         };
         match outcome {
             InitOutcome::Granted(value) => {
@@ -198,7 +198,7 @@ impl TransactionCoordinator {
     ) -> Result<(), Rejection> {
         let Some(current) = self.registry.metadata(transactional_id) else { return Ok(()) };
         let version = self.config.transaction_version;
-        let prepared = end::fence(current, version, fresh_producer_id, now.wall_ms)?;
+        let prepared = end_txn::fence(current, version, fresh_producer_id, now.wall_ms)?;
         self.prepare(now, transactional_id, prepared, out);
         Ok(())
     }
@@ -212,7 +212,7 @@ impl TransactionCoordinator {
         let id = &request.transactional_id;
         let current = self.registry.metadata(id);
         let starts_transaction = current.is_some_and(|current| current.state != TransactionState::Ongoing);
-        let Some(value) = partitions::add(current, request, &self.config, now.wall_ms)? else { return Ok(()) };
+        let Some(value) = add_partitions::add(current, request, &self.config, now.wall_ms)? else { return Ok(()) };
         let old_bytes = current.map_or(0, |current| partitions_bytes(&current.partitions));
         if partitions_bytes(&value.partitions).saturating_sub(old_bytes) > self.headroom.existing_bytes {
             self.has_memory_rejection = true;
@@ -233,7 +233,7 @@ impl TransactionCoordinator {
         out: &mut Output<Self>,
     ) -> Result<ProducerResponse, Rejection> {
         let current = self.registry.metadata(&request.transactional_id);
-        let ended = match (end::end_txn(current, request, now.wall_ms)?, current) {
+        let ended = match (end_txn::end_txn(current, request, now.wall_ms)?, current) {
             (EndTxnOutcome::Prepared(prepared), _) => {
                 let ended = prepared.completed(now.wall_ms);
                 self.prepare(now, &request.transactional_id, prepared, out);
@@ -350,7 +350,7 @@ impl Machine for TransactionCoordinator {
             }
             TransactionRequest::VerifyPartitions(request) => {
                 let current = self.registry.metadata(&request.transactional_id);
-                TransactionResponse::VerifyPartitions(partitions::verify(current, request))
+                TransactionResponse::VerifyPartitions(add_partitions::verify(current, request))
             }
             TransactionRequest::EndTxn(request) => {
                 let result = self.end_txn(now, &request, &mut out);

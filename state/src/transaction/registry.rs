@@ -8,7 +8,7 @@ use super::TransactionCounts;
 use super::metadata::{Partitions, TransactionMetadata, TransactionState};
 use super::record::TransactionRecord;
 use super::request::MarkerAttempt;
-use crate::machine::Footprint;
+use crate::coordinator_trait::Footprint;
 
 /// The estimated heap size of a transactional id without partitions.
 pub(crate) fn id_bytes(transactional_id: &str) -> usize {

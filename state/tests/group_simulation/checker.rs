@@ -12,11 +12,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::ErrorCode;
+use state::coordinator_trait::Now;
 use state::group::{
     ClassicGroupState, FetchedGroup, GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, JoinResponse,
     OffsetKey, OffsetValue,
 };
-use state::machine::Now;
 
 use crate::client::{owned_partitions, subscribed_topics};
 

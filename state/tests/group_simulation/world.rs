@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use protocol::Uuid;
+use state::coordinator_trait::{Machine, Now, Output, ReplyTo, SendWhen};
 use state::group::{
     ClassicGroupState, Committer, DescribedGroup, GroupConfig, GroupCoordinator, GroupCounts, GroupRecord,
     GroupRequest, GroupResponse, OffsetDeleteRequest, OffsetFetchGroup, OffsetFetchRequest, TopicPartitionIndexes,
     Topics, TxnOffsetCommitRequest,
 };
-use state::machine::{Machine, Now, Output, ReplyTo, SendWhen};
 
 use crate::checker::{Cause, Checker, joins};
 use crate::client::{Client, PARTITIONS, Phase, TOPICS, commit, random_topics};

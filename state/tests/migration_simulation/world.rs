@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use state::coordinator_trait::Output;
 use state::group::{
     ConsumerRecord, GroupConfig, GroupCoordinator, GroupRecord, GroupRequest, GroupResponse, LeaveRequest,
     LeavingMember, ListRequest,
 };
-use state::machine::Output;
 
 use super::client::{Client, Phase, RebalanceProtocol, TOPICS};
 use super::group_broker::GroupBroker;

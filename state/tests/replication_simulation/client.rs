@@ -4,8 +4,8 @@ use protocol::ErrorCode;
 use state::cluster::NO_LEADER;
 use state::replica::check_leader_epoch;
 
+use crate::broker_process::{Broker, ProcessId, Role};
 use crate::log::Record;
-use crate::process::{Broker, ProcessId, Role};
 use crate::world::{Event, World};
 
 const TIMEOUT_MS: u64 = 300;

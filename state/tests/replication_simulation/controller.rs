@@ -4,7 +4,7 @@ use protocol::{ErrorCode, Uuid};
 use state::cluster::{BrokerIncarnation, Command, CommandResult, Image, MetadataVersion, RegisterBroker};
 use state::liveness::{Heartbeat, Sessions};
 
-use crate::process::{ProcessId, Task};
+use crate::broker_process::{ProcessId, Task};
 use crate::world::{Event, LIVENESS, World};
 
 const TICK_MS: u64 = 50;

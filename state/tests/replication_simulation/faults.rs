@@ -2,9 +2,9 @@
 
 use state::cluster::{Command, ElectionKind, MetadataVersion, NO_LEADER, Reassignment};
 
+use crate::broker_process::{Drain, Role};
 use crate::controller::Proposer;
 use crate::log::Log;
-use crate::process::{Drain, Role};
 use crate::world::{Event, PARTITION, World};
 
 impl World {

@@ -12,13 +12,13 @@
 //!
 //! `REPLICATION_SIM_SEED=n` runs one schedule; `REPLICATION_SIM_RUNS=n` runs `n` schedules.
 
+mod broker_process;
 mod checker;
 mod client;
 mod controller;
 mod faults;
 mod log;
-mod process;
-mod reports;
+mod log_reports;
 #[path = "../simulation/schedules.rs"]
 mod schedules;
 mod world;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use protocol::Uuid;
 use state::cluster::{Command, Image, NewPartitions, NewTopic, RegisterBroker};
+use state::coordinator_trait::{Machine, Now, Output, ReplyTo};
 use state::group::{GroupCoordinator, GroupRecord, GroupRequest, Topics};
-use state::machine::{Machine, Now, Output, ReplyTo};
 
 /// Returns the ID of the topic with this index.
 pub(crate) fn id(topic: usize) -> Uuid {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
-use state::machine::{Machine, Now, Output, ReplyTo, SendWhen};
+use state::coordinator_trait::{Machine, Now, Output, ReplyTo, SendWhen};
 use state::transaction::*;
 
 use crate::checker::{Checker, newest};

@@ -7,7 +7,7 @@ use std::sync::{Arc, MutexGuard};
 use super::frame::{Destination, FRAME_MAX_BYTES, FrameId};
 use super::{Journal, Ring};
 use crate::error::StorageError;
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 use crate::mutex::lock;
 use crate::segment::Segment;
 

@@ -17,7 +17,7 @@ use bytes::{Buf, BufMut};
 
 use super::frame::{AlignedBuffer, BLOCK_BYTES, FRAME_MAX_BYTES};
 use crate::disk::{Disk, DiskFile};
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 
 const MAGIC: &[u8; 8] = b"OTTLAJNL";
 const HEADER_POSITIONS: [u64; 2] = [0, BLOCK_BYTES as u64];

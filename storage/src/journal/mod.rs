@@ -28,10 +28,10 @@ use std::sync::{Arc, Mutex};
 use crate::disk::Disk;
 use crate::disk::fail_stop::LogDirState;
 use crate::error::StorageError;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 use crate::mutex::lock;
 use crate::segment::Segment;
-use crate::{concurrent, format_version};
+use crate::{format_version, parallel_io};
 use file::JournalFile;
 use frame::FrameBuilder;
 
@@ -212,7 +212,7 @@ impl Journal {
         }
         segments.retain(|(segment, end)| segment.synced_size() < *end);
         let flush = |(segment, end): &(Arc<Segment>, u64)| segment.flush_until(&*self.disk, *end);
-        concurrent::try_for_each(&segments, flush).map_err(|error| self.fail(error))?;
+        parallel_io::try_for_each(&segments, flush).map_err(|error| self.fail(error))?;
         file.move_tail(tail).map_err(|error| self.fail(StorageError::io("write", &self.path())(error)))?;
         self.tail.store(tail, Ordering::Release);
         Ok(())

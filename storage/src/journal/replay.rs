@@ -22,13 +22,13 @@ use super::frame::{self, BLOCK_BYTES, Destination, FRAME_MAX_BYTES, FrameId};
 use super::{FILE_NAME, remove_files};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::files::read_file;
+use crate::file_io::read_file;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
 use crate::segment::intact_batches::segment_bases;
 use crate::topic_partition::TopicPartition;
-use crate::{concurrent, format_version};
+use crate::{format_version, parallel_io};
 
 /// How many bytes after an invalid frame replay searches for a valid frame.
 const SEARCH_BYTES: u64 = 4 * FRAME_MAX_BYTES as u64;
@@ -64,7 +64,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     let mut damage = read_entries(&journal, &path, |destination, batches| replay.apply(destination, batches))?;
     let is_same_boot = disk.boot_id().is_some_and(|boot_id| boot_id.as_bytes() == journal.header.boot_id);
     let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
-    concurrent::try_for_each(&logs, |(_, log)| log.sync())?;
+    parallel_io::try_for_each(&logs, |(_, log)| log.sync())?;
     if let Some(reason) = damage.take_if(|_| is_same_boot) {
         // The machine has not rebooted, so the records of the damaged frames are still in the page cache. Do not raise
         // the recovery points, so that log recovery flushes those records.

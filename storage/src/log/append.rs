@@ -7,12 +7,12 @@ use bytes::{Bytes, BytesMut};
 use protocol::records::{Batch, TimestampType, patch};
 
 use super::{LogAppendInfo, PartitionLog, WriterState};
+use crate::batch_validation::{self, AppendOrigin};
 use crate::config::LogConfig;
 use crate::error::{AppendError, StorageError};
 use crate::mutex::lock;
 use crate::producers::{SequenceCheck, TransactionCheck};
 use crate::segment::{BatchSummary, Segment};
-use crate::validate::{self, AppendOrigin};
 
 /// The bytes that earlier batches of the same append will add to the segment and its index, but have not written yet.
 #[derive(Clone, Copy, Debug, Default)]
@@ -229,7 +229,7 @@ pub(crate) fn segment_bytes(config: &LogConfig) -> u64 {
 
 /// Validates a batch and returns the bytes to write, without offsets assigned.
 fn prepare_batch(bytes: Bytes, config: &LogConfig, origin: AppendOrigin, now_ms: i64) -> Result<BytesMut, AppendError> {
-    let batch = validate::prepare(bytes, config, origin, now_ms)?;
+    let batch = batch_validation::prepare(bytes, config, origin, now_ms)?;
     if batch.len() as u64 > segment_bytes(config) {
         let limit = usize::try_from(segment_bytes(config)).unwrap_or(usize::MAX);
         return Err(AppendError::LargerThanSegment { size: batch.len(), limit });

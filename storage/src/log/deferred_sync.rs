@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
 use super::PartitionLog;
 use crate::error::StorageError;
-use crate::metadata_files::inventory::InventoryEntry;
+use crate::metadata_files::partition_inventory::InventoryEntry;
 use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
 

@@ -11,9 +11,9 @@ use protocol::records::batches;
 
 use super::{PartitionLog, ReadBatches};
 use crate::error::{ReadError, StorageError};
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 use crate::segment::ReadParams;
-use crate::segment::map_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
+use crate::segment::mmap_budget::{COPY_MAX_BYTES, SEND_MIN_BYTES};
 
 impl PartitionLog {
     /// Reads whole batches below `upper_bound`, starting with the batch that contains `offset`. Returns at most

@@ -7,7 +7,7 @@
 
 use super::PartitionLog;
 use crate::error::StorageError;
-use crate::files::write_unflushed;
+use crate::file_io::write_unflushed;
 use crate::mutex::lock;
 use crate::producers::{ProducerStates, remove_old_snapshots, snapshot_path};
 use crate::segment::RestartPoint;

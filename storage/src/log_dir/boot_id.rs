@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::{read_file, write_file};
+use crate::file_io::{read_file, write_file};
 
 const FILE: &str = ".machine-start";
 

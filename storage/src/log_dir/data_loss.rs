@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::{LogDir, PartitionDir};
 use crate::error::StorageError;
-use crate::files::{read_file, remove_file};
+use crate::file_io::{read_file, remove_file};
 use crate::log::PartitionLog;
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::metadata_files::partition_metadata;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use super::LogDir;
 use crate::error::StorageError;
-use crate::files::{read_file, remove_file};
+use crate::file_io::{read_file, remove_file};
 use crate::journal::{self, replay};
 use crate::mutex::lock;
 

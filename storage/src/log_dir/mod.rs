@@ -4,7 +4,7 @@ mod boot_id;
 mod data_loss;
 mod incarnations;
 mod journal_damage;
-mod set_aside_logs;
+mod quarantine;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -21,7 +21,7 @@ use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::disk::fail_stop::{FailStopDisk, LogDirState};
 use crate::error::StorageError;
-use crate::files::{self, read_file, remove_file, write_file};
+use crate::file_io::{self, read_file, remove_file, write_file};
 use crate::journal::Journal;
 use crate::journal::replay::{self, JournalState};
 use crate::log::deferred_sync::UnsyncedDirs;
@@ -31,13 +31,13 @@ use crate::log::shutdown::LogCloser;
 use crate::log::tail_cache::TailCache;
 use crate::log::{LogDirShared, PartitionLog};
 use crate::metadata_files::checkpoint::{Checkpoints, LogOffsets};
-use crate::metadata_files::inventory::{Inventory, InventoryEntry};
+use crate::metadata_files::partition_inventory::{Inventory, InventoryEntry};
 use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
-use crate::segment::map_budget::MapBudget;
+use crate::segment::mmap_budget::MapBudget;
 use crate::topic_partition::TopicPartition;
 
-pub use set_aside_logs::DamagedCopy;
+pub use quarantine::DamagedCopy;
 
 const LOCK_FILE: &str = ".lock";
 pub(crate) const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
@@ -90,7 +90,7 @@ impl LogDir {
     /// [`StorageError::Locked`] if another process holds the lock, or an I/O error.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, limits: SharedLimits) -> Result<LogDir, StorageError> {
         // Bypass `FailStopDisk`, because the broker may not be permitted to fsync the parent directories.
-        files::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
+        file_io::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
         let state = Arc::<LogDirState>::default();
         let disk: Arc<dyn Disk> = Arc::new(FailStopDisk::new(disk, Arc::clone(&state)));
         let lock_path = path.join(LOCK_FILE);

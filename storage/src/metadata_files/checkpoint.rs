@@ -12,7 +12,7 @@ use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::{read_file, replace_without_dir_sync, write_file};
+use crate::file_io::{read_file, replace_without_dir_sync, write_file};
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 

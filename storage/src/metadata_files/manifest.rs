@@ -14,7 +14,7 @@ use tracing::debug;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::{read_file, write_unflushed};
+use crate::file_io::{read_file, write_unflushed};
 use crate::segment::{Segment, file_name};
 
 const FILE: &str = "segment-manifest";

@@ -2,7 +2,7 @@
 //! and leader epochs, the segment manifest and the topic ID in a partition directory.
 
 pub(crate) mod checkpoint;
-pub(crate) mod inventory;
 pub(crate) mod leader_epochs;
 pub(crate) mod manifest;
+pub(crate) mod partition_inventory;
 pub(crate) mod partition_metadata;

@@ -6,7 +6,7 @@ use protocol::Uuid;
 
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::{read_file, rewrite_and_sync};
+use crate::file_io::{read_file, rewrite_and_sync};
 
 const FILE: &str = "partition.metadata";
 const DAMAGED_ID_BYTES_MAX: usize = 4;

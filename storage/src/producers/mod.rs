@@ -297,8 +297,8 @@ mod tests {
 
     use super::*;
     use crate::AppendError;
+    use crate::batch_validation::AppendOrigin;
     use crate::disk::OsDisk;
-    use crate::validate::AppendOrigin;
 
     fn batch(epoch: i16, sequence: i32, count: usize, base_offset: i64) -> BytesMut {
         let mut builder = BatchBuilder::new(base_offset).producer(7, epoch, sequence);

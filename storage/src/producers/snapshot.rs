@@ -12,7 +12,7 @@ use std::path::Path;
 use super::{BATCHES_RETAINED, BatchMetadata, ProducerEntry, ProducerStates};
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::{read_file, write_file};
+use crate::file_io::{read_file, write_file};
 use crate::segment::RestartPoint;
 
 /// Version of the snapshot file.

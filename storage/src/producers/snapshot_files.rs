@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 use crate::segment::parse_file_offset;
 
 /// The number of producer snapshots to keep, in case the newest is damaged.

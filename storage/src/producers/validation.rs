@@ -5,7 +5,7 @@ use protocol::records::Batch;
 use super::verification::VerificationRequest;
 use super::{BatchMetadata, ProducerEntry, ProducerStates, TransactionCheck, Verification};
 use crate::AppendError;
-use crate::validate::AppendOrigin;
+use crate::batch_validation::AppendOrigin;
 
 /// The first transaction version in which every marker bumps the producer epoch (KIP-890).
 const EPOCH_BUMP_VERSION: i8 = 2;

@@ -17,11 +17,11 @@ use protocol::Uuid;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::{self, FileReader, remove_file};
+use crate::file_io::{self, FileReader, remove_file};
 use crate::journal::replay::{self, JournalState};
 use crate::log_dir::{CLEAN_SHUTDOWN_FILE, aside_name, parse_dir_name};
 use crate::metadata_files::checkpoint::Checkpoints;
-use crate::metadata_files::inventory::Inventory;
+use crate::metadata_files::partition_inventory::Inventory;
 use crate::metadata_files::{leader_epochs, manifest, partition_metadata};
 use crate::segment::{INDEX_SUFFIXES, file_name, parse_file_offset};
 use crate::topic_partition::TopicPartition;
@@ -164,7 +164,7 @@ fn move_aside(
         let moved = if *position == 0 {
             disk.rename(&from, &aside.join(file))
         } else {
-            files::replace_file(disk, &aside.join(format!("{file}.from-{position}")), |out| {
+            file_io::replace_file(disk, &aside.join(format!("{file}.from-{position}")), |out| {
                 io::copy(&mut FileReader::at(disk.open(&from, false)?, *position), out).map(drop)
             })
         };

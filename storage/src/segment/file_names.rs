@@ -8,7 +8,7 @@ use tracing::warn;
 use super::Segment;
 use crate::StorageError;
 use crate::disk::Disk;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 use crate::mutex::lock;
 
 /// The suffix of files that are pending deletion.

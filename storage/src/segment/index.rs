@@ -13,7 +13,7 @@ use tracing::warn;
 
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 
 /// The size of the buffer for new entries.
 const PENDING_BYTES: usize = 4096;

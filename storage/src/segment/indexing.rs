@@ -7,7 +7,7 @@ use super::index::{IndexFile, OFFSET_ENTRY_BYTES, parse_offset_entry, parse_time
 use super::txn_index::TxnIndex;
 use crate::disk::Disk;
 use crate::mutex::lock;
-use crate::{StorageError, files};
+use crate::{StorageError, file_io};
 
 impl Segment {
     /// Loads the indexes from disk. Returns false if one is missing or corrupt. As in Kafka, a missing transaction
@@ -66,10 +66,10 @@ impl Segment {
     }
 
     /// Rewrites the index files with their own contents to mark their pages dirty. The fsync that seals the segment
-    /// then writes the pages even if an earlier fsync failed; see [`files::rewrite_and_sync`].
+    /// then writes the pages even if an earlier fsync failed; see [`file_io::rewrite_and_sync`].
     pub(crate) fn rewrite_indexes(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         for path in self.index_files() {
-            match disk.open(&path, false).and_then(|file| files::rewrite(&*file, 0..u64::MAX)) {
+            match disk.open(&path, false).and_then(|file| file_io::rewrite(&*file, 0..u64::MAX)) {
                 Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                     return Err(StorageError::io("write", &path)(error));
                 }

@@ -9,7 +9,7 @@ use super::scan::scan;
 use super::{file_name, parse_file_offset};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 
 /// The number of bytes that are read at a time when searching for the next batch header.
 const SEARCH_BYTES: usize = 256 << 10;

@@ -1,17 +1,17 @@
 //! A log segment: one `.log` file and its indexes.
 
-mod damage;
+mod corrupt_ranges;
 mod file_names;
 pub(crate) mod index;
 mod indexing;
 pub(crate) mod intact_batches;
-mod locate;
-pub(crate) mod map_budget;
+pub(crate) mod mmap_budget;
 mod read;
 mod restart_point;
 pub(crate) mod scan;
 mod truncation;
 pub(crate) mod txn_index;
+mod zero_copy_range;
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -24,20 +24,20 @@ use tracing::warn;
 use crate::StorageError;
 use crate::disk::zero_copy::MappingSlot;
 use crate::disk::{Disk, DiskFile};
-use crate::files::{read_exact, remove_file};
+use crate::file_io::{read_exact, remove_file};
 use crate::mutex::lock;
 use index::{
     IndexFile, OFFSET_ENTRY_BYTES, TIME_ENTRY_BYTES, offset_entry, parse_offset_entry, parse_time_entry, time_entry,
 };
 use txn_index::{AbortedTxn, TxnIndex};
 
-pub use damage::Damage;
+pub use corrupt_ranges::Damage;
 use file_names::with_suffix;
 pub(crate) use file_names::{DELETED_SUFFIX, INDEX_SUFFIXES, file_name, parse_file_offset};
-use locate::ReadEnds;
 pub(crate) use read::ReadParams;
 pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
+use zero_copy_range::ReadEnds;
 
 /// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
 const PREALLOCATE_MIN_BYTES: u64 = 64 * 1024;

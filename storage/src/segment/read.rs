@@ -8,7 +8,7 @@ use protocol::records::{Batch, BatchError, batches};
 use tracing::warn;
 
 use super::Segment;
-use super::map_budget::MapBudget;
+use super::mmap_budget::MapBudget;
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
 

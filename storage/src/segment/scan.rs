@@ -6,7 +6,7 @@ use protocol::records::{Batch, BatchError, HEADER_LEN, LOG_OVERHEAD};
 
 use crate::StorageError;
 use crate::disk::DiskFile;
-use crate::files::read_exact;
+use crate::file_io::read_exact;
 
 /// The number of bytes that a scan reads at a time.
 const BLOCK_BYTES: usize = 256 << 10;

@@ -17,7 +17,7 @@ use super::txn_index::TXN_ENTRY_BYTES;
 use super::{BatchSummary, NO_BATCH, NOT_READ, Segment, with_suffix};
 use crate::StorageError;
 use crate::disk::{Disk, DiskFile};
-use crate::files::{TEMP_SUFFIX, read_exact};
+use crate::file_io::{TEMP_SUFFIX, read_exact};
 use crate::mutex::lock;
 
 /// The size of the copy buffer.

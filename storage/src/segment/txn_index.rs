@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use super::index::{IndexFile, IndexMark};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 
 /// Bytes of an entry: version, producer id, first offset, last offset, last stable offset.
 pub(crate) const TXN_ENTRY_BYTES: usize = 34;

@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use protocol::records::batches;
-use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, files};
+use storage::{AppendError, LogConfig, PartitionLog, ReadError, StorageError, file_io};
 use test_support::log_fixture::{
     Fault, FaultyDisk, Operation, append, config, idempotent_batch, open_dir, open_first_partition, partition,
     plain_batch, read_all, tempdir, topic_id,
@@ -215,19 +215,19 @@ fn failed_roll_leaves_no_segment_that_overlaps_later_appends() {
 fn parent_fsync_reports_disk_errors_but_ignores_permission_errors() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let dir = path.path().join("mount/data");
-    files::create_dir(&disk, &dir).unwrap();
+    file_io::create_dir(&disk, &dir).unwrap();
     for error in [ErrorKind::Other, ErrorKind::StorageFull] {
         disk.inject(one_time_fault(Operation::SyncDir, "mount", error));
-        assert_eq!(files::create_dir(&disk, &dir).unwrap_err().kind(), error);
-        files::create_dir(&disk, &dir).unwrap();
+        assert_eq!(file_io::create_dir(&disk, &dir).unwrap_err().kind(), error);
+        file_io::create_dir(&disk, &dir).unwrap();
     }
     use ErrorKind::{InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported};
     for (index, error) in [InvalidInput, PermissionDenied, ReadOnlyFilesystem, Unsupported].into_iter().enumerate() {
         disk.inject(one_time_fault(Operation::SyncDir, "mount", error));
-        files::create_dir(&disk, &dir).unwrap();
+        file_io::create_dir(&disk, &dir).unwrap();
         disk.inject(one_time_fault(Operation::SyncDir, "data", error));
         let new = dir.join(index.to_string());
-        assert_eq!(files::create_dir(&disk, &new).unwrap_err().kind(), error, "the directory entry is not durable");
+        assert_eq!(file_io::create_dir(&disk, &new).unwrap_err().kind(), error, "the directory entry is not durable");
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use simdisk::{SimDisk, run_seeds};
-use storage::{Disk, LogConfig, LogDir, PartitionLog, SharedLimits, files};
+use storage::{Disk, LogConfig, LogDir, PartitionLog, SharedLimits, file_io};
 use test_support::log_fixture::{append, config, partition, plain_batch, read_all, topic_id};
 
 fn open(disk: &SimDisk) -> (LogDir, PartitionLog) {
@@ -56,15 +56,15 @@ fn records_recovered_after_a_failed_fsync_survive_power_loss() {
 fn only_a_rewrite_makes_bytes_durable_after_a_failed_fsync() {
     for (is_rewritten, expected) in [(false, [0; 4]), (true, *b"data")] {
         let (disk, path) = (SimDisk::default(), Path::new("/data/file"));
-        files::create_dir(&disk, Path::new("/data")).unwrap();
-        files::create_file(&disk, path).unwrap().write_at(b"data", 0).unwrap();
+        file_io::create_dir(&disk, Path::new("/data")).unwrap();
+        file_io::create_file(&disk, path).unwrap().write_at(b"data", 0).unwrap();
         disk.fail_sync_after(0);
         assert!(disk.open(path, false).unwrap().sync().is_err());
         disk.end_process();
         let file = disk.open(path, false).unwrap();
-        if is_rewritten { files::rewrite_and_sync(&*file, 0..4) } else { file.sync() }.unwrap();
-        assert_eq!(files::read_file(&disk, path).unwrap().unwrap(), b"data");
+        if is_rewritten { file_io::rewrite_and_sync(&*file, 0..4) } else { file.sync() }.unwrap();
+        assert_eq!(file_io::read_file(&disk, path).unwrap().unwrap(), b"data");
         disk.restart(&mut Rng::with_seed(0));
-        assert_eq!(files::read_file(&disk, path).unwrap().unwrap(), expected);
+        assert_eq!(file_io::read_file(&disk, path).unwrap().unwrap(), expected);
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use protocol::records::BatchBuilder;
 use simdisk::SimDisk;
-use storage::files::{read_file, write_file};
+use storage::file_io::{read_file, write_file};
 use storage::{CheckpointScope, Disk, Journal, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, salvage};
 use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{

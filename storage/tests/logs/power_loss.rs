@@ -9,7 +9,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 use protocol::records::{Batch, batches};
 use simdisk::{SimDisk, run_seeds};
-use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, files};
+use storage::{AppendOrigin, Disk, LogConfig, LogDir, PartitionLog, SharedLimits, StorageError, file_io};
 use test_support::log_fixture::{idempotent_batch, partition, plain_batch, topic_id};
 
 const SEEDS: u64 = 1_800;
@@ -192,7 +192,7 @@ fn trusted_files(disk: &SimDisk) -> Vec<Option<Vec<u8>>> {
         let dir = Path::new("/data").join(partition(index).to_string());
         for (name, _) in disk.list(&dir).unwrap() {
             if name.ends_with("index") || name.ends_with(".snapshot") {
-                contents.push(files::read_file(disk, &dir.join(name)).unwrap());
+                contents.push(file_io::read_file(disk, &dir.join(name)).unwrap());
             }
         }
     }

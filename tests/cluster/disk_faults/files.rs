@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
-use test_support::journal::erase_journaled_records;
+use test_support::journal_power_loss::erase_journaled_records;
 
 use super::plan::{Damage, DataDirPart, FileGroup, RestoreMode};
 use crate::workload::segments::segment_paths;

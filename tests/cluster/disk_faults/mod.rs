@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use fastrand::Rng;
 use protocol::ErrorCode;
-use test_support::command::ottla_path;
+use test_support::binary_under_test::ottla_path;
 use test_support::seeds::env_number;
 use test_support::supervisor::Supervisor;
 use tokio::task::JoinSet;

@@ -20,8 +20,8 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
 use self::metadata_changes::Ledger;
+use crate::acked_record_checks::check_contents;
 use crate::load::Load;
-use crate::log_checks::check_contents;
 use crate::test_cluster::create_topic;
 
 pub(crate) const BUSY_TOPIC: &str = "busy";

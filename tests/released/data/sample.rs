@@ -9,7 +9,7 @@ use std::sync::Arc;
 use client::{Cluster, TopicPartition};
 use protocol::records::{Codec, compress, decompress};
 use test_support::broker_process::BrokerProcess;
-use test_support::journal::erase_journaled_records;
+use test_support::journal_power_loss::erase_journaled_records;
 
 use super::state_listing::{self, list_state};
 use super::{

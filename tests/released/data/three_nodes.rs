@@ -9,7 +9,7 @@ use std::process::Command;
 use client::{Cluster, Connection, StartOffset, TopicPartition, list_offsets};
 use protocol::messages::{DescribeAclsRequest, DescribeUserScramCredentialsRequest};
 use security::ClientSecurity;
-use test_support::command::ottla_path;
+use test_support::binary_under_test::ottla_path;
 use test_support::http_client::{get, send};
 use test_support::supervisor::{Node, Supervisor};
 

@@ -9,7 +9,7 @@ use protocol::messages::describe_configs::{DescribeConfigsRequest, DescribeConfi
 use protocol::records::Codec;
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::get;
-use test_support::routes;
+use test_support::http_routes;
 use test_support::topics::create_topic;
 
 const TOPIC: &str = "used";
@@ -34,7 +34,7 @@ pub(super) async fn lines() -> Vec<String> {
         }
         lines.extend(metrics(&response.body));
     }
-    lines.extend(routes::lines(&broker));
+    lines.extend(http_routes::lines(&broker));
     lines
 }
 

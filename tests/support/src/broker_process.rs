@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::command::ottla_path;
+use crate::binary_under_test::ottla_path;
 
 /// Timeout for any wait, on a machine that is busy with other tests. A wait that exceeds it may start its panic message
 /// with `[timeout]`, and `cargo xtask test` then retries the test once. An assertion about data must not use that

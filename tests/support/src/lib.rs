@@ -10,9 +10,9 @@
 
 pub mod allocator;
 #[cfg(feature = "process")]
-pub mod broker_process;
+pub mod binary_under_test;
 #[cfg(feature = "process")]
-pub mod command;
+pub mod broker_process;
 #[cfg(feature = "storage")]
 pub mod compaction_model;
 #[cfg(feature = "process")]
@@ -23,13 +23,13 @@ pub mod golden;
 #[cfg(feature = "process")]
 pub mod http_client;
 #[cfg(feature = "process")]
-pub mod journal;
+pub mod http_routes;
+#[cfg(feature = "process")]
+pub mod journal_power_loss;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
 #[cfg(feature = "process")]
 pub mod partition_reader;
-#[cfg(feature = "process")]
-pub mod routes;
 pub mod seeds;
 #[cfg(feature = "process")]
 pub mod supervisor;

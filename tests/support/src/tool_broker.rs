@@ -6,8 +6,8 @@ use std::time::Duration;
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::binary_under_test::{ottla, run_to_completion};
 use crate::broker_process::BrokerProcess;
-use crate::command::{ottla, run_to_completion};
 
 /// Timeout for any wait in these tests, on a machine that is busy with other tests.
 pub const DEADLINE: Duration = Duration::from_secs(60);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use rustix::net::{AddressFamily, SocketType, bind, getsockname, listen, socket};
 use serde_json::Value;
-use test_support::command::ottla;
+use test_support::binary_under_test::ottla;
 use test_support::tool_broker::{DEADLINE, ToolBroker};
 
 use self::mock::{MockBroker, broker_advertising, mock_server, tls_alert_server, unused_address};

@@ -2,14 +2,14 @@
 //!
 //! The build is reproducible: timestamps come from the commit, entries are sorted and the binary has no local paths.
 //! `reproducible.rs` verifies this. The entry point is [`run`]. `layer.rs` and `layout.rs` define the contents, `archive.rs`
-//! the format, and `programs.rs` and `debian.rs` provide the binaries.
+//! the format, and `musl_build.rs` and `debian.rs` provide the binaries.
 
 mod archive;
 mod debian;
 mod elf;
 mod layer;
 mod layout;
-mod programs;
+mod musl_build;
 mod reproducible;
 mod sha256;
 mod tar;
@@ -113,21 +113,21 @@ fn cross_toolchain(triple: &str, compiler: String, target: Target) -> Result<Vec
 
 /// Path of the shipped binary for this architecture, once built.
 pub(crate) fn program() -> PathBuf {
-    programs::output_dir(Target::host(), SHIPPED_PROFILE).join("ottla")
+    musl_build::output_dir(Target::host(), SHIPPED_PROFILE).join("ottla")
 }
 
 /// Builds the static binary that ships, and returns its path.
 pub(crate) fn build_program(target: Target) -> Result<PathBuf, String> {
-    programs::build_ottla(target, SHIPPED_PROFILE)?;
-    Ok(programs::output_dir(target, SHIPPED_PROFILE).join("ottla"))
+    musl_build::build_ottla(target, SHIPPED_PROFILE)?;
+    Ok(musl_build::output_dir(target, SHIPPED_PROFILE).join("ottla"))
 }
 
 /// Builds `package` with the same settings as the image's binary, so that both share dependencies. Returns its path.
 pub(crate) fn build_with_image_settings(package: &str) -> Result<PathBuf, String> {
     let target = Target::host();
-    let args: Vec<&str> = programs::OTTLA_CARGO_ARGS.into_iter().chain(["-p", package, "--bin", package]).collect();
-    programs::compile(target, SHIPPED_PROFILE, &args)?;
-    Ok(programs::output_dir(target, SHIPPED_PROFILE).join(package))
+    let args: Vec<&str> = musl_build::OTTLA_CARGO_ARGS.into_iter().chain(["-p", package, "--bin", package]).collect();
+    musl_build::compile(target, SHIPPED_PROFILE, &args)?;
+    Ok(musl_build::output_dir(target, SHIPPED_PROFILE).join(package))
 }
 
 #[derive(Default)]
@@ -156,12 +156,12 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         reproducible::require_clean()?;
     }
     if options.binary_only {
-        programs::build_ottla(target, profile)?;
-        println!("{}", programs::output_dir(target, profile).join("ottla").display());
+        musl_build::build_ottla(target, profile)?;
+        println!("{}", musl_build::output_dir(target, profile).join("ottla").display());
         return Ok(());
     }
     let programs =
-        Programs { ottla: programs::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
+        Programs { ottla: musl_build::build_ottla(target, profile)?, packaged: debian::packaged_files(target)? };
     let metadata = metadata(target, programs.packaged.iter().map(|p| (p.name, p.version.clone())).collect());
     let layer = layer::build(programs, metadata.mtime_s)?;
     if let Some(path) = &options.layer {

@@ -6,7 +6,7 @@
 
 mod catalog;
 mod prebuilt_deps;
-mod tree;
+mod worktree_copy;
 
 use crate::paths;
 use crate::process;
@@ -16,7 +16,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
-use tree::WorkTreeCopy;
+use worktree_copy::WorkTreeCopy;
 
 /// Timeout of one build. It must allow for the first build, which compiles all dependencies.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);

@@ -5,15 +5,15 @@
 //!
 //! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
 //! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
-//! (`retry.rs`). Slow checks run only with `--long` (`plan.rs` gives the reasons).
+//! (`retry.rs`). Slow checks run only with `--long` (`checks.rs` gives the reasons).
 
-mod plan;
+mod checks;
 mod retry;
 mod runner;
 mod summary;
 
 use crate::paths;
-use plan::{Check, Lane, Tier};
+use checks::{Check, Lane, Tier};
 use std::collections::VecDeque;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -33,10 +33,10 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         }
     }
     if list {
-        print_list(&plan::checks(Tier::Long, &wanted)?);
+        print_list(&checks::checks(Tier::Long, &wanted)?);
         return Ok(());
     }
-    let checks = plan::checks(tier, &wanted)?;
+    let checks = checks::checks(tier, &wanted)?;
     if checks.is_empty() {
         return Err(format!("test: no check name starts with {}", wanted.join(" or ")));
     }
@@ -75,7 +75,7 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult])
     let (mut results, mut waiting) = (Vec::new(), VecDeque::from(clients));
     if let Some(build) = before
         .iter()
-        .find(|result| result.name == plan::BUILD && matches!(result.verdict, Verdict::Failed | Verdict::Killed))
+        .find(|result| result.name == checks::BUILD && matches!(result.verdict, Verdict::Failed | Verdict::Killed))
     {
         let reason = format!("{} failed", build.name);
         results.extend(waiting.drain(..).map(|check| CheckResult::skipped(&check.name, &reason)));

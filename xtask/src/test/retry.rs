@@ -5,7 +5,7 @@
 //! fails the run, and so does anything during which a broker panicked. A check that had to be killed is not retried either,
 //! because its log may lack a failure. What passes on the retry is reported as flaky, and is not counted as passed.
 
-use super::plan::Check;
+use super::checks::Check;
 use super::runner;
 use super::summary::{self, CheckResult, Counts, FIRST_ATTEMPT_LOG_SUFFIX, Verdict};
 use std::fs;
@@ -117,7 +117,7 @@ fn merge_attempts(second: CheckResult, first: &CheckResult) -> CheckResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test::plan::{self, Tier};
+    use crate::test::checks::{self, Tier};
 
     const FAILED_OUTPUT: &str = "test a::b ... FAILED\n\nfailures:\n\n---- a::b stdout ----\n    left: 1\n\nfailures:\n    a::b\n    c\n\n\
                        test result: FAILED. 1 passed; 2 failed\n\nerror: test failed, to rerun pass `--test one`\n    indented\n";
@@ -142,7 +142,7 @@ mod tests {
     }
 
     fn check(name: &str) -> Check {
-        let checks = plan::checks(Tier::Long, &[]).unwrap();
+        let checks = checks::checks(Tier::Long, &[]).unwrap();
         checks.into_iter().find(|check| check.name == name).unwrap_or_else(|| panic!("no check is named {name}"))
     }
 

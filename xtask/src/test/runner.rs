@@ -1,6 +1,6 @@
 //! Runs one check with a timeout, logs its output and parses its test counts.
 
-use super::plan::Check;
+use super::checks::Check;
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, wait};

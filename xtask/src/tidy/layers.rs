@@ -20,7 +20,7 @@ const LAYERS: &[&[&str]] = &[
         "mutex",
         "panics",
         "principal",
-        "ready_lines",
+        "startup_log_lines",
     ],
     &["authz", "healthcheck", "logging", "partition", "quota", "telemetry"],
     &["authn", "cluster", "fetch_session"],

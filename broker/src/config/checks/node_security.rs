@@ -7,8 +7,8 @@ use crate::config::keys::ssl::{CLIENT_AUTH_KEY, KEYSTORE_KEYS, TRUSTSTORE_KEYS};
 use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::resolved::membership::Membership;
 use crate::config::resolved::network_config;
-use crate::config::sources::controller_list::DEFAULT_CONTROLLER_LISTENER;
 use crate::config::sources::listener_settings::ListenerSettings;
+use crate::config::sources::quorum_settings::DEFAULT_CONTROLLER_LISTENER;
 use crate::config::sources::roles::Roles;
 use crate::config::values::listeners::Listener;
 

@@ -9,8 +9,8 @@ use crate::config::keys::key::{ConfigKey, ConfigType, UpdateMode, Value};
 use crate::config::keys::per_listener::{listener_key, per_listener_key};
 use crate::config::keys::{key_table, unknown};
 use crate::config::resolved::broker_config::BrokerConfig;
-use crate::config::sources::config_source::ConfigSource;
 use crate::config::sources::layers::{Layers, ValueSource};
+use crate::config::sources::static_config::ConfigSource;
 
 /// One entry of a DescribeConfigs result.
 #[derive(Clone, Debug, PartialEq)]

@@ -17,7 +17,7 @@ pub(crate) struct ConfigKey {
     pub(crate) kind: ConfigType,
     /// The default value. `None` corresponds to Kafka's null.
     pub(crate) default: Option<&'static str>,
-    /// Whether `limits.rs` derives the actual default from the memory limit.
+    /// Whether `memory_limits.rs` derives the actual default from the memory limit.
     pub(crate) is_sized_by_memory: bool,
     pub(crate) check: Check,
     pub(crate) update: UpdateMode,

@@ -11,10 +11,10 @@ use state::cluster::SecurityProtocol::{Plaintext, Ssl};
 use crate::config::keys::ssl::CLIENT_AUTH_KEY;
 use crate::config::security::peer_security::PeerSecurity;
 use crate::config::security::resolver::SecurityResolver;
-use crate::config::sources::config_source::UnlistedEndpoint;
-use crate::config::sources::controller_list::{DEFAULT_CONTROLLER_PORT, address};
 use crate::config::sources::layers::Layers;
 use crate::config::sources::listener_settings::ListenerSettings;
+use crate::config::sources::quorum_settings::{DEFAULT_CONTROLLER_PORT, address};
+use crate::config::sources::static_config::UnlistedEndpoint;
 use crate::config::values::listener_security::ListenerSecurity;
 use crate::config::values::listeners::Listener;
 

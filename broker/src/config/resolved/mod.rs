@@ -1,11 +1,11 @@
 //! The typed configuration that the rest of the broker reads. `broker_config.rs` assembles it.
 
 pub(super) mod broker_config;
-mod client_samples;
 pub(super) mod connect_clusters;
 pub(super) mod membership;
 pub(super) mod network_config;
 pub(super) mod quota_windows;
+mod sample_client_settings;
 mod subsystems;
 pub(super) mod topic_config;
 mod typed_reader;

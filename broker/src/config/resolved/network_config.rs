@@ -13,8 +13,8 @@ use crate::config::security::http_listener::{HttpListener, UnresolvedHttpListene
 use crate::config::security::peer_security::PeerSecurity;
 use crate::config::security::resolver::SecurityResolver;
 use crate::config::security::security_config::{SecurityConfig, UnresolvedListeners};
-use crate::config::sources::controller_list::DEFAULT_CONTROLLER_LISTENER;
 use crate::config::sources::layers::{Layers, ValueSource};
+use crate::config::sources::quorum_settings::DEFAULT_CONTROLLER_LISTENER;
 use crate::config::sources::roles::Roles;
 use crate::config::sources::setting::Origin;
 use crate::config::values::http::{HEALTH_SERVICE, HttpAddress, HttpAuthnLevel, HttpService, REGISTRY_SERVICE};

@@ -11,7 +11,7 @@ use super::quota_windows::{QuotaWindows, SampleWindows};
 use super::subsystems::{CleanerConfig, DiskConfig, TransactionTopicConfig};
 use crate::config::keys::key::Value;
 use crate::config::keys::topic::MIN_SEGMENT_BYTES;
-use crate::config::limits::{self, Limits, MemoryShares};
+use crate::config::memory_limits::{self, Limits, MemoryShares};
 use crate::config::sources::layers::Layers;
 use crate::config::values::byte_size::{VolumeShare, parse_size};
 use crate::config::values::connections_per_ip::ConnectionsPerIp;
@@ -176,28 +176,28 @@ impl TypedReader<'_> {
 
     pub(in crate::config) fn limits(&self) -> Limits {
         let configured = self.text("ottla.memory.limit").and_then(|text| parse_size(&text));
-        let memory_bytes = limits::memory_bytes(configured, None);
+        let memory_bytes = memory_limits::memory_bytes(configured, None);
         let request_bytes = match self.integer("queued.max.request.bytes") {
             bytes if bytes > 0 => bytes as u64,
-            _ => limits::request_bytes(memory_bytes),
+            _ => memory_limits::request_bytes(memory_bytes),
         };
         let source = self.0.source();
         let shares = match source.get("ottla.memory.limit").is_some() || source.cgroup_bytes.is_some() {
             true => MemoryShares::limited(memory_bytes),
-            false => MemoryShares::unlimited(limits::machine_bytes()),
+            false => MemoryShares::unlimited(memory_limits::machine_bytes()),
         };
         Limits {
             shares,
             memory_bytes,
             request_bytes: usize::try_from(request_bytes).unwrap_or(usize::MAX),
-            large_response_bytes: limits::large_response_bytes(memory_bytes),
+            large_response_bytes: memory_limits::large_response_bytes(memory_bytes),
             tail_cache_bytes: self.size("ottla.tail.cache.bytes"),
             mapped_window_bytes: self.unsigned("ottla.mapped.window.bytes"),
-            max_groups: limits::max_groups(memory_bytes),
-            max_transactional_ids: limits::max_transactional_ids(memory_bytes),
-            conversion_bytes: limits::conversion_bytes(memory_bytes),
+            max_groups: memory_limits::max_groups(memory_bytes),
+            max_transactional_ids: memory_limits::max_transactional_ids(memory_bytes),
+            conversion_bytes: memory_limits::conversion_bytes(memory_bytes),
             client_series_bytes: self.size("ottla.metrics.clients.bytes"),
-            telemetry_push_bytes: limits::telemetry_push_bytes(memory_bytes),
+            telemetry_push_bytes: memory_limits::telemetry_push_bytes(memory_bytes),
         }
     }
 

@@ -12,12 +12,12 @@
 //! Existing Compose files contain variables specific to four Kafka container images. These variables are honored where
 //! possible, and otherwise rejected with a remedy.
 
-mod registry;
+mod schema_registry;
 
 use std::collections::BTreeMap;
 
-use super::container_security::{self, JAAS_FILE_KEY};
-use super::indirect_values;
+use super::file_and_provider_values;
+use super::image_security_env::{self, JAAS_FILE_KEY};
 use crate::config::keys::sasl::JAAS_KEY;
 use crate::config::keys::{key_table, unsupported};
 
@@ -111,7 +111,7 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
         raw.iter().map(|(name, value)| (*name, unquoted[name].as_deref().unwrap_or(value))).collect();
     let mut environment = EnvSettings::default();
     for (variable, value) in &variables {
-        registry::read(variable, value, &mut environment);
+        schema_registry::read(variable, value, &mut environment);
     }
     let EnvSettings { mut settings, mut warnings, mut problems } = environment;
     for (variable, value) in &variables {
@@ -138,7 +138,7 @@ pub(crate) fn read_settings(variables: &[(String, String)]) -> EnvSettings {
         let (key, value) = match key_of_file_variable(&key) {
             None if key.ends_with(JAAS_KEY) => (key, Ok(without_escapes(value))),
             None => (key, Ok((*value).to_owned())),
-            Some(key) => (key.clone(), indirect_values::read_value(&key, value)),
+            Some(key) => (key.clone(), file_and_provider_values::read_value(&key, value)),
         };
         match value {
             Ok(value) => settings.push(EnvSetting { key, value, variable: (*variable).to_owned() }),
@@ -204,7 +204,7 @@ fn without_escapes(jaas: &str) -> String {
 
 /// If `key` names a file that holds another key's value, as Bitnami's `_FILE` variables do, returns that other key.
 fn key_of_file_variable(key: &str) -> Option<String> {
-    let is_key = |name: &str| key_table::broker_key(name).is_some() || container_security::is_image_key(name);
+    let is_key = |name: &str| key_table::broker_key(name).is_some() || image_security_env::is_image_key(name);
     let bare = key.strip_suffix(".file")?;
     (!is_key(key) && (is_key(bare) || unsupported::handling(bare, "").is_some())).then(|| bare.to_owned())
 }

@@ -5,11 +5,11 @@ use std::fmt;
 
 use state::cluster::{ConfigResource, Image};
 
-use super::config_source::ConfigSource;
+use super::static_config::ConfigSource;
 use crate::config::keys::key::{ConfigKey, UpdateMode, Value};
 use crate::config::keys::key_table;
 use crate::config::keys::per_listener::listener_key;
-use crate::config::limits;
+use crate::config::memory_limits;
 use crate::config::values::byte_size::parse_size;
 use crate::config::values::list::split_list;
 
@@ -49,7 +49,8 @@ impl Layers {
     /// Returns layers with only the static configuration.
     pub(crate) fn static_config(source: &ConfigSource) -> Layers {
         let configured = source.get("ottla.memory.limit").and_then(|setting| parse_size(&setting.value));
-        let mut derived_defaults = limits::defaults(limits::memory_bytes(configured, source.cgroup_bytes));
+        let mut derived_defaults =
+            memory_limits::defaults(memory_limits::memory_bytes(configured, source.cgroup_bytes));
         derived_defaults.extend(source.cluster_defaults());
         Layers {
             dynamic_broker: BTreeMap::new(),

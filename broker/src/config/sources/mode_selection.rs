@@ -6,9 +6,9 @@
 
 use raft::StoredMembers;
 
-use super::config_source::ConfigSource;
-use super::controller_list::{BOOTSTRAP_SERVERS_KEY, ROLES_KEY, VOTERS_KEY};
+use super::quorum_settings::{BOOTSTRAP_SERVERS_KEY, ROLES_KEY, VOTERS_KEY};
 use super::roles::{NodeMode, Roles};
+use super::static_config::ConfigSource;
 
 impl ConfigSource {
     /// Returns the mode that the settings suggest, without DNS lookups or disk access.

@@ -29,7 +29,7 @@ mod tests {
 
     use crate::config::ConfigInput;
     use crate::config::node_identity::ClusterLayout;
-    use crate::config::sources::config_source::ConfigSource;
+    use crate::config::sources::static_config::ConfigSource;
 
     fn load(settings: &str) -> ConfigSource {
         let set = settings.split_whitespace().map(|text| text.replace("Q.", "controller.quorum.")).collect();

@@ -5,8 +5,8 @@ use std::path::Path;
 
 use security::Secret;
 
-use super::config_source::ConfigSource;
 use super::setting::strip_invisible;
+use super::static_config::ConfigSource;
 
 /// The maximum size of a users file.
 const MAX_FILE_BYTES: u64 = 1 << 20;

@@ -8,7 +8,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::layout::{Layout, ResponseCosts, Walker};
+use super::message_walker::{Layout, ResponseCosts, Walker};
 use super::split::PagePosition;
 use crate::memory::Memory;
 

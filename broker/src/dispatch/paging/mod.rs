@@ -3,12 +3,12 @@
 //! Paging works on encoded bytes, guided by the message declarations. Handlers are unaware of it, and neither the
 //! whole request nor the whole response is ever held in decoded form.
 
-mod layout;
 mod merge;
+mod message_walker;
 mod split;
 #[cfg(test)]
 mod tests;
 
-pub(super) use layout::{ApiSchema, Cost, Layout, MeasureError, ResponseCosts};
 pub(super) use merge::ResponseMerger;
+pub(super) use message_walker::{ApiSchema, Cost, Layout, MeasureError, ResponseCosts};
 pub(super) use split::Pages;

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::layout::{Cost, Layout, ResponseCosts, Shape, SplitStruct, Walker};
+use super::message_walker::{Cost, Layout, ResponseCosts, Shape, SplitStruct, Walker};
 
 /// The position of a page (sub-request) in the original request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use protocol::frame::{encode_response, skip_response_header};
 use protocol::messages::offset_fetch::*;
 use protocol::wire::{Decoder, Encoder};
 
-use super::layout::{Shape, Walker};
+use super::message_walker::{Shape, Walker};
 use super::*;
 use crate::dispatch::{ROUTES, Route};
 use crate::memory::Memory;

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 use state::acl::{CLUSTER_NAME, Operation, PatternType, Permission, Resource, ResourceType, WILDCARD};
 use state::cluster::AclBinding;
 
-use super::listing::Listing;
+use super::json_list::Listing;
+use super::kafka_client::ConsoleSession;
 use super::params::Query;
-use super::session::ConsoleSession;
 use super::{ApiError, check_code};
 use crate::authz::{Caller, HTTP_API_KEY, Verdict};
 use crate::principal::Principal;

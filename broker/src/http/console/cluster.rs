@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::ApiError;
 use super::cluster_health::{QuorumView, findings};
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 use crate::broker::Broker;
 use crate::metrics;
 

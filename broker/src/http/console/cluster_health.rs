@@ -14,7 +14,7 @@ use state::acl::{Operation, Resource};
 use state::cluster::{BrokerRegistration, Image, NO_LEADER, PartitionState, SCHEMAS_TOPIC, Topic, is_internal};
 use tokio::time::timeout;
 
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 use crate::clock;
 
 /// The timeout for DescribeQuorum.

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::ApiError;
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 use crate::config::ConnectClusters;
 use crate::panics::{self, Panicked};
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 
 pub(super) fn describe(session: &ConsoleSession) -> Value {
     let principal = &session.client().principal;

@@ -1,7 +1,7 @@
 //! `/api/groups`: consumer groups, their committed offsets and their lag.
 
-mod history;
 mod lag;
+mod lag_history;
 mod max_lag;
 mod members;
 mod overview;
@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
 use super::ApiError;
+use super::kafka_client::ConsoleSession;
 use super::params::Query;
-use super::session::ConsoleSession;
 use lag::Lag;
 
-pub(super) use history::history;
+pub(super) use lag_history::history;
 pub(super) use max_lag::max_lag_by_topic;
 pub(super) use overview::{list, list_for_topic};
 pub(super) use reset_offsets::reset_offsets;

@@ -1,6 +1,6 @@
 //! The `/api/` routes behind the web console, documented in `docs/console.md`.
 //!
-//! Every route sends ordinary Kafka requests on behalf of the console user (`session.rs`), so the user has the same
+//! Every route sends ordinary Kafka requests on behalf of the console user (`kafka_client.rs`), so the user has the same
 //! permissions as with any other client. The console does no background work.
 
 mod acls;
@@ -9,16 +9,16 @@ mod cluster_health;
 mod connectors;
 mod current_user;
 mod groups;
-mod listing;
-mod messages;
+mod json_list;
+mod kafka_client;
+mod message_search_route;
 mod params;
 mod partition_scan;
 mod payload;
 mod produce;
 mod quotas;
-mod record;
+mod record_match;
 mod search;
-mod session;
 mod settings;
 mod snippets;
 mod topic;
@@ -31,16 +31,16 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use serde_json::{Value, json};
 
-use super::pools::Pool;
+use super::concurrency_limits::Pool;
 use super::response::HttpResponse;
 use super::routes::Request;
 use crate::broker::Broker;
 use crate::health::Health;
 use crate::schema_registry::RawRequest;
 
-use listing::respond;
+use json_list::respond;
+use kafka_client::ConsoleSession;
 use params::{Query, parse_target};
-use session::ConsoleSession;
 
 /// The maximum size of a request body under `/api/`.
 pub(super) const BODY_MAX_BYTES: usize = 1 << 20;
@@ -180,7 +180,7 @@ async fn route(
             Ok(ok_json(topic::add_partitions(&session, name, &request.body).await?))
         }
         ("PATCH", ["topics", name, "settings"]) => Ok(ok_json(settings::alter(&session, name, &request.body).await?)),
-        ("GET", ["topics", name, "messages"]) => Box::pin(messages::read(session, name, &query)).await,
+        ("GET", ["topics", name, "messages"]) => Box::pin(message_search_route::read(session, name, &query)).await,
         ("POST", ["topics", name, "messages"]) => {
             Ok(ok_json(Box::pin(produce::write(&session, name, &request.body)).await?))
         }

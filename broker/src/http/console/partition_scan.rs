@@ -11,10 +11,10 @@ use storage::spill::DecompressError;
 use tokio::sync::Semaphore;
 
 use super::ApiError;
+use super::kafka_client::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED, unavailable};
 use super::payload::{PayloadDecoder, ReadableSchemas};
-use super::record::{DecodedRecord, TransactionStatus};
+use super::record_match::{DecodedRecord, TransactionStatus};
 use super::search::{Round, Search};
-use super::session::{EARLIEST, READ_COMMITTED, READ_UNCOMMITTED, unavailable};
 use crate::memory::{Memory, SpillBuffer};
 
 /// Limits the searches that decompress and format records concurrently. Each needs a few times

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use protocol::records::Record;
 use readable::csv::Cell;
 use readable::{Coordinator, Part, hex, text};
-use schemas::framing::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
+use schemas::wire_format::{FramedPayload, KEY_HEADER, SchemaId, VALUE_HEADER, parse_framed};
 use schemas::{Budget, LogicalScope};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 

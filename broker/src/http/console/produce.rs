@@ -8,14 +8,14 @@ use protocol::messages::ProduceRequest;
 use protocol::messages::produce::{PartitionProduceData, TopicProduceData};
 use protocol::records::{BatchBuilder, Header};
 use protocol::wire::Records;
-use schemas::framing::{SchemaId, encode_message};
+use schemas::wire_format::{SchemaId, encode_message};
 use schemas::{Budget, Schema};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::NO_LEADER;
 
 use super::ApiError;
-use super::session::{ConsoleSession, unavailable};
+use super::kafka_client::{ConsoleSession, unavailable};
 use crate::schema_registry::RawRequest;
 
 /// How long the Produce request, which uses acks=all, may wait for replication.

@@ -8,8 +8,8 @@ use protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::listing::Listing;
-use super::session::ConsoleSession;
+use super::json_list::Listing;
+use super::kafka_client::ConsoleSession;
 use super::{ApiError, check_code};
 
 /// `GET /api/quotas`

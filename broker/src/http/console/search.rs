@@ -14,8 +14,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::ApiError;
-use super::record::{OutputFormat, SearchCriteria, json_line};
-use super::session::{ConsoleSession, LATEST, unavailable};
+use super::kafka_client::{ConsoleSession, LATEST, unavailable};
+use super::record_match::{OutputFormat, SearchCriteria, json_line};
 use crate::health::Phase;
 use crate::memory::{Memory, SpillBuffer};
 

@@ -9,7 +9,7 @@ use protocol::messages::{DescribeConfigsRequest, IncrementalAlterConfigsRequest}
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 use super::{ApiError, check_code};
 use crate::config;
 

@@ -6,8 +6,8 @@ use snippets::{ClientAuthn, ConnectionSettings, Snippet};
 use state::cluster::SecurityProtocol::{SaslSsl, Ssl};
 
 use super::ApiError;
+use super::kafka_client::ConsoleSession;
 use super::params::Query;
-use super::session::ConsoleSession;
 use crate::config::Listener;
 
 const DEFAULT_TOPIC: &str = "orders";

@@ -11,8 +11,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::is_internal;
 
+use super::kafka_client::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::params::Query;
-use super::session::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::topics::{TIMEOUT_MS, sizes};
 use super::{ApiError, settings};
 

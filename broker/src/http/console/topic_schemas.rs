@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::ApiError;
-use super::session::ConsoleSession;
+use super::kafka_client::ConsoleSession;
 use crate::schema_registry::RawRequest;
 
 pub(super) async fn latest(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {

@@ -12,8 +12,8 @@ use state::acl::{Operation, Resource};
 use state::cluster::{NO_LEADER, PartitionState, Topic, is_internal};
 
 use super::ApiError;
-use super::listing::Listing;
-use super::session::{ConsoleSession, LATEST};
+use super::json_list::Listing;
+use super::kafka_client::{ConsoleSession, LATEST};
 
 /// The timeout of requests that modify topics.
 pub(super) const TIMEOUT_MS: i32 = 30_000;

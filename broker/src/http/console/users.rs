@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 
-use super::listing::Listing;
-use super::session::ConsoleSession;
+use super::json_list::Listing;
+use super::kafka_client::ConsoleSession;
 use super::{ApiError, check_code};
 use crate::authn::run_limited;
 

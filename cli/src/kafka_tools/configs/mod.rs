@@ -13,9 +13,9 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::admin::{groups, nodes, topics};
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 
 /// For each entity type: its `--entity-type` name, the flag that names an entity, the flag that selects the default
 /// entity, and its config resource type.

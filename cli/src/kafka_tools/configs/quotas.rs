@@ -8,8 +8,8 @@ use client::Cluster;
 use super::{SelectedEntity, scram_credentials};
 use crate::admin::configs::Change;
 use crate::admin::quotas;
-use crate::failure::{Failure, Outcome};
-use crate::output::{print_line, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{print_line, print_text};
 
 const CLIENT_QUOTA_KEYS: [&str; 4] =
     ["producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate"];

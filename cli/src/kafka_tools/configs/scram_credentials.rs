@@ -6,9 +6,9 @@ use security::{Mechanism, Secret};
 use super::SelectedEntity;
 use crate::admin::configs::Change;
 use crate::admin::scram::{self, ITERATIONS, NewCredential};
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::kafka_tools::{errors, joined};
-use crate::output::{print_line, print_text};
+use crate::terminal_output::{print_line, print_text};
 
 /// Returns whether a config key names a SCRAM mechanism.
 pub(super) fn is_credential(key: &str) -> bool {

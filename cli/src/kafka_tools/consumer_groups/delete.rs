@@ -7,8 +7,8 @@ use super::super::errors::exception;
 use super::super::flags::ParsedArgs;
 use super::{print_group_error, selected_groups};
 use crate::admin::{groups, partition_args, topics};
-use crate::failure::{Failure, Outcome};
-use crate::output::{print_line, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{print_line, print_text};
 
 /// Shown in the partition column for an error that applies to the whole topic.
 const NO_PARTITION: &str = "-";

@@ -12,8 +12,8 @@ use super::super::flags::ParsedArgs;
 use super::selected_groups;
 use crate::admin::groups::{self, Assignment, Group, Member};
 use crate::admin::{nodes, topics};
-use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{commas, print_text};
 
 /// The minimum column width.
 const MIN_WIDTH: usize = 15;

@@ -6,8 +6,8 @@ use security::escape;
 
 use super::super::flags::{ParsedArgs, java_split};
 use crate::admin::groups;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 const STATES: [&str; 7] =
     ["Dead", "CompletingRebalance", "Stable", "Assigning", "PreparingRebalance", "Reconciling", "Empty"];

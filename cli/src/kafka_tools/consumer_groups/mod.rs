@@ -12,8 +12,8 @@ use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
 use crate::admin::groups;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 /// The options that select the target of `--reset-offsets`.
 const SCENARIOS: [&str; 8] =

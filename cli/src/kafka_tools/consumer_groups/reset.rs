@@ -12,9 +12,9 @@ use super::super::iso8601;
 use super::reset_file::{self, Plan};
 use super::{SCENARIOS, print_group_error, selected_groups};
 use crate::admin::{groups, offsets, partition_args};
-use crate::failure::{Failure, Outcome};
-use crate::output::{print_data, print_text};
+use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
+use crate::terminal_output::{print_data, print_text};
 
 pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     if !SCENARIOS.iter().any(|scenario| parsed.has(scenario)) {

@@ -6,7 +6,7 @@ use protocol::records::Record;
 use readable::Coordinator;
 
 use super::super::flags::ParsedArgs;
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The unsupported decoder options, each with the reason.
 const UNSUPPORTED: [(&str, &str); 3] = [

@@ -8,7 +8,7 @@ use protocol::records::Batch;
 
 use super::segment::absolute_path;
 use super::{Problems, base_offset_from_name};
-use crate::failure::{Failure, Outcome, io_error_at};
+use crate::error::{Failure, Outcome, io_error_at};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The size of an offset index entry: a relative offset and a file position, 4 bytes each.

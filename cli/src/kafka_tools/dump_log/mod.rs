@@ -12,7 +12,7 @@ use self::decoder::Decoder;
 use self::indexes::IndexCheck;
 use self::segment::DumpOptions;
 use super::flags::{Flag, ParsedArgs, switch, value};
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("files", "a.log,b.index", "Partition files to dump: .log, .index, .timeindex, .txnindex or .snapshot"),
@@ -58,7 +58,7 @@ pub(crate) fn run(parsed: &ParsedArgs) -> Outcome {
         verify_only: parsed.has("verify-index-only"),
         max_message_bytes: parsed.number("max-message-size")?.unwrap_or(DEFAULT_MESSAGE_BYTES),
     };
-    let mut out = crate::output::data_writer();
+    let mut out = crate::terminal_output::data_writer();
     let mut problems = Problems::new();
     let outcome =
         parsed.required("files")?.split(',').try_for_each(|file| dump(&mut out, file, &options, &check, &mut problems));

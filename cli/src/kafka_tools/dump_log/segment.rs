@@ -8,7 +8,7 @@ use protocol::records::{Batch, ControlType, Record, TimestampType};
 
 use super::decoder::Decoder;
 use super::{NO_LIMIT, Problems, base_offset_from_name};
-use crate::failure::{Failure, Outcome, io_error_at};
+use crate::error::{Failure, Outcome, io_error_at};
 use crate::segment_reader::{BATCH_MAX_BYTES, BatchReader};
 
 /// The options for dumping a segment.

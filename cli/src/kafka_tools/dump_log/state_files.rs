@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::Path;
 
 use super::{Problems, base_offset_from_name};
-use crate::failure::{Failure, Outcome, io_error_at};
+use crate::error::{Failure, Outcome, io_error_at};
 
 /// The size of a `.txnindex` entry: the version, producer ID, first offset, last offset and last stable offset.
 const ABORTED_ENTRY_BYTES: usize = 34;

@@ -10,9 +10,9 @@ use super::super::{cluster_endpoint, connect, to_java_failure};
 use super::plan::{self, PartitionAssignment};
 use super::{LogDirs, clear_throttles, current_replicas, java_exception_failure, joined, log_dirs, throttles};
 use crate::admin::reassignments;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 const REASSIGNMENT_IN_PROGRESS_MESSAGE: &str = "Cannot execute because there is an existing partition assignment.  Use --additional to \
     override this and create a new partition assignment in addition to the existing one. The --additional flag can also \

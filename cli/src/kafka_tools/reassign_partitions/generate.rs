@@ -8,10 +8,10 @@ use super::super::connect;
 use super::super::flags::ParsedArgs;
 use super::{current_replicas, log_dirs, plan};
 use crate::admin::nodes;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 
-use crate::output::print_text;
 use crate::small_file::read_text;
+use crate::terminal_output::print_text;
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let broker_ids = brokers(parsed.required("broker-list")?)?;

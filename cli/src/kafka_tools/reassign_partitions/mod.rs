@@ -15,8 +15,8 @@ use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, errors, joined, to_java_failure};
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::{nodes, reassignments};
-use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{commas, print_text};
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

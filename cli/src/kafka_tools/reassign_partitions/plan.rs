@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::super::joined;
 use super::LogDirs;
-use crate::failure::{Failure, Outcome};
-use crate::json_file;
-use crate::output::commas;
+use crate::error::{Failure, Outcome};
+use crate::json_key_check;
+use crate::terminal_output::commas;
 
 /// The log directory value that lets the broker choose.
 const ANY_LOG_DIR: &str = "any";
@@ -69,7 +69,7 @@ fn invalid_json(error: &serde_json::Error) -> Failure {
 
 /// Parses a reassignment plan.
 pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
-    json_file::check_keys(text, "partitions", &["topic", "partition", "replicas", "log_dirs"])?;
+    json_key_check::check_keys(text, "partitions", &["topic", "partition", "replicas", "log_dirs"])?;
     let plan: Plan = serde_json::from_str(text).map_err(|error| invalid_json(&error))?;
     check_version(plan.version)?;
     let planned = |partition: Partition| {
@@ -91,7 +91,7 @@ pub(super) fn read(text: &str) -> Result<Vec<PartitionAssignment>, Failure> {
 
 /// Parses the topic names in `--topics-to-move-json-file`. Fails if the file is invalid or lists a topic twice.
 pub(super) fn read_topics(text: &str) -> Result<Vec<String>, Failure> {
-    json_file::check_keys(text, "topics", &["topic"])?;
+    json_key_check::check_keys(text, "topics", &["topic"])?;
     let topics: TopicsToMove = serde_json::from_str(text).map_err(|error| invalid_json(&error))?;
     check_version(topics.version)?;
     let names: Vec<String> = topics.topics.into_iter().map(|topic| topic.topic).collect();

@@ -9,8 +9,8 @@ use super::super::to_java_failure;
 use super::plan::PartitionAssignment;
 use super::{FOLLOWER_RATE_KEY, FOLLOWER_REPLICAS_KEY, LEADER_RATE_KEY, LEADER_REPLICAS_KEY, LOG_DIR_RATE_KEY};
 use crate::admin::configs::{self, ResourceType};
-use crate::failure::Outcome;
-use crate::output::print_text;
+use crate::error::Outcome;
+use crate::terminal_output::print_text;
 
 /// The source and destination brokers of a partition reassignment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

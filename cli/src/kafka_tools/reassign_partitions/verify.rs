@@ -11,9 +11,9 @@ use super::super::{cluster_endpoint, connect, to_java_failure};
 use super::plan::{self, PartitionAssignment};
 use super::{LogDirs, clear_throttles, log_dirs};
 use crate::admin::reassignments;
-use crate::failure::{Failure, Outcome};
-use crate::output::{commas, print_text};
+use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
+use crate::terminal_output::{commas, print_text};
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let mut planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;

@@ -7,11 +7,11 @@ use protocol::Uuid;
 use raft::QuorumConfig;
 
 use super::{BrokerConfig, MetaProperties, required_flag, scram};
-use crate::broker_settings::BrokerSettingsLoader;
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 use crate::kafka_tools::flags::ParsedArgs;
 use crate::kafka_tools::release_features::{self, FEATURES, LATEST_STABLE_LEVEL, METADATA_VERSION};
-use crate::output::print_text;
+use crate::local_broker_config::BrokerSettingsLoader;
+use crate::terminal_output::print_text;
 
 /// The node ID if none is configured.
 const DEFAULT_NODE_ID: i32 = 1;

@@ -11,10 +11,10 @@ use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{release_features, subcommand};
-use crate::broker_settings::BrokerSettingsLoader;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::local_broker_config::BrokerSettingsLoader;
 use crate::properties::Properties;
+use crate::terminal_output::print_text;
 
 /// The broker's default data directory.
 const DEFAULT_LOG_DIR: &str = "ottla-data";

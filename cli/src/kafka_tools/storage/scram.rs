@@ -8,7 +8,7 @@ use raft::InitialUser;
 use security::{ScramCredential, Secret, base64};
 
 use crate::admin::scram::{ITERATIONS, parse_mechanism};
-use crate::failure::Failure;
+use crate::error::Failure;
 
 /// The iteration counts that Kafka accepts.
 const ITERATIONS_RANGE: RangeInclusive<u32> = 4096..=16_384;

@@ -5,7 +5,7 @@ use client::TopicPartition;
 use super::super::flags::ParsedArgs;
 use super::{connect, number, topic_partition, with_context};
 use crate::admin::transactions::{self, OpenTransaction, ProducerState};
-use crate::failure::{Failure, Outcome};
+use crate::error::{Failure, Outcome};
 
 /// How the command line identifies the transaction.
 #[derive(Debug, PartialEq, Eq)]

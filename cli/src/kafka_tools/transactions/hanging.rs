@@ -12,8 +12,8 @@ use super::super::table::table;
 use super::{connect, number, pending_partitions, with_context};
 use crate::admin::transactions::{self, ANY_DURATION, ProducerState};
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 const MINUTE_MS: i64 = 60_000;
 /// The default of `transaction.max.timeout.ms`, in minutes.

@@ -15,8 +15,8 @@ use super::table::table;
 use super::{COMMAND_CONFIG, connect, joined, subcommand};
 use crate::admin::transactions::{self, ANY_DURATION, TransactionDescription};
 use crate::clock::now_ms;
-use crate::failure::{Failure, Outcome};
-use crate::output::print_text;
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::print_text;
 
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),

@@ -4,8 +4,8 @@ use super::super::flags::ParsedArgs;
 use super::super::table::table;
 use super::{NONE, connect, number, topic_partition, with_context};
 use crate::admin::transactions::{self, ProducerState};
-use crate::failure::Outcome;
-use crate::output::print_text;
+use crate::error::Outcome;
+use crate::terminal_output::print_text;
 
 pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let partition = topic_partition(parsed)?;

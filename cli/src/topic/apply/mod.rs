@@ -13,8 +13,8 @@ use declared::{Change, DeclaredTopic, ParsedTopic, Plan};
 use serde::Serialize;
 
 use crate::declaration_files;
-use crate::failure::{Failure, Outcome};
-use crate::output::{Format, OutputArgs, print_as, print_text};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{Format, OutputArgs, print_as, print_text};
 
 #[derive(Debug, Args)]
 pub(crate) struct TopicApplyArgs {

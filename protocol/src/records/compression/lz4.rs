@@ -10,7 +10,7 @@ use std::io::Write;
 
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 
-use super::sequence_writer::SequenceWriter;
+use super::lz77_copy::SequenceWriter;
 use super::xxh32::{Xxh32, xxh32};
 use super::{Codec, CodecError, Output};
 

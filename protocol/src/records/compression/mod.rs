@@ -8,8 +8,8 @@ mod gzip;
 mod inflate;
 mod lz4;
 mod lz4_hc;
+mod lz77_copy;
 mod output;
-mod sequence_writer;
 mod snappy;
 mod stream;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use super::CodecError;
-use super::sequence_writer::SLACK_BYTES;
+use super::lz77_copy::SLACK_BYTES;
 
 /// When streaming, the output that back-references still need is moved to the front of the buffer once the buffer
 /// exceeds this size.

@@ -3,7 +3,7 @@
 //! The framed format is a 16-byte header followed by blocks of at most 32 KiB uncompressed, each prefixed with a
 //! four-byte big-endian length. Streams may be concatenated, so a header can appear in place of a length.
 
-use super::sequence_writer::SequenceWriter;
+use super::lz77_copy::SequenceWriter;
 use super::{Codec, CodecError, Output};
 
 /// The magic of a framed stream. The version and the minimum compatible version follow.

@@ -2,7 +2,7 @@
 //! upgrade.
 
 use registry::{Operation, Permission, Record, Request};
-use schemas::document::{Quoted, Value};
+use schemas::json_parser::{Quoted, Value};
 
 use crate::harness::{TestRegistry, compacted, replayed};
 

@@ -1,6 +1,6 @@
 //! Generates random Avro schemas and mutations of them.
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 
 /// A SplitMix64 generator, so that a seed gives the same schemas on every machine.
 pub(crate) struct SplitMix64(u64);

@@ -4,7 +4,7 @@
 mod generator;
 
 use generator::{Generator, SplitMix64};
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Import, Schema, SchemaKind, Strictness};
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};

@@ -5,7 +5,7 @@ use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
 use super::types::{Primitive, Record, TypeId, TypeKind, Types};
 use crate::SchemaError;
-use crate::document::Quoted;
+use crate::json_parser::Quoted;
 use crate::varint::unzigzag;
 use std::fmt::{self, Write as _};
 

@@ -2,7 +2,7 @@
 
 use super::numbers;
 use super::types::{Primitive, Record, TypeId, TypeKind, Types};
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// The maximum number of value-type comparisons per schema. Nested unions of records would otherwise take exponential
 /// time.

@@ -3,7 +3,7 @@
 use super::logical_json::{Logical, LogicalTypes};
 use super::numbers;
 use super::types::{Field, Primitive, Record, TypeId, TypeKind, Types};
-use crate::document::{Quoted, Value};
+use crate::json_parser::{Quoted, Value};
 use crate::varint::{put_varint, zigzag};
 use crate::{Budget, SchemaError};
 use std::collections::HashMap;

@@ -1,7 +1,7 @@
 //! Compares two definitions of a name as Java does, ignoring docs, aliases and enum defaults.
 
 use super::types::{Field, TypeId, TypeKind, Types};
-use crate::document::Value;
+use crate::json_parser::Value;
 use std::collections::{HashMap, HashSet};
 
 /// Whether two types are equal. `seen` holds the pairs of named types that are assumed equal unless this call finds a

@@ -3,7 +3,7 @@
 
 use super::numbers;
 use super::types::{Primitive, Type, TypeId, TypeKind, Types};
-use crate::document::Value;
+use crate::json_parser::Value;
 
 pub(super) const PROPERTY: &str = "logicalType";
 

@@ -9,7 +9,7 @@ use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime, Timelike};
 
 use super::types::{TypeId, TypeKind, Types};
 use super::{decimal, logical};
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::schema_id::SchemaId;
 
 const DAY_SECONDS: i64 = 86_400;

@@ -7,9 +7,9 @@ mod compatibility;
 mod decimal;
 mod decode;
 mod defaults;
-mod differences;
 mod encode;
 mod equality;
+mod incompatibility_messages;
 mod logical;
 mod logical_json;
 mod names;
@@ -94,7 +94,7 @@ impl Schema {
     }
 
     pub(crate) fn differences(&self, writer: &Schema) -> Vec<Difference> {
-        differences::between((&self.types, self.root), (&writer.types, writer.root))
+        incompatibility_messages::between((&self.types, self.root), (&writer.types, writer.root))
     }
 
     pub(crate) fn decode(&self, payload: &[u8], budget: &Budget) -> Result<String, SchemaError> {

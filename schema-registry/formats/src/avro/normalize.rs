@@ -5,7 +5,7 @@
 
 use super::types::{Field, NamedAttributes, Order, Primitive, Type, TypeId, TypeKind, Types};
 use super::{logical, numbers};
-use crate::document::{Quoted, Value};
+use crate::json_parser::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 

@@ -1,7 +1,7 @@
 //! Formats numbers as Java does: `1e2` is `100.0`, and `1e7` is `1.0E7`. Java before 19 sometimes prints an extra
 //! digit; this follows Java 21, on which Confluent Schema Registry 8.x runs.
 
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// Rewrites the numbers in a value as Java would print them after parsing.
 pub(super) fn as_java(value: &Value) -> Value {

@@ -6,8 +6,8 @@ use super::types::{
     Enum, Field, Fixed, NamedAttributes, Order, Primitive, Record, Reference, Type, TypeId, TypeKind, Types,
 };
 use super::{equality, logical, numbers};
-use crate::budget::truncate_display;
-use crate::document::Value;
+use crate::json_parser::Value;
+use crate::memory_budget::truncate_display;
 use crate::{Budget, SchemaError, Strictness};
 use std::collections::{HashMap, HashSet};
 

@@ -3,7 +3,7 @@
 
 use super::types::{Enum, Field, Fixed, NamedAttributes, Order, Record, TypeId, TypeKind, Types};
 use crate::SchemaError;
-use crate::document::{Quoted, Value};
+use crate::json_parser::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::Write as _;
 

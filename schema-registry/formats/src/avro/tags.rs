@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::types::{Field, TypeId, TypeKind, Types};
 use crate::SchemaError;
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::tags::{Entity, TAGS_PROPERTY, TagChange, TagCollector, TaggedEntity, tags_in_property};
 
 /// An item still to be visited.

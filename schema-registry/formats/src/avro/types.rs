@@ -1,8 +1,8 @@
 //! The type graph of a schema. Types refer to each other by index, so cycles are possible.
 
 use super::names::Name;
-use crate::budget::{allocation_bytes, vec_bytes};
-use crate::document::{Value, members_heap_bytes};
+use crate::json_parser::{Value, members_heap_bytes};
+use crate::memory_budget::{allocation_bytes, vec_bytes};
 use std::ops::{Index, IndexMut};
 
 /// An index into [`Types`].

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use super::model::{Model, NodeId, Rule};
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// The sort key of a schema. The sort is stable.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,7 +1,7 @@
 //! The canonical and normalized forms that determine the identity of a JSON Schema.
 
 use super::number;
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// Rewrites the numbers of a document as Java prints them.
 ///

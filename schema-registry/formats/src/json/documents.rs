@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::canonical::canonical;
 use super::uri;
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::{Budget, Import, SchemaError, allocation_bytes};
 
 /// The maximum length of a resolved URI, because a base URI is scanned again for every schema below it.

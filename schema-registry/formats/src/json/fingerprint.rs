@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::model::{Model, Node, NodeId, Rule, UnprocessedKeyword};
-use crate::document::{Quoted, Value};
+use crate::json_parser::{Quoted, Value};
 
 /// Returns a string that is equal for schemas that Confluent prints equally. Order matters only where it does in JSON.
 pub(super) fn fingerprint(model: &Model, id: NodeId) -> String {

@@ -4,8 +4,8 @@ use std::fmt;
 
 use super::pattern::Pattern;
 use crate::SchemaError;
-use crate::budget::truncate_display;
-use crate::document::Value;
+use crate::json_parser::Value;
+use crate::memory_budget::truncate_display;
 
 /// The location and the reason of an error are each truncated to this length, because validation holds an error for
 /// every branch that it is still checking.

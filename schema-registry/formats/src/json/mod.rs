@@ -21,7 +21,7 @@ mod validate;
 
 use std::sync::OnceLock;
 
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::tags::{TagChange, TagCollector, TaggedEntity};
 use crate::{Budget, Difference, Import, SchemaError, Strictness, allocation_bytes, imports_heap_bytes, input_bytes};
 use compare::Policy;

@@ -6,7 +6,7 @@ mod heap_size;
 use std::collections::HashMap;
 
 use super::pattern::Pattern;
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::{Budget, allocation_bytes};
 
 /// The maximum number of nodes, because a short text can expand to many.

@@ -8,8 +8,8 @@ use std::collections::HashMap;
 use super::branch_order::{self, SortKeys};
 use super::model::{Model, ModelBuilder, Node, NodeId, Rule, UnprocessedKeyword};
 use super::{Documents, draft7};
-use crate::document::Value;
-use crate::java_order;
+use crate::java_hashmap_order;
+use crate::json_parser::Value;
 use crate::tags::{Entity, TAGS_PROPERTY, TagChange, TagCollector, TagPathNode, tags_in_property};
 use crate::{Budget, SchemaError};
 
@@ -55,7 +55,7 @@ impl TagVisitor<'_> {
                 if !is_property {
                     collector.add(Entity::Record, &path, tags(node))?;
                 }
-                for name in java_order::map_order(object.properties.names()) {
+                for name in java_hashmap_order::map_order(object.properties.names()) {
                     let Some(property) = object.properties.get(name) else { continue };
                     let path = TagPathNode { parent: Some(&path), name };
                     collector.add(Entity::Field, &path, tags(model.node(*property)))?;
@@ -91,7 +91,7 @@ impl TagVisitor<'_> {
         }
         if let Some(UnprocessedKeyword::Object(definitions)) = node.unprocessed("definitions") {
             let definitions = Value::parse(definitions).map_err(|error| SchemaError(error.to_string()))?;
-            for (name, definition) in java_order::member_order(definitions.members()) {
+            for (name, definition) in java_hashmap_order::member_order(definitions.members()) {
                 // Unreferenced definitions may be invalid, and are then skipped.
                 if let (Value::Object(_), Some(model)) = (definition, parse_standalone(definition)) {
                     TagVisitor { model: &model, keys: SortKeys::default() }.visit(

@@ -7,7 +7,7 @@ use super::model::{Field, File, Label, Message, Oneof, Type};
 use super::parser::is_scalar;
 use super::symbol_table::{ResolvedType, Scope, SymbolTable};
 use crate::Difference;
-use crate::java_order;
+use crate::java_hashmap_order;
 use std::collections::{HashMap, HashSet};
 
 /// The maximum recursion depth. Deeper messages are queued and compared later.
@@ -88,7 +88,9 @@ fn by_number(fields: &[Field]) -> HashMap<i32, &Field> {
 /// Returns the field numbers in Java `HashMap` order.
 fn numbers(fields: &[Field]) -> Vec<i32> {
     let mut seen = HashSet::new();
-    java_order::map_order(fields.iter().map(|field| field.number).filter(|number| seen.insert(*number)).collect())
+    java_hashmap_order::map_order(
+        fields.iter().map(|field| field.number).filter(|number| seen.insert(*number)).collect(),
+    )
 }
 
 impl<'a> Comparison<'a> {
@@ -115,11 +117,11 @@ impl<'a> Comparison<'a> {
         // If two messages have the same name, the last wins.
         let (olds, news) = (by_name(types.old), by_name(types.new));
         let names = |types: &'a [Type]| {
-            java_order::map_order(
+            java_hashmap_order::map_order(
                 types.iter().filter_map(Type::as_message).map(|message| message.name.as_str()).collect(),
             )
         };
-        for name in java_order::set_union_order(&names(types.old), &names(types.new)) {
+        for name in java_hashmap_order::set_union_order(&names(types.old), &names(types.new)) {
             let Some(old) = olds.get(name) else { continue };
             let sides = self.sides;
             let inside = OldNew {
@@ -160,7 +162,7 @@ impl<'a> Comparison<'a> {
         let new_plain_fields = by_number(&messages.new.fields);
         let mut old_numbers = numbers(&messages.old.fields);
         old_numbers.retain(|number| old_plain_fields.contains_key(number));
-        for number in java_order::set_union_order(&old_numbers, &numbers(&messages.new.fields)) {
+        for number in java_hashmap_order::set_union_order(&old_numbers, &numbers(&messages.new.fields)) {
             self.with_path_segment(number, |comparison| {
                 match (old_plain_fields.get(&number), new_plain_fields.get(&number)) {
                     (Some(old), None) if old.is_required() => {
@@ -220,12 +222,13 @@ impl<'a> Comparison<'a> {
             oneofs.iter().map(|oneof| (oneof.name.as_str(), oneof)).collect()
         };
         let (olds, news) = (by_name(oneofs.old), by_name(oneofs.new));
-        let names =
-            |oneofs: &'a [Oneof]| java_order::map_order(oneofs.iter().map(|oneof| oneof.name.as_str()).collect());
-        for name in java_order::set_union_order(&names(oneofs.old), &names(oneofs.new)) {
+        let names = |oneofs: &'a [Oneof]| {
+            java_hashmap_order::map_order(oneofs.iter().map(|oneof| oneof.name.as_str()).collect())
+        };
+        for name in java_hashmap_order::set_union_order(&names(oneofs.old), &names(oneofs.new)) {
             let (Some(old), Some(new)) = (olds.get(name), news.get(name)) else { continue };
             let (old_fields, new_fields) = (by_number(&old.fields), by_number(&new.fields));
-            for number in java_order::set_union_order(&numbers(&old.fields), &numbers(&new.fields)) {
+            for number in java_hashmap_order::set_union_order(&numbers(&old.fields), &numbers(&new.fields)) {
                 let Some(old) = old_fields.get(&number) else { continue };
                 self.with_path_segment(name, |comparison| {
                     comparison.with_path_segment(number, |comparison| match new_fields.get(&number) {

@@ -1,11 +1,11 @@
 //! Decodes Protobuf payloads using the standard JSON mapping.
 
 use super::base64;
-use super::layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
+use super::message_layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
 use super::well_known_json;
 use super::wire::{self, RawValue};
 use crate::SchemaError;
-use crate::document::Quoted;
+use crate::json_parser::Quoted;
 use crate::varint::unzigzag;
 use std::collections::HashMap;
 use std::fmt::Write as _;

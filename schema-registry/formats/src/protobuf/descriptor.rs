@@ -2,7 +2,7 @@
 
 use super::encode;
 use super::escapes::escaped_bytes;
-use super::layout::Layouts;
+use super::message_layout::Layouts;
 use super::model::{
     Enum, EnumValue, Field, File, Label, Members, Message, Method, Oneof, ProtoOption, Reserved, Service, Syntax, Type,
     Value, feature,
@@ -12,7 +12,7 @@ use super::parser::is_scalar;
 use super::symbol_table::{Scope, SymbolTable};
 use super::well_known_files;
 use crate::SchemaError;
-use crate::document::Value as Json;
+use crate::json_parser::Value as Json;
 use std::sync::LazyLock;
 
 /// The field number of Confluent's `Meta` option extensions.

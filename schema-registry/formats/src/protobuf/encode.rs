@@ -2,12 +2,12 @@
 
 use super::base64;
 use super::decode::DEPTH_MAX;
-use super::layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
+use super::message_layout::{FieldLayout, FieldType, JsonForm, Layouts, MessageLayout, Scalar};
 use super::well_known_json;
 use super::wire::{put_bytes, put_tag};
 use crate::SchemaError;
-use crate::budget::truncate_display;
-use crate::document::Value;
+use crate::json_parser::Value;
+use crate::memory_budget::truncate_display;
 use crate::varint::{put_varint, zigzag};
 use std::cell::Cell;
 

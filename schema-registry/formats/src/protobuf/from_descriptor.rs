@@ -8,7 +8,7 @@ use super::model::{
     Reserved, Service, Syntax, Type, Value,
 };
 use super::tokenizer::Tokenizer;
-use crate::document::Value as Json;
+use crate::json_parser::Value as Json;
 use crate::{Budget, SchemaError};
 
 /// The options with string values. All others are numbers or unquoted identifiers.

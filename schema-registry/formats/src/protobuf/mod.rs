@@ -5,7 +5,7 @@
 //! `tokenizer.rs` tokenizes, `options.rs` and `parser.rs` build the declarations of `model.rs`, `printer.rs` prints
 //! them, and `compare.rs` compares them. `symbol_table.rs` resolves type names. `descriptor.rs` and
 //! `from_descriptor.rs` convert to and from binary descriptors. `decode.rs` and `encode.rs` convert payloads using the
-//! layouts of `layout.rs`.
+//! layouts of `message_layout.rs`.
 
 mod base64;
 mod compare;
@@ -14,8 +14,8 @@ mod descriptor;
 mod encode;
 mod escapes;
 mod from_descriptor;
-mod layout;
 mod limits;
+mod message_layout;
 mod model;
 mod numbers;
 mod option_merge;
@@ -29,12 +29,12 @@ mod well_known_files;
 mod well_known_json;
 mod wire;
 
-use crate::document::Value;
+use crate::json_parser::Value;
 use crate::tags::{TagChange, TaggedEntity};
 use crate::{Budget, Difference, Import, SchemaError, Strictness, check_size, input_bytes, without_bom};
 use compare::SchemaSide;
 use decode::OutputStyle;
-use layout::Layouts;
+use message_layout::Layouts;
 use model::{Dialect, File, Message, Type};
 use printer::Style;
 use std::sync::{Arc, OnceLock};

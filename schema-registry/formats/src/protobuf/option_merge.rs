@@ -2,7 +2,7 @@
 
 use super::model::{Dialect, Field, Label, Members, ProtoOption, Type, Value};
 use super::symbol_table::{Scope, SymbolTable};
-use crate::java_order;
+use crate::java_hashmap_order;
 use std::collections::{HashMap, HashSet};
 
 /// The declaration whose options are normalized.
@@ -121,7 +121,7 @@ pub(super) fn dedup(options: &[ProtoOption], merged_name: &str) -> Vec<ProtoOpti
     let mut seen = HashSet::new();
     let names = options.iter().map(plain_name).filter(|name| seen.insert(*name)).collect();
     let mut distinct = Vec::new();
-    for name in java_order::map_order(names) {
+    for name in java_hashmap_order::map_order(names) {
         let same_name = same_name.remove(name).unwrap_or_default();
         let needs_type =
             |option: &ProtoOption| option.is_custom && (same_name.len() > 1 || has_custom_part(&option.value));

@@ -204,7 +204,7 @@ impl Parser<'_> {
         }
         self.depth += 1;
         self.tokenizer.scope_bytes += name.len() + 1;
-        // Charge the budget for the full name twice, because the message's layout (`layout.rs`) stores it twice.
+        // Charge the budget for the full name twice, because the message's layout (`message_layout.rs`) stores it twice.
         self.tokenizer.spend(size_of::<Group>() + NAMES_BYTES + 2 * self.tokenizer.scope_bytes)?;
         let mut message = Message { name, ..Message::default() };
         self.block(BlockKind::Message, |declaration| match declaration {

@@ -4,11 +4,11 @@ use protocol::ErrorCode;
 
 use super::member::{Member, copy_protocols};
 use super::state::ClassicGroup;
+use crate::coordinator_trait::ReplyTo;
 use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
 use crate::group::response::join_error_response;
 use crate::group::{GroupResponse, JoinRequest, JoinResponse, JoinedMember, RebalanceReason};
-use crate::machine::ReplyTo;
 
 impl ClassicGroup {
     /// Handles a JoinGroup request whose group ID and timeouts are already validated.

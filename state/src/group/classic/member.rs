@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
+use crate::coordinator_trait::ReplyTo;
 use crate::group::record::ConsumerMemberMetadata;
 use crate::group::{JoinRequest, MemberMetadata};
-use crate::machine::ReplyTo;
 
 /// A member's assignment protocols in order of preference, each with its metadata.
 pub(crate) type Protocols = Vec<(String, Bytes)>;

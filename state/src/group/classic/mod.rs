@@ -6,7 +6,7 @@
 //! [`state`] defines the group. Each other file adds the methods for one request or phase to [`state::ClassicGroup`].
 
 mod commit;
-mod footprint;
+mod heap_size;
 mod heartbeat;
 mod join;
 mod leave;
@@ -17,5 +17,5 @@ mod state;
 mod subscription;
 mod sync;
 
-pub(crate) use footprint::{classic_bytes, classic_protocols_bytes, sync_growth};
+pub(crate) use heap_size::{classic_bytes, classic_protocols_bytes, sync_growth};
 pub(crate) use state::ClassicGroup;

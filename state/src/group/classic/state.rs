@@ -8,10 +8,10 @@ use protocol::ErrorCode;
 
 use super::member::{Member, Protocols};
 use super::subscription;
+use crate::coordinator_trait::ReplyTo;
 use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupMetadata, GroupRecord, MemberMetadata};
-use crate::machine::ReplyTo;
 
 /// The state of `group.initial.rebalance.delay.ms` for an empty group's first rebalance.
 pub(super) struct InitialDelay {

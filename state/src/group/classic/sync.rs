@@ -6,10 +6,10 @@ use bytes::Bytes;
 use protocol::ErrorCode;
 
 use super::state::ClassicGroup;
+use crate::coordinator_trait::ReplyTo;
 use crate::group::call_context::CallContext;
 use crate::group::group_state::ClassicGroupState;
 use crate::group::{GroupResponse, RebalanceReason, RebalanceStage, SyncRequest, SyncResponse};
-use crate::machine::ReplyTo;
 
 impl ClassicGroup {
     /// Responds with the member's assignment, or holds the request until the leader's assignment is written to the log.

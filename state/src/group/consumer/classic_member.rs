@@ -18,7 +18,7 @@ use crate::group::call_context::CallContext;
 use crate::group::classic::ClassicGroup;
 use crate::group::record::{ClassicMember, ConsumerMemberMetadata, MemberState, without_epochs};
 use crate::group::response::join_error_response;
-use crate::group::topics::PatternCompiler;
+use crate::group::topic_metadata::PatternCompiler;
 use crate::group::{
     HeartbeatRequest, JoinRequest, JoinResponse, LeaveMemberResult, LeavingMember, MigrationPolicy, RebalanceReason,
     SyncRequest, SyncResponse,

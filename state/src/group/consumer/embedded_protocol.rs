@@ -9,7 +9,7 @@ use protocol::internal::{self, ConsumerProtocolAssignment, ConsumerProtocolSubsc
 
 use crate::group::config::MAX_SUBSCRIBED_TOPICS;
 use crate::group::record::{Assignment, ClassicMember, OwnedPartitions};
-use crate::group::topics::Topics;
+use crate::group::topic_metadata::Topics;
 
 /// The protocol type of consumers.
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";

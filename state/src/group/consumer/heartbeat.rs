@@ -15,7 +15,7 @@ use crate::group::record::{
     Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
     ResolvedPattern, without_epochs,
 };
-use crate::group::topics::{PatternCompiler, Topics};
+use crate::group::topic_metadata::{PatternCompiler, Topics};
 use crate::group::{ConsumerHeartbeatRequest, ConsumerHeartbeatResponse, RebalanceReason, RebalanceStage};
 
 /// While a member waits for other members to release partitions, its heartbeat interval is the time that it has waited

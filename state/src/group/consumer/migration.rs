@@ -18,7 +18,7 @@ use crate::group::record::{
     ClassicMember, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
     OwnedPartitions, without_epochs,
 };
-use crate::group::topics::Topics;
+use crate::group::topic_metadata::Topics;
 
 /// Converts a classic group to a consumer protocol group and returns it with the conversion records. Each member keeps
 /// its last assignment.

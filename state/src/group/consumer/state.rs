@@ -6,16 +6,16 @@ use std::sync::Arc;
 use protocol::Uuid;
 
 use crate::group::call_context::CallContext;
-use crate::group::footprint::{
+use crate::group::group_state::ConsumerGroupState;
+use crate::group::heap_size::{
     ASSIGNED_PARTITION_BYTES, ASSIGNED_TOPIC_BYTES, MEMBERSHIP_BYTES, member_bytes, names_bytes, subscription_bytes,
     text_bytes,
 };
-use crate::group::group_state::ConsumerGroupState;
 use crate::group::record::{
     Assignment, ConsumerGroupEpoch, ConsumerMemberMetadata, ConsumerRecord, CurrentAssignment, MemberState,
     OwnedPartitions, ResolvedPattern,
 };
-use crate::group::topics::Topics;
+use crate::group::topic_metadata::Topics;
 use crate::group::{GroupConfig, GroupRecord};
 
 /// The state of a member that is stored in `__consumer_offsets`.

@@ -10,7 +10,7 @@ use super::state::{ConsumerGroup, Member};
 use crate::cluster::ApiError;
 use crate::group::assignor::{Assignor, GroupSpec, MemberSpec};
 use crate::group::record::{Assignment, ConsumerMemberMetadata, ResolvedPattern};
-use crate::group::topics::{PatternCompiler, Topics};
+use crate::group::topic_metadata::{PatternCompiler, Topics};
 
 /// A view of the group's members as they will be once the current request's records are applied.
 pub(super) struct MembershipView<'a> {

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use protocol::{ErrorCode, Uuid};
 
 use super::*;
-use crate::machine::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
+use crate::coordinator_trait::{Machine, Now, Output, Reply, ReplyTo, SendWhen};
 
 /// Drives one coordinator and provides helpers for sending client requests.
 struct Fixture {

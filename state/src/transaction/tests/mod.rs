@@ -1,10 +1,10 @@
 //! Test harness that drives the transaction coordinator with an in-memory log. Each submodule tests one feature.
 
+mod add_partitions;
 mod describe;
-mod end;
-mod init;
+mod end_txn;
+mod init_producer_id;
 mod markers;
-mod partitions;
 mod timeouts;
 
 use std::collections::BTreeSet;
@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use protocol::ErrorCode;
 
 use super::*;
-use crate::machine::{Machine, Now, Output, ReplyTo, SendWhen};
+use crate::coordinator_trait::{Machine, Now, Output, ReplyTo, SendWhen};
 
 const COORDINATOR_EPOCH: i32 = 4;
 const TIMEOUT_MS: i32 = 60_000;

@@ -16,7 +16,7 @@ use tracing::{info, warn};
 use super::{CLEANED_SUFFIX, SWAP_SUFFIX};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 use crate::log::PartitionLog;
 use crate::metadata_files::manifest;
 use crate::mutex::lock;

@@ -19,7 +19,7 @@ use super::cleaner::finish_interrupted_swaps;
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::files::remove_file;
+use crate::file_io::remove_file;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::manifest::{self, Manifest};
 use crate::producers::{ProducerStates, load_producers, remove_snapshots_beyond, snapshot_offsets, snapshot_path};

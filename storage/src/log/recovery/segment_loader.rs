@@ -10,7 +10,7 @@ use tracing::{info, warn};
 use crate::config::{LogConfig, SharedLimits};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::files::FileWriter;
+use crate::file_io::FileWriter;
 use crate::metadata_files::leader_epochs::LeaderEpochs;
 use crate::metadata_files::manifest::Manifest;
 use crate::producers::{ProducerStates, load_producers, snapshot_path};
@@ -60,7 +60,7 @@ struct SegmentScan {
 }
 
 /// Writes verified batches over themselves, so that the next flush includes them even if a failed fsync left their pages
-/// marked clean: see [`crate::files::rewrite_and_sync`].
+/// marked clean: see [`crate::file_io::rewrite_and_sync`].
 #[derive(Default)]
 struct PageRewriter {
     out: Option<BufWriter<FileWriter>>,

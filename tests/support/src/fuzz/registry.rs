@@ -1,7 +1,7 @@
 //! Invariants of the Schema Registry for arbitrary `_schemas` records and requests.
 
 use registry::{Outcome, Registry, Request, Response, Settings};
-use schemas::document::Value;
+use schemas::json_parser::Value;
 
 const TOPIC: &str = include_str!("../../../../schema-registry/api/tests/registry/topic.txt");
 const CONVERSATION: &str = include_str!("../../../../schema-registry/api/tests/registry/conversation.txt");

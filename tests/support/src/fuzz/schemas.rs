@@ -1,6 +1,6 @@
 //! Invariants of schema parsing, comparison and payload decoding for arbitrary input.
 
-use schemas::document::Value;
+use schemas::json_parser::Value;
 use schemas::{Schema, SchemaKind, Strictness};
 
 use super::schema_generators;

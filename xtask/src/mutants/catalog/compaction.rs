@@ -65,7 +65,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "record-without-key-compacted",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "if self.needs_key && !record.has_key {",
         replace: "if self.needs_key && !record.has_key && record.index > 1_000 {",
         package: "storage",

@@ -16,7 +16,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "wal-tail-not-flushed-after-kill",
         file: "raft/src/wal/recovery.rs",
-        find: "        files::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io(\"flush\", path))?;\n",
+        find: "        file_io::rewrite_and_sync(&*file, unflushed).map_err(RaftError::io(\"flush\", path))?;\n",
         replace: "        drop(unflushed);\n",
         package: "raft",
         target: "lib",
@@ -25,7 +25,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "snapshot-not-flushed-after-kill",
-        file: "raft/src/directory.rs",
+        file: "raft/src/data_dir.rs",
         find: "        disk.sync_dir(&dir).map_err(RaftError::io(\"flush\", &dir))?;\n",
         replace: "",
         package: "raft",
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "cluster-id-not-flushed-after-kill",
-        file: "storage/src/files.rs",
+        file: "storage/src/file_io.rs",
         find: "ancestors.into_iter().enumerate().rev()",
         replace: "ancestors.into_iter().enumerate().take(missing).rev()",
         package: "raft",
@@ -45,12 +45,12 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "records-not-chained",
-        file: "raft/src/frame.rs",
+        file: "raft/src/disk_frame.rs",
         find: "    crc32c::crc32c_append(unchained, &seed.to_le_bytes())\n",
         replace: "    unchained ^ (seed & 0)\n",
         package: "raft",
         target: "lib",
-        test: "frame::tests::records_are_read_as_written",
+        test: "disk_frame::tests::records_are_read_as_written",
         consequence: "stale bytes from an older file are accepted as records",
     },
     Mutant {
@@ -125,7 +125,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "metadata-file-without-directory-fsync",
-        file: "storage/src/files.rs",
+        file: "storage/src/file_io.rs",
         find: "    disk.sync_dir(parent(path))?;\n    Ok(file)\n",
         replace: "    Ok(file)\n",
         package: "raft",
@@ -135,7 +135,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "ids-written-without-the-lock",
-        file: "raft/src/directory.rs",
+        file: "raft/src/data_dir.rs",
         find: "    let _lock = lock(disk, &config.dir)?;\n",
         replace: "",
         package: "raft",

@@ -75,7 +75,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "recreated-topic-inherits-offsets",
-        file: "state/src/group/fetch.rs",
+        file: "state/src/group/offset_fetch.rs",
         find: "is_some_and(|(id, _)| id == value.topic_id)",
         replace: "is_some()",
         package: "state",

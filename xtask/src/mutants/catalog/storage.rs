@@ -145,7 +145,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "rename-without-directory-fsync",
-        file: "storage/src/files.rs",
+        file: "storage/src/file_io.rs",
         find: "    replace_without_dir_sync(disk, path, write)?;\n    disk.sync_dir(parent(path))\n",
         replace: "    replace_without_dir_sync(disk, path, write)\n",
         package: "storage",
@@ -155,7 +155,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "rename-before-fsync",
-        file: "storage/src/files.rs",
+        file: "storage/src/file_io.rs",
         find: "    file.sync()?;\n",
         replace: "",
         package: "storage",
@@ -335,7 +335,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "message-size-not-enforced",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "if bytes.len() > config.max_message_bytes {",
         replace: "if bytes.len() > config.max_message_bytes << 20 {",
         package: "storage",
@@ -345,7 +345,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "message-size-before-compression-only",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "rewrite(batch, summary, codec, config.max_message_bytes)",
         replace: "rewrite(batch, summary, codec, usize::MAX)",
         package: "storage",
@@ -355,7 +355,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "max-timestamp-trusted",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "!claims_append_time && batch.max_timestamp() == summary.max_timestamp;",
         replace: "!claims_append_time;",
         package: "storage",
@@ -365,7 +365,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "record-offset-deltas-trusted",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "summary.is_in_order && summary.is_common;",
         replace: "summary.is_common;",
         package: "storage",
@@ -385,7 +385,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "records-from-the-future",
-        file: "storage/src/validate.rs",
+        file: "storage/src/batch_validation.rs",
         find: "age_ms > self.before_max_ms || age_ms.wrapping_neg() > self.after_max_ms;",
         replace: "age_ms > self.before_max_ms;",
         package: "storage",
@@ -425,7 +425,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "parent-directory-fsync-ignored",
-        file: "storage/src/files.rs",
+        file: "storage/src/file_io.rs",
         find: "Err(error) if i < missing || !is_dir_sync_unsupported(&error) => return Err(error),",
         replace: "Err(error) if i < missing => return Err(error),",
         package: "storage",

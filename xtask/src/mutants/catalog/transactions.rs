@@ -10,7 +10,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         replace: "true => (self.producer_epoch, self.producer_epoch),",
         package: "state",
         target: "lib",
-        test: "transaction::tests::end::each_end_txn_bumps_the_epoch",
+        test: "transaction::tests::end_txn::each_end_txn_bumps_the_epoch",
         consequence: "a record that was sent in one transaction counts in the next",
     },
     Mutant {
@@ -35,7 +35,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "duplicate-end-txn-ends-next-transaction",
-        file: "state/src/transaction/end.rs",
+        file: "state/src/transaction/end_txn.rs",
         find: "let is_valid_epoch = is_current_epoch || (may_be_retry && is_retry);",
         replace: "let is_valid_epoch = is_current_epoch || is_retry;",
         package: "state",
@@ -245,12 +245,12 @@ pub(super) const MUTANTS: &[Mutant] = &[
     },
     Mutant {
         name: "old-instance-adds-partitions",
-        file: "state/src/transaction/partitions.rs",
+        file: "state/src/transaction/add_partitions.rs",
         find: "} else if current.producer_epoch != request.producer_epoch {",
         replace: "} else if current.producer_epoch < request.producer_epoch {",
         package: "state",
         target: "lib",
-        test: "transaction::tests::partitions::only_the_current_producer_can_add_partitions",
+        test: "transaction::tests::add_partitions::only_the_current_producer_can_add_partitions",
         consequence: "a producer that was replaced writes into its successor's transaction",
     },
     Mutant {

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use state::acl::{Operation, Resource};
 
 use super::super::ApiError;
-use super::super::session::ConsoleSession;
+use super::super::kafka_client::ConsoleSession;
 use super::lag::Lag;
 use super::overview::{GroupEntry, scan};
 

@@ -10,7 +10,7 @@ use protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest};
 use serde::Serialize;
 
 use super::super::ApiError;
-use super::super::session::ConsoleSession;
+use super::super::kafka_client::ConsoleSession;
 use super::group_error;
 
 /// The protocol type of consumers, in both group protocols.

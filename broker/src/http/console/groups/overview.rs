@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use state::cluster::OFFSETS_TOPIC;
 
 use super::super::ApiError;
-use super::super::listing::Listing;
+use super::super::json_list::Listing;
+use super::super::kafka_client::ConsoleSession;
 use super::super::params::Query;
-use super::super::session::ConsoleSession;
 use super::lag::Lag;
 use super::positions::EndOffsetCache;
 

@@ -14,7 +14,7 @@ use state::cluster::{Image, NO_LEADER, Topic};
 use tokio::time::timeout;
 
 use super::super::ApiError;
-use super::super::session::{ConsoleSession, EARLIEST, LATEST, Offsets};
+use super::super::kafka_client::{ConsoleSession, EARLIEST, LATEST, Offsets};
 use super::lag::Lag;
 use super::members::Group;
 use crate::clock::wall_ms;

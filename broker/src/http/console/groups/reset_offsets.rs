@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use state::cluster::Topic;
 
 use super::super::ApiError;
-use super::super::session::{ConsoleSession, EARLIEST, LATEST, Offsets, unavailable};
+use super::super::kafka_client::{ConsoleSession, EARLIEST, LATEST, Offsets, unavailable};
 use super::{coordinator, group_error, members, positions};
 
 /// The hint for a malformed request body.

@@ -2,11 +2,11 @@
 //! allows.
 
 use super::findings::FindingSink;
-use super::kinds::IncompatibilityKind;
+use super::incompatibility_kinds::IncompatibilityKind;
 use super::leaf::{compare_lower_limit, compare_upper_limit};
 use super::{Comparison, NodeRef, Pair, SidedRule, accepts_everything};
-use crate::document::Value;
 use crate::json::model::{ArrayRule, Node, Rule, UnprocessedKeyword};
+use crate::json_parser::Value;
 
 impl Comparison<'_> {
     pub(super) fn compare_arrays(

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
 use super::findings::FindingSink;
-use super::kinds::IncompatibilityKind;
+use super::incompatibility_kinds::IncompatibilityKind;
 use super::{Comparison, NodeRef, Pair};
 use crate::json::fingerprint::fingerprint;
 use crate::json::model::{Combined, Criterion};

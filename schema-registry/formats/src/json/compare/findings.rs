@@ -1,8 +1,8 @@
 //! Collects incompatibilities and their paths.
 
-use super::kinds::{IncompatibilityKind, Policy};
+use super::incompatibility_kinds::{IncompatibilityKind, Policy};
 use crate::Difference;
-use crate::budget::truncate_display;
+use crate::memory_budget::truncate_display;
 
 /// The maximum number of incompatibilities reported per schema. A shared subschema is reported once for each path to
 /// it.

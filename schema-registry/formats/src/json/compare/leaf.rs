@@ -3,11 +3,11 @@
 use std::collections::HashSet;
 
 use super::findings::FindingSink;
-use super::kinds::IncompatibilityKind;
-use crate::document::Value;
+use super::incompatibility_kinds::IncompatibilityKind;
 use crate::json::fingerprint::value_fingerprint;
 use crate::json::model::{NumberRule, StringRule};
 use crate::json::number::Decimal;
+use crate::json_parser::Value;
 
 /// Reports an upper limit that was added or lowered.
 pub(super) fn compare_upper_limit(

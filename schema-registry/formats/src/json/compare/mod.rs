@@ -7,7 +7,7 @@
 mod array;
 mod combined;
 mod findings;
-mod kinds;
+mod incompatibility_kinds;
 mod leaf;
 mod object;
 
@@ -17,11 +17,11 @@ use std::rc::Rc;
 
 use super::model::{Criterion, Model, Node, NodeId, Rule, UnprocessedKeyword};
 use crate::Difference;
-use crate::document::Value;
+use crate::json_parser::Value;
 use combined::Branch;
 use findings::{Finding, FindingList, FindingSink};
-use kinds::IncompatibilityKind;
-pub(super) use kinds::Policy;
+use incompatibility_kinds::IncompatibilityKind;
+pub(super) use incompatibility_kinds::Policy;
 
 /// The work limit of one comparison, in steps. A step takes one to a few microseconds; each pair of schemas costs one
 /// step, and large objects cost more. Comparing two lists of 500 branches pairwise reaches the limit.

@@ -4,10 +4,10 @@
 use std::collections::HashSet;
 
 use super::findings::FindingSink;
-use super::kinds::IncompatibilityKind;
+use super::incompatibility_kinds::IncompatibilityKind;
 use super::leaf::{compare_lower_limit, compare_upper_limit};
 use super::{Comparison, NodeRef, Pair, STEPS_MAX, SidedRule, accepts_everything};
-use crate::java_order;
+use crate::java_hashmap_order;
 use crate::json::model::{ObjectRule, Rule};
 
 /// The two object schemas being compared.
@@ -55,9 +55,9 @@ impl Comparison<'_> {
         let (old, new) = (&objects.old, &objects.new);
         self.steps += (old.rule.properties.len() + new.rule.properties.len()) / 8;
         let required: HashSet<&str> = new.rule.required.iter().map(String::as_str).collect();
-        let old_names = java_order::map_order(old.rule.properties.names());
-        let new_names = java_order::map_order(new.rule.properties.names());
-        for name in java_order::set_union_order(&old_names, &new_names) {
+        let old_names = java_hashmap_order::map_order(old.rule.properties.names());
+        let new_names = java_hashmap_order::map_order(new.rule.properties.names());
+        for name in java_hashmap_order::set_union_order(&old_names, &new_names) {
             let old_schema = old.rule.properties.get(name).map(|id| old.node_ref(*id));
             let new_schema = new.rule.properties.get(name).map(|id| new.node_ref(*id));
             let mut findings = findings.child(name);
@@ -164,8 +164,11 @@ impl Comparison<'_> {
 
     fn compare_dependencies(&mut self, objects: &ObjectPair<'_>, findings: &mut FindingSink<'_>) {
         let (old, new) = (objects.old.rule, objects.new.rule);
-        let names = (java_order::map_order(old.dependencies.names()), java_order::map_order(new.dependencies.names()));
-        for name in java_order::set_union_order(&names.0, &names.1) {
+        let names = (
+            java_hashmap_order::map_order(old.dependencies.names()),
+            java_hashmap_order::map_order(new.dependencies.names()),
+        );
+        for name in java_hashmap_order::set_union_order(&names.0, &names.1) {
             let set = |needed: &'_ Vec<String>| needed.iter().cloned().collect::<HashSet<_>>();
             let kind = match (old.dependencies.get(name).map(set), new.dependencies.get(name).map(set)) {
                 (_, None) => continue,
@@ -177,9 +180,9 @@ impl Comparison<'_> {
             findings.report_at(name, kind);
         }
         let (old, new) = (&objects.old, &objects.new);
-        let old_names = java_order::map_order(old.rule.schema_dependencies.names());
-        let new_names = java_order::map_order(new.rule.schema_dependencies.names());
-        for name in java_order::set_union_order(&old_names, &new_names) {
+        let old_names = java_hashmap_order::map_order(old.rule.schema_dependencies.names());
+        let new_names = java_hashmap_order::map_order(new.rule.schema_dependencies.names());
+        for name in java_hashmap_order::set_union_order(&old_names, &new_names) {
             let old_schema = old.rule.schema_dependencies.get(name).map(|id| old.node_ref(*id));
             let new_schema = new.rule.schema_dependencies.get(name).map(|id| new.node_ref(*id));
             match (old_schema, new_schema) {
@@ -234,7 +237,7 @@ impl Comparison<'_> {
         let (old, new) = (objects.old.rule, objects.new.rule);
         let set = |rule: &ObjectRule| rule.required.iter().cloned().collect::<HashSet<_>>();
         let (was_required, is_required) = (set(old), set(new));
-        for name in java_order::map_order(old.properties.names()) {
+        for name in java_hashmap_order::map_order(old.properties.names()) {
             let Some(schema) = new.properties.get(name) else { continue };
             let is_new = is_required.contains(name) && !was_required.contains(name);
             if is_new && !self.node(objects.new.node_ref(*schema)).has_default() {

@@ -2,17 +2,17 @@
 
 use std::rc::Rc;
 
-use super::join::{all_of_branches, is_implicit_combination, join};
+use super::keyword_merge::{all_of_branches, is_implicit_combination, join};
 use super::{Parser, Scope};
 use crate::SchemaError;
-use crate::document::Value;
-use crate::java_order;
+use crate::java_hashmap_order;
 use crate::json::location::Location;
 use crate::json::model::{
     Annotations, ArrayRule, Combined, Criterion, IfRule, NameMap, Node, NodeId, NumberRule, ObjectRule, Rule,
     StringRule, TOO_LARGE_MESSAGE, UnprocessedKeyword,
 };
 use crate::json::pattern::Pattern;
+use crate::json_parser::Value;
 
 /// The keywords whose value is a map or list of schemas.
 pub(super) const CONTAINER_KEYWORDS: [&str; 6] =
@@ -117,7 +117,7 @@ impl<'a> KeywordParser<'a, '_> {
 
     /// Returns the members in the order in which Confluent's library reads them.
     fn ordered(&self, members: &'a [(String, Value)]) -> Vec<&'a (String, Value)> {
-        if self.scope.document == 0 { java_order::member_order(members) } else { members.iter().collect() }
+        if self.scope.document == 0 { java_hashmap_order::member_order(members) } else { members.iter().collect() }
     }
 
     fn join(&mut self, before: Option<Node>, next: Node) -> Result<Node, SchemaError> {

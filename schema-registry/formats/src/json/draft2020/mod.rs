@@ -4,7 +4,7 @@
 //! earlier reference gets a copy of the target as parsed so far. This matters because Confluent's comparison
 //! distinguishes two uses of the same schema from two schemas that are merely equal.
 
-mod join;
+mod keyword_merge;
 mod keywords;
 mod resolver;
 
@@ -15,7 +15,7 @@ use super::documents::Documents;
 use super::location::Location;
 use super::model::{Model, ModelBuilder, Node, NodeId, Reference, Rule, TOO_LARGE_MESSAGE};
 use crate::SchemaError;
-use crate::document::Value;
+use crate::json_parser::Value;
 use resolver::{RefResolver, Target};
 
 /// How deeply calls of `resolve_references` may nest. Definitions that are nested more deeply leave their references

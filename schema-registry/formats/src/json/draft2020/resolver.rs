@@ -6,10 +6,10 @@ use std::rc::Rc;
 use super::Scope;
 use super::keywords::{CONTAINER_KEYWORDS, is_known};
 use crate::SchemaError;
-use crate::document::Value;
 use crate::json::documents::{Documents, child, draft_of, unescape_segment};
 use crate::json::location::Location;
 use crate::json::uri;
+use crate::json_parser::Value;
 
 /// The base URI of a document without an `$id`.
 pub(super) const NO_BASE: &str = "UNKNOWN";

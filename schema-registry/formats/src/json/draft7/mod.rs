@@ -14,7 +14,7 @@ use super::location::Location;
 use super::model::{Model, ModelBuilder, Node, NodeId, Reference, Rule, TOO_LARGE_MESSAGE};
 use super::uri;
 use crate::SchemaError;
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// A version of JSON Schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,13 +3,13 @@
 
 use super::{Draft, Parser, Scope};
 use crate::SchemaError;
-use crate::document::Value;
 use crate::json::location::Location;
 use crate::json::model::{
     Annotations, ArrayRule, Combined, Criterion, IfRule, NameMap, Node, NodeId, NumberRule, ObjectRule, Rule,
     StringRule, UnprocessedKeyword,
 };
 use crate::json::pattern::Pattern;
+use crate::json_parser::Value;
 
 const ARRAY_KEYWORDS: &[&str] = &["items", "additionalItems", "minItems", "maxItems", "uniqueItems"];
 const OBJECT_KEYWORDS: &[&str] = &[

@@ -1,8 +1,8 @@
 //! Computes the memory use and the children of model nodes.
 
 use super::{Annotations, NameMap, Node, NodeId, ObjectRule, Rule, UnprocessedKeyword};
-use crate::budget::{allocation_bytes, vec_bytes};
-use crate::document::{Value, items_heap_bytes};
+use crate::json_parser::{Value, items_heap_bytes};
+use crate::memory_budget::{allocation_bytes, vec_bytes};
 
 fn text_bytes(text: &str) -> usize {
     allocation_bytes(text.len())

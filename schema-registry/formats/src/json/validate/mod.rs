@@ -10,7 +10,7 @@ use super::model::{ArrayRule, Combined, Criterion, Model, NodeId, NumberRule, Ob
 use super::number::Decimal;
 use super::pattern::Pattern;
 use crate::SchemaError;
-use crate::document::Value;
+use crate::json_parser::Value;
 
 /// The work limit of one validation, in steps. Schemas that refer to themselves in several branches could otherwise
 /// cause unbounded work.

@@ -1,9 +1,9 @@
 //! `unevaluatedProperties` and `unevaluatedItems`, which apply to the members that no sibling keyword evaluated.
 
 use super::{ValidationResult, Validator};
-use crate::document::Value;
 use crate::json::location::Location;
 use crate::json::model::{NodeId, Rule};
+use crate::json_parser::Value;
 
 /// A property of an object or an item of an array.
 #[derive(Clone, Copy)]

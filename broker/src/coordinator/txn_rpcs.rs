@@ -1,0 +1,116 @@
+//! Inter-broker transaction requests: WriteTxnMarkers and AddPartitionsToTxn.
+
+use std::sync::Arc;
+
+use client::ClientError;
+use protocol::ErrorCode;
+use protocol::api::Request;
+use protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
+use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
+use protocol::messages::{AddPartitionsToTxnRequest, WriteTxnMarkersRequest};
+use state::cluster::{Image, TRANSACTIONS_TOPIC};
+use state::transaction::{AddPartitionsRequest, Partitions};
+use storage::TxnMarker;
+use tracing::debug;
+
+use super::coordinators::leader_for_id;
+use super::partition_errors::{PartitionCodes, each_partition, same_code_for_all};
+use crate::cluster::{Cluster, LatencyClass};
+
+/// Sends a marker to the leader of `partitions`. Returns each partition's error code, or an empty list if the outcome
+/// is unknown.
+pub(super) async fn send_markers(
+    cluster: Arc<Cluster>,
+    broker_id: i32,
+    marker: TxnMarker,
+    partitions: Partitions,
+) -> Vec<(String, i32, ErrorCode)> {
+    let topic = |(name, indexes): (String, std::collections::BTreeSet<i32>)| WritableTxnMarkerTopic {
+        name,
+        partition_indexes: indexes.into_iter().collect(),
+    };
+    let topic_partitions: Vec<_> =
+        each_partition(&partitions).map(|(topic, index)| (topic.to_owned(), index)).collect();
+    let leads_any = move |image: &Image| {
+        let leader = |(topic, index): &(String, i32)| Some(image.topic(topic)?.partition(*index)?.leader);
+        topic_partitions.iter().any(|topic_partition| leader(topic_partition) == Some(broker_id))
+    };
+    let marker = WritableTxnMarker {
+        producer_id: marker.producer_id,
+        producer_epoch: marker.producer_epoch,
+        transaction_result: marker.committed,
+        topics: partitions.into_iter().map(topic).collect(),
+        coordinator_epoch: marker.coordinator_epoch,
+        transaction_version: marker.transaction_version,
+    };
+    let request = WriteTxnMarkersRequest { markers: vec![marker] };
+    let Ok(response) = send(&cluster, broker_id, LatencyClass::AwaitsCommit, &request, leads_any).await else {
+        return Vec::new();
+    };
+    let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
+    let topic_codes = |topic: protocol::messages::write_txn_markers::WritableTxnMarkerTopicResult| {
+        let name = topic.name;
+        topic.partitions.into_iter().map(move |result| (name.clone(), result.partition_index, result.error_code))
+    };
+    topics.flat_map(topic_codes).collect()
+}
+
+/// The equivalent of [`super::TransactionCoordinators::add_or_verify`] for a coordinator on another broker.
+pub(super) async fn add_or_verify(
+    cluster: &Cluster,
+    broker_id: i32,
+    request: AddPartitionsRequest,
+    only_verify: bool,
+) -> PartitionCodes {
+    let topic = |(name, indexes): (&String, &std::collections::BTreeSet<i32>)| AddPartitionsToTxnTopic {
+        name: name.clone(),
+        partitions: indexes.iter().copied().collect(),
+    };
+    let transaction = AddPartitionsToTxnTransaction {
+        transactional_id: request.transactional_id,
+        producer_id: request.producer_id,
+        producer_epoch: request.producer_epoch,
+        verify_only: only_verify,
+        topics: request.partitions.iter().map(topic).collect(),
+    };
+    let wire_request = AddPartitionsToTxnRequest { transactions: vec![transaction], ..Default::default() };
+    let id = wire_request.transactions[0].transactional_id.clone();
+    let is_coordinator = move |image: &Image| {
+        image.topic(TRANSACTIONS_TOPIC).and_then(|topic| leader_for_id(topic, &id)) == Some(broker_id)
+    };
+    let response = match send(cluster, broker_id, LatencyClass::Immediate, &wire_request, is_coordinator).await {
+        Ok(response) if response.error_code == ErrorCode::NONE => response,
+        Ok(response) => return same_code_for_all(&request.partitions, response.error_code),
+        Err(_) => return same_code_for_all(&request.partitions, ErrorCode::COORDINATOR_NOT_AVAILABLE),
+    };
+    let topics = response.results_by_transaction.into_iter().flat_map(|result| result.topic_results);
+    let topic_codes = |topic: protocol::messages::add_partitions_to_txn::AddPartitionsToTxnTopicResult| {
+        let results = topic.results_by_partition.into_iter();
+        results.map(move |result| ((topic.name.clone(), result.partition_index), result.partition_error_code))
+    };
+    topics.flat_map(topic_codes).collect()
+}
+
+/// Sends a request to another broker. Gives up once `is_still_target` is false for a new metadata image, so that an
+/// unreachable broker cannot block the caller.
+async fn send<R: Request>(
+    cluster: &Cluster,
+    broker_id: i32,
+    latency_class: LatencyClass,
+    request: &R,
+    is_still_target: impl Fn(&Image) -> bool,
+) -> Result<R::Response, ClientError> {
+    let mut images = cluster.applied_images();
+    let response = async {
+        let connection = cluster.peers().shared(&cluster.image(), broker_id, latency_class).await?;
+        connection.send(request).await
+    };
+    let response = tokio::select! {
+        response = response => response,
+        _ = images.wait_for(|image| !is_still_target(image)) => {
+            Err(ClientError::NoBroker { reason: "leadership moved to another broker".to_owned() })
+        }
+    };
+    // An unreachable broker is routine, so log at debug level.
+    response.inspect_err(|error| debug!(broker_id, api = R::NAME, %error, "inter-broker request failed"))
+}

@@ -1,0 +1,167 @@
+//! How much memory each API needs beyond the size of its request, and which of its lists can be split across smaller
+//! requests (pages).
+//!
+//! An API that is not listed here costs what `paging/message_walker.rs` estimates from the request alone, and is never paged.
+
+use protocol::api::Request;
+use protocol::messages::*;
+
+use super::paging::ResponseCosts;
+use crate::context::Context;
+use crate::memory::StateKind;
+
+/// How much broker state a response includes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StateUsage {
+    /// No more than the request's own size.
+    Negligible,
+    /// Up to this many bytes for each listed item.
+    PerItem(usize),
+    /// One group or transaction for each listed item.
+    PerEntity(StateKind),
+    /// An offset for each listed partition, or all offsets of a group.
+    Offsets,
+    /// The producers of each listed partition.
+    Producers,
+    /// Every partition of every topic, if the request's topic list is null.
+    Topics,
+    /// Up to all state of a kind, whatever the request lists.
+    All(StateKind),
+}
+
+/// The memory profile of an API.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct MemoryProfile {
+    /// The names of the request's lists, at any depth, that can be split across sub-requests because their items are
+    /// handled independently.
+    pub(super) request_lists: &'static [&'static str],
+    /// The names of the response's lists that hold the results for the items of `request_lists`.
+    pub(super) response_lists: &'static [&'static str],
+    /// Whether all memory that a waiting request retains is already charged elsewhere, as for a pending JoinGroup.
+    pub(super) is_free_while_waiting: bool,
+    state_usage: StateUsage,
+}
+
+/// The memory to describe one resource's configs. A broker has about 300, each with its synonyms and documentation.
+const CONFIGS_BYTES: usize = 128 << 10;
+/// The memory for one topic in a CreateTopics response, which includes the topic's 35 configs.
+const NEW_TOPIC_BYTES: usize = 8 << 10;
+/// The memory for one partition or topic in a Metadata response, counting both the struct and its encoding.
+const METADATA_ITEM_BYTES: usize = 256;
+/// The extra copies charged for ListGroups and ListTransactions, which copy their filters to each of the 50
+/// coordinators.
+const FILTER_COPIES: usize = 16;
+
+impl MemoryProfile {
+    pub(super) fn for_api(key: i16) -> MemoryProfile {
+        const TOPICS: &[&str] = &["topics", "partitions"];
+        const RESPONSES: &[&str] = &["responses", "partitions"];
+        const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
+        let unpaged = |state_usage| MemoryProfile {
+            request_lists: &[],
+            response_lists: &[],
+            is_free_while_waiting: false,
+            state_usage,
+        };
+        let paged = |request_lists, response_lists, state_usage| MemoryProfile {
+            request_lists,
+            response_lists,
+            ..unpaged(state_usage)
+        };
+        match key {
+            MetadataRequest::KEY => paged(&["topics"], &["topics"], StateUsage::Topics),
+            DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateUsage::PerItem(CONFIGS_BYTES)),
+            CreateTopicsRequest::KEY => paged(&["topics"], &["topics"], StateUsage::PerItem(NEW_TOPIC_BYTES)),
+            OffsetFetchRequest::KEY => paged(
+                &["groups", "topics", "partition_indexes"],
+                &["groups", "topics", "partitions"],
+                StateUsage::Offsets,
+            ),
+            DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY => {
+                paged(&["groups", "group_ids"], &["groups"], StateUsage::PerEntity(StateKind::Groups))
+            }
+            // Deleting a group writes a tombstone for each of its offsets.
+            DeleteGroupsRequest::KEY => {
+                paged(&["groups_names"], &["results"], StateUsage::PerEntity(StateKind::Groups))
+            }
+            DescribeTransactionsRequest::KEY => {
+                paged(&["transactional_ids"], &["transaction_states"], StateUsage::PerEntity(StateKind::Transactions))
+            }
+            DescribeProducersRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, StateUsage::Producers),
+            DescribeUserScramCredentialsRequest::KEY => paged(&["users"], &["results"], ALL_METADATA),
+            ListPartitionReassignmentsRequest::KEY => paged(&["topics", "partition_indexes"], TOPICS, ALL_METADATA),
+            ElectLeadersRequest::KEY => paged(
+                &["topic_partitions", "partitions"],
+                &["replica_election_results", "partition_result"],
+                ALL_METADATA,
+            ),
+            LeaveGroupRequest::KEY => paged(&["members"], &["members"], StateUsage::Negligible),
+            ListOffsetsRequest::KEY | OffsetForLeaderEpochRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
+            OffsetCommitRequest::KEY | TxnOffsetCommitRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
+            OffsetDeleteRequest::KEY | DeleteRecordsRequest::KEY => paged(TOPICS, TOPICS, StateUsage::Negligible),
+            AlterPartitionReassignmentsRequest::KEY => paged(TOPICS, RESPONSES, StateUsage::Negligible),
+            FindCoordinatorRequest::KEY => paged(&["coordinator_keys"], &["coordinators"], StateUsage::Negligible),
+            DeleteTopicsRequest::KEY => paged(&["topics", "topic_names"], &["responses"], StateUsage::Negligible),
+            CreatePartitionsRequest::KEY => paged(&["topics"], &["results"], StateUsage::Negligible),
+            CreateAclsRequest::KEY => paged(&["creations"], &["results"], StateUsage::PerItem(1024)),
+            AlterUserScramCredentialsRequest::KEY => {
+                paged(&["deletions", "upsertions"], &["results"], StateUsage::PerItem(3072))
+            }
+            AlterClientQuotasRequest::KEY => paged(&["entries"], &["entries"], StateUsage::PerItem(2048)),
+            AlterConfigsRequest::KEY | IncrementalAlterConfigsRequest::KEY => {
+                paged(&["resources"], &["responses"], StateUsage::Negligible)
+            }
+            DescribeAclsRequest::KEY
+            | DeleteAclsRequest::KEY
+            | DescribeClientQuotasRequest::KEY
+            | DescribeDelegationTokenRequest::KEY
+            | DescribeLogDirsRequest::KEY
+            | DescribeTopicPartitionsRequest::KEY
+            | ListConfigResourcesRequest::KEY => unpaged(ALL_METADATA),
+            ListGroupsRequest::KEY => unpaged(StateUsage::All(StateKind::Groups)),
+            ListTransactionsRequest::KEY => unpaged(StateUsage::All(StateKind::Transactions)),
+            // The request inside an Envelope is charged separately, when it is dispatched.
+            JoinGroupRequest::KEY | SyncGroupRequest::KEY | EnvelopeRequest::KEY => {
+                MemoryProfile { is_free_while_waiting: true, ..unpaged(StateUsage::Negligible) }
+            }
+            _ => unpaged(StateUsage::Negligible),
+        }
+    }
+
+    /// Whether the cost depends on the request alone.
+    pub(super) fn reads_no_state(&self) -> bool {
+        self.state_usage == StateUsage::Negligible
+    }
+
+    /// Estimates how much memory the response needs, given the broker's current state.
+    pub(super) fn response_costs(&self, context: &Context) -> ResponseCosts {
+        let (state, zero) = (&context.broker.memory().state, ResponseCosts::default());
+        match self.state_usage {
+            StateUsage::Negligible => zero,
+            StateUsage::PerItem(item_bytes) => ResponseCosts { item_bytes, ..zero },
+            StateUsage::PerEntity(kind) => ResponseCosts { item_bytes: 2 * state.largest_bytes(kind), ..zero },
+            StateUsage::Offsets => ResponseCosts {
+                item_bytes: 2 * context.broker.config().group.offset_metadata_max_bytes,
+                null_bytes: 2 * state.largest_bytes(StateKind::Groups),
+                ..zero
+            },
+            // A partition has at most 10,000 producers, each taking about 100 bytes in the response.
+            StateUsage::Producers => {
+                ResponseCosts { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..zero }
+            }
+            StateUsage::Topics => {
+                let image = context.broker.image();
+                ResponseCosts {
+                    null_bytes: (image.partition_count() + 2 * image.topic_count()) * METADATA_ITEM_BYTES,
+                    ..zero
+                }
+            }
+            StateUsage::All(kind @ StateKind::Metadata) => {
+                ResponseCosts { fixed_bytes: state.used_bytes(kind), ..zero }
+            }
+            StateUsage::All(kind) => {
+                ResponseCosts { fixed_bytes: state.used_bytes(kind), extra_copies: FILTER_COPIES, ..zero }
+            }
+        }
+    }
+}

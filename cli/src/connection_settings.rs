@@ -1,0 +1,47 @@
+//! Resolves a command's bootstrap servers and security settings from the command line, the environment and a Kafka
+//! client properties file.
+
+use std::path::Path;
+
+use client::Target;
+
+use crate::error::Failure;
+use crate::properties::Properties;
+
+pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
+/// The environment variable that names the client properties file.
+pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
+
+/// Returns the target cluster of a native subcommand, and all client properties, which may configure other services.
+///
+/// # Errors
+/// Fails if the properties file is unreadable or its security settings are invalid.
+pub(crate) fn resolve(bootstrap: Option<&str>, config: Option<&Path>) -> Result<(Target, Properties), Failure> {
+    let path = config.map(Path::to_string_lossy);
+    let mut properties = Properties::load_client(path.as_deref())?;
+    let all = properties.clone();
+    let security = properties.take_security()?;
+    // The Java client's key, then librdkafka's.
+    let from_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
+    let bootstrap = bootstrap.map(str::to_owned).or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
+    Ok((Target { bootstrap, security }, all))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn bootstrap_option_overrides_the_properties_file() {
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        writeln!(file, "bootstrap.servers = k:1").unwrap();
+        let target = |bootstrap: Option<&str>, config: bool| {
+            resolve(bootstrap, config.then(|| file.path())).unwrap().0.bootstrap
+        };
+        assert_eq!(target(None, false), DEFAULT_BOOTSTRAP);
+        assert_eq!(target(None, true), "k:1");
+        assert_eq!(target(Some("k:2"), true), "k:2");
+    }
+}

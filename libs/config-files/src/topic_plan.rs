@@ -1,0 +1,158 @@
+//! Computes the changes that make a topic match its declaration. Uses no I/O and no clock.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::topic_config_values;
+use crate::topics::DeclaredTopic;
+
+/// The current state of a topic.
+#[derive(Debug)]
+pub struct ExistingTopic {
+    /// At least 1.
+    pub partitions: i32,
+    /// The replica count of the first partition.
+    pub replicas: i16,
+    /// Topic-level config overrides. The value is `None` if the broker hides it as sensitive.
+    pub config: BTreeMap<String, Option<String>>,
+}
+
+/// The action required to make a topic match its declaration.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Plan {
+    /// The topic does not exist.
+    Create,
+    /// The changes in the order in which to apply them. Never empty.
+    Change(Vec<Change>),
+    /// The topic already matches.
+    Unchanged,
+    /// The declaration cannot be applied, for the given reason.
+    Reject(String),
+}
+
+/// One difference between the topic and its declaration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Change {
+    /// `partitions`, or the name of a setting.
+    #[serde(rename = "what")]
+    pub name: String,
+    /// `None` if the setting was not set.
+    pub from: Option<String>,
+    /// `None` resets the setting to the broker's default.
+    pub to: Option<String>,
+}
+
+/// The value of `Change::name` for a change of the partition count.
+pub const PARTITIONS: &str = "partitions";
+
+/// Compares a declaration with the existing topic, if any.
+pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan {
+    let Some(existing) = existing else { return Plan::Create };
+    let mut changes = Vec::new();
+    if let Some(partitions) = declared.partitions {
+        let from = existing.partitions;
+        if partitions < from {
+            return Plan::Reject(format!(
+                "the topic has {from} partitions but the file declares {partitions}, and the partition count \
+                 cannot be reduced; declare {from}, or create a new topic and copy the records to it"
+            ));
+        }
+        if partitions > from {
+            changes.push(Change {
+                name: PARTITIONS.into(),
+                from: Some(from.to_string()),
+                to: Some(partitions.to_string()),
+            });
+        }
+    }
+    if let Some(replicas) = declared.replicas
+        && replicas != existing.replicas
+    {
+        return Plan::Reject(format!(
+            "the topic has {} replicas but the file declares {replicas}, and a topic file cannot change the \
+             replication factor of an existing topic; declare {}, or omit replicas",
+            existing.replicas, existing.replicas
+        ));
+    }
+    changes.extend(setting_changes(declared, existing));
+    if changes.is_empty() { Plan::Unchanged } else { Plan::Change(changes) }
+}
+
+fn setting_changes(declared: &DeclaredTopic, existing: &ExistingTopic) -> Vec<Change> {
+    let mut changes = Vec::new();
+    for (name, value) in &declared.config {
+        let from = existing.config.get(name);
+        let is_unchanged =
+            matches!(from, Some(Some(current)) if topic_config_values::are_equivalent(name, current, value));
+        if !is_unchanged {
+            changes.push(Change { name: name.clone(), from: from.cloned().flatten(), to: Some(value.clone()) });
+        }
+    }
+    for (name, value) in &existing.config {
+        if !declared.config.contains_key(name) {
+            changes.push(Change { name: name.clone(), from: value.clone(), to: None });
+        }
+    }
+    changes
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.from, &self.to) {
+            (Some(from), Some(to)) => write!(f, "{} {from} -> {to}", self.name),
+            (None, Some(to)) => write!(f, "{} set to {to}", self.name),
+            (Some(from), None) => write!(f, "{} {from} -> default", self.name),
+            (None, None) => write!(f, "{} -> default", self.name),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::topics::SourceLocation;
+
+    fn declared(partitions: Option<i32>, replicas: Option<i16>, config: &[(&str, &str)]) -> DeclaredTopic {
+        let config = config.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect();
+        let location = SourceLocation { file: "f".into(), line: 1 };
+        DeclaredTopic { name: "t".into(), location, partitions, replicas, config }
+    }
+
+    fn existing(config: &[(&str, &str)]) -> ExistingTopic {
+        let config = config.iter().map(|(name, value)| (name.to_string(), Some(value.to_string()))).collect();
+        ExistingTopic { partitions: 3, replicas: 1, config }
+    }
+
+    #[test]
+    fn topic_that_matches_its_declaration_is_unchanged() {
+        let current = existing(&[("a", "1")]);
+        assert_eq!(plan(&declared(Some(3), Some(1), &[("a", "1")]), Some(&current)), Plan::Unchanged);
+        assert_eq!(plan(&declared(None, None, &[("a", "1")]), Some(&current)), Plan::Unchanged);
+        assert_eq!(plan(&declared(None, None, &[]), None), Plan::Create);
+    }
+
+    #[test]
+    fn settings_are_set_changed_and_removed() {
+        let current = existing(&[("change", "1"), ("keep", "1"), ("remove", "1")]);
+        let wanted = declared(Some(5), None, &[("add", "2"), ("change", "2"), ("keep", "1")]);
+        let Plan::Change(changes) = plan(&wanted, Some(&current)) else { panic!("expected Plan::Change") };
+        let formatted: Vec<String> = changes.iter().map(ToString::to_string).collect();
+        assert_eq!(formatted, ["partitions 3 -> 5", "add set to 2", "change 1 -> 2", "remove 1 -> default"]);
+    }
+
+    #[test]
+    fn equivalent_values_are_unchanged() {
+        let current = existing(&[("cleanup.policy", "delete,compact"), ("min.cleanable.dirty.ratio", "0.5")]);
+        let wanted = &[("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.50")];
+        assert_eq!(plan(&declared(None, None, wanted), Some(&current)), Plan::Unchanged);
+    }
+
+    #[test]
+    fn fewer_partitions_or_another_replication_factor_is_rejected() {
+        for wanted in [declared(Some(2), None, &[("a", "1")]), declared(Some(9), Some(3), &[])] {
+            assert!(matches!(plan(&wanted, Some(&existing(&[]))), Plan::Reject(_)));
+        }
+    }
+}

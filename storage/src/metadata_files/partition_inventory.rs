@@ -1,0 +1,156 @@
+//! The partition inventory: records which partitions have a directory, and their topic IDs.
+//!
+//! A partition has no directory before its first append, so only a record outside that directory can distinguish a
+//! removed log from an empty log. The inventory also verifies the directory's two files that have no checksum: it
+//! stores the topic ID of `partition.metadata` and a checksum of `leader-epoch-checkpoint`.
+//!
+//! A change is appended as a line without an fsync, which survives a process crash and adds no latency. The next
+//! checkpoint rewrites the file durably. Each line has a checksum, and the last valid line for a partition wins.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use protocol::Uuid;
+use tracing::debug;
+
+use super::checkpoint::Checkpoints;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::file_io::{read_file, write_file};
+use crate::mutex::lock;
+use crate::topic_partition::TopicPartition;
+
+const FILE: &str = "ottla-partition-inventory";
+
+/// The inventory entry of one partition directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct InventoryEntry {
+    pub(crate) topic_id: Uuid,
+    pub(crate) epochs_checksum: u32,
+}
+
+/// The entry for a partition whose directory the broker removed on purpose.
+const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
+
+/// The inventory of one data directory.
+#[derive(Debug)]
+pub(crate) struct Inventory {
+    path: PathBuf,
+    state: Mutex<InventoryState>,
+}
+
+#[derive(Debug)]
+struct InventoryState {
+    entries: BTreeMap<TopicPartition, InventoryEntry>,
+    is_saved: bool,
+}
+
+impl Inventory {
+    /// Reads the valid lines of the file, if there is one.
+    pub(crate) fn open(disk: &dyn Disk, dir: &Path) -> Result<Inventory, StorageError> {
+        let path = dir.join(FILE);
+        let content = read_file(disk, &path).map_err(StorageError::io("read", &path))?.unwrap_or_default();
+        let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
+        let is_saved = render(&entries).as_bytes() == content;
+        Ok(Inventory { path, state: Mutex::new(InventoryState { entries, is_saved }) })
+    }
+
+    /// The entry of a partition that should have a directory.
+    pub(crate) fn get(&self, partition: &TopicPartition) -> Option<InventoryEntry> {
+        lock(&self.state).entries.get(partition).copied().filter(|entry| *entry != REMOVED)
+    }
+
+    /// Whether the inventory knows the partition, as present or as removed.
+    pub(crate) fn has_entry(&self, partition: &TopicPartition) -> bool {
+        lock(&self.state).entries.contains_key(partition)
+    }
+
+    /// The partitions that should have a directory.
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
+        let state = lock(&self.state);
+        state.entries.iter().filter(|(_, entry)| **entry != REMOVED).map(|(partition, _)| partition.clone()).collect()
+    }
+
+    /// Records that a partition has a directory. The directory must already be durable.
+    pub(crate) fn record(&self, disk: &dyn Disk, partition: &TopicPartition, entry: InventoryEntry) {
+        let mut state = lock(&self.state);
+        if state.entries.insert(partition.clone(), entry) == Some(entry) {
+            return;
+        }
+        state.is_saved = false;
+        // The leading newline terminates any partial line that a crash left.
+        let line = format!("\n{}", render_line(partition, entry));
+        let appended = disk.open(&self.path, true).and_then(|file| file.write_at(line.as_bytes(), file.len()?));
+        if let Err(error) = appended {
+            debug!(%partition, %error, "cannot append to the partition inventory; the next checkpoint rewrites it");
+        }
+    }
+
+    /// Records that the broker has removed a directory, or has accepted its loss.
+    pub(crate) fn mark_removed(&self, disk: &dyn Disk, partition: &TopicPartition) {
+        self.record(disk, partition, REMOVED);
+    }
+
+    /// Rewrites the file durably if it has changed. A removed partition stays marked as removed while the offset
+    /// checkpoints may list it. Otherwise its checkpoint entry would make the next topic with that name appear to have
+    /// lost its directory.
+    pub(crate) fn save(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
+        let mut state = lock(&self.state);
+        if !state.is_saved {
+            state.entries.retain(|partition, entry| *entry != REMOVED || checkpoints.may_have_entry(partition));
+            let text = render(&state.entries);
+            write_file(disk, &self.path, text.as_bytes()).map_err(StorageError::io("write", &self.path))?;
+            state.is_saved = true;
+        }
+        Ok(())
+    }
+}
+
+fn render(entries: &BTreeMap<TopicPartition, InventoryEntry>) -> String {
+    entries.iter().map(|(partition, entry)| render_line(partition, *entry)).collect()
+}
+
+fn render_line(partition: &TopicPartition, entry: InventoryEntry) -> String {
+    let fields = format!("{} {} {} {}", partition.topic, partition.index, entry.topic_id, entry.epochs_checksum);
+    format!("{fields} {}\n", crc32c::crc32c(fields.as_bytes()))
+}
+
+fn parse_line(line: &str) -> Option<(TopicPartition, InventoryEntry)> {
+    let (fields, checksum) = line.rsplit_once(' ')?;
+    if checksum.parse() != Ok(crc32c::crc32c(fields.as_bytes())) {
+        return None;
+    }
+    let mut parts = fields.split(' ');
+    let partition = TopicPartition { topic: Arc::from(parts.next()?), index: parts.next()?.parse().ok()? };
+    Some((
+        partition,
+        InventoryEntry { topic_id: parts.next()?.parse().ok()?, epochs_checksum: parts.next()?.parse().ok()? },
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::disk::OsDisk;
+
+    #[test]
+    fn a_removed_partition_stays_marked_until_its_checkpoint_rows_are_gone() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("recovery-point-offset-checkpoint"), "0\n1\norders 0 5\n").unwrap();
+        let partition = TopicPartition { topic: Arc::from("orders"), index: 0 };
+        let checkpoints = Checkpoints::open(&OsDisk, dir.path()).unwrap();
+        let inventory = Inventory::open(&OsDisk, dir.path()).unwrap();
+        let is_marked_after_restart = || {
+            inventory.record(&OsDisk, &partition, InventoryEntry { topic_id: Uuid([1; 16]), epochs_checksum: 0 });
+            inventory.mark_removed(&OsDisk, &partition);
+            inventory.save(&OsDisk, &checkpoints).unwrap();
+            Inventory::open(&OsDisk, dir.path()).unwrap().has_entry(&partition)
+        };
+        assert!(is_marked_after_restart());
+        checkpoints.remove(&partition);
+        assert!(is_marked_after_restart(), "the checkpoint still has the row");
+        checkpoints.remove_durably(&OsDisk, &partition).unwrap();
+        assert!(!is_marked_after_restart());
+    }
+}
