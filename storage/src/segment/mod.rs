@@ -2,6 +2,7 @@
 
 mod corrupt_ranges;
 mod file_names;
+mod flush;
 pub(crate) mod index;
 mod indexing;
 pub(crate) mod intact_batches;
@@ -46,10 +47,6 @@ const PREALLOCATE_MAX_BYTES: u64 = 4 << 20;
 /// flushes it gains nothing, and allocating blocks would make the writer wait behind all of the file system's pending
 /// writes.
 const PREALLOCATE_FLUSH_MAX_BYTES: u64 = 1 << 20;
-
-/// The number of bytes that one writeback call sends from the page cache to disk. This bounds how long other disk
-/// operations are delayed.
-const WRITEBACK_CHUNK_BYTES: u64 = 2 << 20;
 
 /// Marks a timestamp that has not been read from the file yet.
 const NOT_READ: i64 = i64::MIN;
@@ -459,101 +456,6 @@ impl Segment {
     fn estimated_flush_bytes(&self) -> u64 {
         let unflushed = self.size().saturating_sub(self.synced_size());
         unflushed.max(self.last_flush_bytes.load(Ordering::Relaxed))
-    }
-
-    /// Writes one chunk of appended data, starting at `position`, from the page cache to disk. Returns the start of the
-    /// next chunk.
-    pub(crate) fn write_back(&self, disk: &dyn Disk, position: u64) -> Result<u64, StorageError> {
-        let _syncing = lock(&self.sync_lock);
-        let end = self.size().min(position + WRITEBACK_CHUNK_BYTES);
-        self.file(disk)?.write_back(position..end).map_err(StorageError::io("flush", &self.path))?;
-        Ok(end)
-    }
-
-    /// Makes all data that was published before the call durable.
-    pub(crate) fn flush(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        let _syncing = lock(&self.sync_lock);
-        let size = self.size();
-        if self.dirty.load(Ordering::Acquire) {
-            // Open the file before clearing `dirty`, so that a failed open leaves the segment dirty.
-            let file = self.file(disk)?;
-            self.last_flush_bytes.store(size.saturating_sub(self.synced_size()), Ordering::Relaxed);
-            self.dirty.swap(false, Ordering::AcqRel);
-            let synced = file.sync().map_err(StorageError::io("flush", &self.path));
-            // Set `dirty` again on failure, so that the next caller does not assume that the segment is flushed.
-            synced.inspect_err(|_| self.dirty.store(true, Ordering::Release))?;
-        }
-        self.synced_size.store(size, Ordering::Release);
-        Ok(())
-    }
-
-    /// Flushes the segment unless its first `end` bytes are already flushed.
-    pub(crate) fn flush_until(&self, disk: &dyn Disk, end: u64) -> Result<(), StorageError> {
-        if self.synced_size() >= end { Ok(()) } else { self.flush(disk) }
-    }
-
-    /// Records that the whole segment is flushed and has no journal entries, after a recovery or a truncation.
-    pub(crate) fn mark_synced(&self) {
-        self.synced_size.store(self.size(), Ordering::Release);
-        self.set_journaled_size(0);
-    }
-
-    pub(crate) fn last_batch_bytes(&self) -> u64 {
-        self.size().saturating_sub(self.last_position.load(Ordering::Acquire))
-    }
-
-    pub(crate) fn synced_size(&self) -> u64 {
-        self.synced_size.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn journaled_size(&self) -> u64 {
-        self.journaled_size.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn set_journaled_size(&self, size: u64) {
-        self.journaled_size.store(size, Ordering::Release);
-    }
-
-    /// Returns how many bytes are flushed or in the journal.
-    pub(crate) fn durable_size(&self) -> u64 {
-        self.synced_size().max(self.journaled_size())
-    }
-
-    /// Ends appends: completes and fsyncs the indexes, and releases preallocated space. The data file stays open until
-    /// it is flushed.
-    pub(crate) fn seal(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        {
-            let indexes = &mut *lock(&self.indexes);
-            self.push_time_entry(indexes, disk);
-            indexes.offset.write_and_sync(disk)?;
-            indexes.time.write_and_sync(disk)?;
-            indexes.aborted.write_and_sync(disk)?;
-        }
-        self.release_excess_space(disk)
-    }
-
-    /// Like `seal`, but the caller must make the index files and their names durable.
-    pub(crate) fn seal_without_sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        {
-            let indexes = &mut *lock(&self.indexes);
-            self.push_time_entry(indexes, disk);
-            indexes.offset.write(disk)?;
-            indexes.time.write(disk)?;
-            indexes.aborted.write(disk)?;
-        }
-        self.release_excess_space(disk)
-    }
-
-    /// Whether preallocated space or a partial batch may follow the last complete batch in the file.
-    pub(crate) fn has_excess_space(&self) -> bool {
-        self.preallocated_bytes.load(Ordering::Acquire) > self.size() || self.torn.load(Ordering::Acquire)
-    }
-
-    fn release_excess_space(&self, disk: &dyn Disk) -> Result<(), StorageError> {
-        if self.has_excess_space() {
-            self.truncate_file_at(&*self.file(disk)?, self.size())?;
-        }
-        Ok(())
     }
 
     /// Closes the data file unless `pin` holds it open. Each later read opens the file again.
