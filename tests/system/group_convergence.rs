@@ -106,7 +106,7 @@ async fn run_member(address: String, member: usize, progress: Arc<GroupProgress>
 /// The group should stabilize within one heartbeat interval plus 200 ms. The assertion allows more for a busy machine,
 /// but the time is printed, and a regression adds whole heartbeat intervals to it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn group_of_fifty_stabilizes_within_one_heartbeat_interval() {
+async fn group_of_fifty_stabilizes_soon_after_a_member_joins() {
     let interval = format!("group.consumer.heartbeat.interval.ms={}", HEARTBEAT_INTERVAL.as_millis());
     let broker = BrokerProcess::start(&[&interval, "offsets.topic.num.partitions=1"]);
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

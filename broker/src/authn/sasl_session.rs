@@ -291,9 +291,8 @@ impl SaslSession {
         }
         let now = self.authenticator.clock.now();
         // A credential that has just expired, perhaps because of clock skew, still gets a session of 1 ms.
-        let credential_ttl_ms = expires_unix_ms.map(|record_session_end| {
-            u64::try_from(record_session_end.saturating_sub(now.wall_ms)).unwrap_or(0).max(1)
-        });
+        let credential_ttl_ms =
+            expires_unix_ms.map(|expiry_ms| u64::try_from(expiry_ms.saturating_sub(now.wall_ms)).unwrap_or(0).max(1));
         let lifetime_ms = credential_ttl_ms.into_iter().chain(self.accounts.session_max_ms(mechanism)).min();
         let expires_ms =
             lifetime_ms.map_or(NEVER_EXPIRES, |ms| now.monotonic_ms.saturating_add(ms).max(RAW_FRAMES + 1));

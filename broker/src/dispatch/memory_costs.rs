@@ -48,8 +48,7 @@ const CONFIGS_BYTES: usize = 128 << 10;
 const NEW_TOPIC_BYTES: usize = 8 << 10;
 /// The memory for one partition or topic in a Metadata response, counting both the struct and its encoding.
 const METADATA_ITEM_BYTES: usize = 256;
-/// The extra copies charged for ListGroups and ListTransactions, which copy their filters to each of the 50
-/// coordinators.
+/// The extra copies charged for ListGroups and ListTransactions, which copy their filters to the coordinators.
 const FILTER_COPIES: usize = 16;
 
 impl MemoryProfile {

@@ -8,12 +8,28 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use protocol::Uuid;
 use protocol::records::BatchBuilder;
+use state::cluster::{Command, Image, RegisterBroker};
 use storage::{Disk, DiskFile, LogConfig, LogDir, OsDisk, SharedLimits, TopicPartition};
 
 use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk};
 
 /// A generous timeout for every wait in these tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+
+/// Registers an unfenced broker, and returns its broker epoch.
+pub(crate) fn register_broker(image: &mut Image, broker_id: i32) -> i64 {
+    let registration = RegisterBroker {
+        broker_id,
+        incarnation_id: Uuid::from_random([broker_id as u8; 16]).unwrap(),
+        directory_id: Uuid::from_random([100 + broker_id as u8; 16]).unwrap(),
+        listeners: Vec::new(),
+        rack: None,
+        fenced: false,
+        replaces_epoch: -1,
+        lost_records: false,
+    };
+    image.apply(&Command::RegisterBroker(registration)).into_broker_epoch().unwrap()
+}
 
 /// The behavior of segment flushes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use protocol::records::{BatchBuilder, batches};
 use state::cluster::{
     BrokerIncarnation, Command, ElectionKind, Image, NO_LEADER, NewTopic, PartitionId, PartitionState, Reassignment,
-    RegisterBroker,
 };
 use state::replica::{FetchDecision, LeaderResponse};
 use storage::{LogDir, OsDisk, SharedLimits};
@@ -14,7 +13,7 @@ use tempfile::TempDir;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
-use super::fixture::DEADLINE;
+use super::fixture::{DEADLINE, register_broker};
 use super::read::{FetchTarget, PartitionRead, ReadLimits, TopicKey, read_in_order};
 use super::*;
 use crate::config::{BrokerConfig, ConfigInput, ConfigSource};
@@ -47,17 +46,7 @@ impl TestCluster {
         let mut nodes = BTreeMap::new();
         let config = Arc::new(source.resolve(&image, -1).unwrap());
         for broker_id in 1..=BROKERS {
-            let registration = RegisterBroker {
-                broker_id,
-                incarnation_id: Uuid::from_random([broker_id as u8; 16]).unwrap(),
-                directory_id: Uuid::from_random([100 + broker_id as u8; 16]).unwrap(),
-                listeners: Vec::new(),
-                rack: None,
-                fenced: false,
-                replaces_epoch: -1,
-                lost_records: false,
-            };
-            let broker_epoch = image.apply(&Command::RegisterBroker(registration)).into_broker_epoch().unwrap();
+            let broker_epoch = register_broker(&mut image, broker_id);
             let dir = tempfile::tempdir().unwrap();
             let log_dir = LogDir::open(Arc::new(OsDisk), dir.path(), SharedLimits::default()).unwrap();
             let (flusher, _thread) = Flusher::start().unwrap();

@@ -75,25 +75,16 @@ impl Resignations {
 #[cfg(test)]
 mod tests {
     use protocol::Uuid;
-    use state::cluster::{BrokerIncarnation, Command, NewTopic, RegisterBroker};
+    use state::cluster::{BrokerIncarnation, Command, NewTopic};
 
     use super::*;
+    use crate::partition::fixture::register_broker;
 
     /// Brokers 1 to 3 share one partition, which broker 1 leads.
     fn image_with_partition(topic_id: Uuid) -> Image {
         let mut image = Image::default();
         for broker_id in 1..=3 {
-            let registration = RegisterBroker {
-                broker_id,
-                incarnation_id: Uuid::from_random([broker_id as u8; 16]).unwrap(),
-                directory_id: Uuid::from_random([100 + broker_id as u8; 16]).unwrap(),
-                listeners: Vec::new(),
-                rack: None,
-                fenced: false,
-                replaces_epoch: -1,
-                lost_records: false,
-            };
-            image.apply(&Command::RegisterBroker(registration)).into_broker_epoch().unwrap();
+            register_broker(&mut image, broker_id);
         }
         let configs = [("min.insync.replicas".to_owned(), "2".to_owned())].into_iter().collect();
         let topic = NewTopic { name: "orders".into(), id: topic_id, assignments: vec![vec![1, 2, 3]], configs };

@@ -225,7 +225,7 @@ fn a_clean_start_reads_no_data() {
 /// Recovers a batch that is larger than the scan's read buffer. Recovery memory-maps such a batch instead of allocating
 /// a buffer, because its declared length may be corrupt.
 #[test]
-fn large_batches_are_not_held_in_memory() {
+fn batch_of_several_megabytes_is_recovered() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { max_message_bytes: 8 << 20, ..config() });
     let mut builder = BatchBuilder::new(0);
