@@ -49,9 +49,11 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
     };
     let changes = plan(cluster, *to, &partitions, &committed).await?;
     if changes.is_empty() {
-        return Err(Failure::Input(format!(
-            "group {group} has no committed offsets to reset; select topics with --topic, and use an absolute --to"
-        )));
+        let remedy = match topics.is_empty() {
+            true => "select topics with --topic, and use an absolute --to",
+            false => "use an absolute --to, such as earliest",
+        };
+        return Err(Failure::Input(format!("group {group} has no committed offsets to reset; {remedy}")));
     }
     if !dry_run {
         let offsets = changes

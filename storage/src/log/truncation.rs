@@ -127,7 +127,7 @@ impl PartitionLog {
         if let Err(error) = written {
             warn!(
                 partition = %self.partition, %error,
-                "failed to write a recovery point; crash recovery will take longer"
+                "failed to write an index or producer snapshot; crash recovery will take longer"
             );
         }
         Ok(())

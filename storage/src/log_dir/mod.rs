@@ -426,7 +426,7 @@ impl LogDir {
             if let Err(error) = log.update_restart_point() {
                 warn!(
                     partition = %log.partition(), %error,
-                    "failed to write a recovery point; crash recovery will take longer"
+                    "failed to write an index or producer snapshot; crash recovery will take longer"
                 );
             }
         });
