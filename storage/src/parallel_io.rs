@@ -6,14 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::error::StorageError;
 
 const THREADS_MAX: usize = 16;
-/// One thread is used per this many items. A short list therefore runs on the calling thread alone, which leaves the
-/// disk free for concurrent flushes that have waiters.
-const ITEMS_PER_THREAD: usize = 16;
 const STACK_BYTES: usize = 256 << 10;
 
-/// Calls `operation` for each item, and returns an error if any call failed.
+/// Calls `operation` for each item, on one thread per `items_per_thread` items. Returns an error if any call failed.
 pub(crate) fn try_for_each<T: Sync>(
     items: &[T],
+    items_per_thread: usize,
     operation: impl Fn(&T) -> Result<(), StorageError> + Sync,
 ) -> Result<(), StorageError> {
     let next = AtomicUsize::new(0);
@@ -21,7 +19,7 @@ pub(crate) fn try_for_each<T: Sync>(
     std::thread::scope(|scope| {
         // If a thread cannot be spawned, the other threads process its share of the items.
         let spawn = |_| std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, work).ok();
-        let others: Vec<_> = (1..(items.len() / ITEMS_PER_THREAD).min(THREADS_MAX)).filter_map(spawn).collect();
+        let others: Vec<_> = (1..(items.len() / items_per_thread).min(THREADS_MAX)).filter_map(spawn).collect();
         let own_result = work();
         let results = others.into_iter().map(|other| other.join().unwrap_or_else(|panic| resume_unwind(panic)));
         results.fold(own_result, Result::and)

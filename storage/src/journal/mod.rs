@@ -39,6 +39,9 @@ pub(crate) use frame::Destination;
 
 /// The name of the journal in the log directory.
 pub(crate) const FILE_NAME: &str = "ottla-journal";
+/// A checkpoint flushes up to this many segments one after another, which leaves the disk free for the flushes that
+/// requests wait for.
+const CHECKPOINT_SEGMENTS_PER_THREAD: usize = 16;
 
 /// A log directory's journal. It has no file and accepts no commits until [`Journal::create`] is called.
 pub struct Journal {
@@ -212,7 +215,8 @@ impl Journal {
         }
         segments.retain(|(segment, end)| segment.synced_size() < *end);
         let flush = |(segment, end): &(Arc<Segment>, u64)| segment.flush_until(&*self.disk, *end);
-        parallel_io::try_for_each(&segments, flush).map_err(|error| self.fail(error))?;
+        parallel_io::try_for_each(&segments, CHECKPOINT_SEGMENTS_PER_THREAD, flush)
+            .map_err(|error| self.fail(error))?;
         file.move_tail(tail).map_err(|error| self.fail(StorageError::io("write", &self.path())(error)))?;
         self.tail.store(tail, Ordering::Release);
         Ok(())

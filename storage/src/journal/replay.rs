@@ -32,6 +32,8 @@ use crate::{format_version, parallel_io};
 
 /// How many bytes after an invalid frame replay searches for a valid frame.
 const SEARCH_BYTES: u64 = 4 * FRAME_MAX_BYTES as u64;
+/// Replay flushes with more threads than a checkpoint does, because nothing else uses the disk yet.
+const LOGS_PER_FLUSH_THREAD: usize = 4;
 
 /// The state in which replay found the journal.
 #[derive(Debug, PartialEq, Eq)]
@@ -64,7 +66,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     let mut damage = read_entries(&journal, &path, |destination, batches| replay.apply(destination, batches))?;
     let is_same_boot = disk.boot_id().is_some_and(|boot_id| boot_id.as_bytes() == journal.header.boot_id);
     let logs: Vec<_> = replay.logs.iter().filter_map(|(partition, log)| Some((partition, log.as_ref()?))).collect();
-    parallel_io::try_for_each(&logs, |(_, log)| log.sync())?;
+    parallel_io::try_for_each(&logs, LOGS_PER_FLUSH_THREAD, |(_, log)| log.sync())?;
     if let Some(reason) = damage.take_if(|_| is_same_boot) {
         // The machine has not rebooted, so the records of the damaged frames are still in the page cache. Do not raise
         // the recovery points, so that log recovery flushes those records.

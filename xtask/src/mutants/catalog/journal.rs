@@ -26,8 +26,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "journal-discarded-before-replay-is-flushed",
         file: "storage/src/journal/replay.rs",
-        find: "parallel_io::try_for_each(&logs, |(_, log)| log.sync())?;",
-        replace: "parallel_io::try_for_each(&logs[..0], |(_, log)| log.sync())?;",
+        find: "parallel_io::try_for_each(&logs, LOGS_PER_FLUSH_THREAD, |(_, log)| log.sync())?;",
+        replace: "parallel_io::try_for_each(&logs[..0], LOGS_PER_FLUSH_THREAD, |(_, log)| log.sync())?;",
         package: "storage",
         target: "logs",
         test: "journal_power_loss::durable_records_survive_repeated_failures",
