@@ -1,9 +1,7 @@
 //! Long runs of the fault-injection tests. `cargo xtask crash 10000` kills a single broker, `cargo xtask crash cluster
 //! 300` injects faults into a cluster, and `cargo xtask crash disks 200` injects disk and operator faults.
 
-use std::process::Command;
-
-use crate::paths;
+use crate::{paths, process};
 
 /// Test binary, test name and default number of faults.
 const SINGLE_NODE: (&str, &str, &str) = ("crash", "repeated_kills_lose_no_acknowledged_data", "10000");
@@ -22,7 +20,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         [faults] if faults.parse::<u64>().is_ok_and(|faults| faults > 0) => faults,
         _ => return Err("usage: cargo xtask crash [cluster|disks] [FAULTS]".into()),
     };
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     cargo.args(["test", "--locked", "--profile", "fast", "--package", "ottla", "--test", binary]);
     cargo.args([test, "--", "--nocapture"]);
     let status = cargo.env("OTTLA_CYCLES", faults).current_dir(paths::root()).status();

@@ -16,7 +16,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         gate.arg("gate").arg("--broker").arg(image::program());
         gate
     } else {
-        let mut cargo = Command::new("cargo");
+        let mut cargo = process::cargo();
         cargo.args(["run", "--locked", "--release", "-p", "benches", "--", "gate"]);
         cargo
     };

@@ -15,6 +15,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Time between SIGTERM and SIGKILL.
 const KILL_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
+/// Returns a `cargo` command that does not inherit xtask's package variables.
+pub(crate) fn cargo() -> Command {
+    let mut cargo = Command::new("cargo");
+    remove_package_variables(&mut cargo);
+    cargo
+}
+
+/// Removes the variables in which `cargo run` describes the xtask package. The build script of `ring` depends on them, so
+/// builds through xtask and builds from a shell would each recompile `ring` and everything that uses it.
+pub(crate) fn remove_package_variables(command: &mut Command) {
+    let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in names.filter(|name| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_")) {
+        command.env_remove(name);
+    }
+}
+
 /// Returns the exit status, or `None` if the child timed out and was killed.
 pub(crate) fn wait(mut child: Child, timeout: Duration) -> Result<Option<ExitStatus>, String> {
     let deadline = Instant::now() + timeout;

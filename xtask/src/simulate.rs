@@ -1,8 +1,6 @@
 //! `cargo xtask simulate`: the metadata quorum on a simulated network, disk and clock (`raft/tests/simulation`).
 
-use std::process::Command;
-
-use crate::paths;
+use crate::{paths, process};
 
 /// The compiler flags for the simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
 /// simulator seed tokio's scheduler, so that a seed replays exactly.
@@ -15,7 +13,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         [seeds] if seeds.parse::<u64>().is_ok() => Some(("OTTLA_SEEDS", seeds)),
         _ => return Err("usage: cargo xtask simulate [SEEDS | --seed SEED]".into()),
     };
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     cargo.envs(variable);
     // Do not optimize these crates: that takes minutes, and the simulation spends almost no time in them.
     for package in ["protocol", "storage"] {

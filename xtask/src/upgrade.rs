@@ -19,7 +19,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         Some(path) => fs::canonicalize(&path).map_err(|e| format!("{PREVIOUS_BIN}: {e}"))?,
         None => build_previous()?,
     };
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     // Select the whole workspace, as every other check does, so that nothing is compiled again.
     cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
     run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
@@ -40,7 +40,7 @@ fn build_previous() -> Result<PathBuf, String> {
     )
     .map_err(|e| format!("{e}; in a shallow clone, run `git fetch --unshallow` or set {PREVIOUS_BIN}"))?;
     run_checked(Command::new("tar").arg("--extract").arg("--file").arg(&archive).arg("--directory").arg(&sources))?;
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     cargo.args(["build", "--locked", "--bin", "ottla"]).current_dir(&sources);
     run_checked(cargo.env("CARGO_TARGET_DIR", &build).env("CARGO_PROFILE_DEV_DEBUG", "0"))?;
     Ok(program)

@@ -226,7 +226,7 @@ fn metadata(target: Target, packaged: Vec<(&'static str, String)>) -> ImageMetad
 
 /// Tests the image in a real container. A foreign-architecture image runs in an emulator without a container.
 fn test(path: &std::path::Path, metadata: &ImageMetadata, target: Target, load_s: Option<u64>) -> Result<(), String> {
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     // Select the whole workspace, as the other tests do. Selecting one package would rebuild its dependencies.
     cargo.args(["test", "--locked", "--workspace", "--test", "image", "--", "--test-threads", "2"]);
     cargo.current_dir(paths::root()).envs(process::CLIPPY_ENV);

@@ -1,7 +1,7 @@
 //! Builds Ottla as a static musl binary.
 
 use super::{Target, debian, elf};
-use crate::paths;
+use crate::{paths, process};
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -31,7 +31,7 @@ pub(super) fn compile(target: Target, profile: &str, packages: &[&str]) -> Resul
     let triple = target.triple();
     // Best effort: without rustup, the build itself reports a missing target.
     let _ = debian::output(Command::new("rustup").args(["target", "add", triple]).current_dir(paths::root()));
-    let mut cargo = Command::new("cargo");
+    let mut cargo = process::cargo();
     cargo.args(["build", "--locked", "--profile", profile, "--target", triple]).args(packages);
     // Strip in every profile: the image is not for debugging, and symbols are five times the size of the program.
     cargo.env(format!("CARGO_PROFILE_{}_STRIP", profile.replace('-', "_").to_uppercase()), "symbols");

@@ -1,7 +1,7 @@
 //! `cargo xtask image twice`: checks that the image is reproducible by building the same commit in two directories.
 
 use super::Target;
-use crate::paths;
+use crate::{paths, process};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,7 +17,7 @@ pub(super) fn compare(first: &Path, target: Target, profile: &str) -> Result<(),
     // Reuse the Debian packages, which are downloaded and not built.
     let package = Path::new("image").join(target.debian_arch());
     run(Command::new("cp").arg("-a").arg(paths::target().join(&package)).arg(build.join(&package)))?;
-    let mut rebuild = Command::new("cargo");
+    let mut rebuild = process::cargo();
     rebuild.args(["xtask", "image", "--profile", profile, "--target", target.name()]).current_dir(&tree);
     run(rebuild.env("CARGO_TARGET_DIR", &build))?;
     let name = first.file_name().ok_or("the image has no name")?;

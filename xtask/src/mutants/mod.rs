@@ -223,7 +223,7 @@ impl Workspace {
 
     fn cargo(&self, test_target: TestTarget) -> Command {
         let (package, target) = test_target;
-        let mut cargo = Command::new("cargo");
+        let mut cargo = process::cargo();
         cargo.args(["test", "--locked", "--package", package]).current_dir(self.tree.root());
         match target {
             "lib" => cargo.arg("--lib"),

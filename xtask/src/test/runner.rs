@@ -3,7 +3,7 @@
 use super::checks::Check;
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
-use crate::process::{is_installed, wait};
+use crate::process::{is_installed, remove_package_variables, wait};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -53,6 +53,7 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
     // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
     command.env_remove("MAKEFLAGS").env_remove("CFLAGS");
+    remove_package_variables(&mut command);
     command.stdin(Stdio::null()).stdout(out).stderr(err);
     command.spawn().map_err(|e| format!("{}: {e}", program.display()))
 }
