@@ -39,7 +39,7 @@ usage: cargo xtask <command>
   crash disks [FAULTS]                damage, roll back and clone the files of a three-node cluster
   upgrade                             test a rolling upgrade from the previous release, under load
   simulate [SEEDS | --seed SEED]      run the metadata quorum on a simulated network, disk and clock
-  gate                                check for performance regressions
+  gate [--build-only]                 check for performance regressions
   mutants [--times N] [NAME...]       inject known bugs and check that a test catches each
   oracle <command>                    run Apache Kafka and its tools, or fetch its message schemas
 ";

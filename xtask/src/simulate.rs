@@ -5,6 +5,19 @@ use crate::{paths, process};
 /// The compiler flags for the simulation. `simulation` selects the simulated runtime. `tokio_unstable` lets the turmoil
 /// simulator seed tokio's scheduler, so that a seed replays exactly.
 const RUSTFLAGS: &str = "--cfg simulation --cfg tokio_unstable";
+/// Optimizing these packages takes minutes, and the simulation spends almost no time in them.
+const UNOPTIMIZED_PACKAGES: [&str; 10] = [
+    "chrono",
+    "clap_builder",
+    "hyper",
+    "libdeflate-sys",
+    "protocol",
+    "rustix",
+    "rustls",
+    "rustls-webpki",
+    "storage",
+    "zstd-sys",
+];
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let variable = match args {
@@ -15,8 +28,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     let mut cargo = process::cargo();
     cargo.envs(variable);
-    // Do not optimize these crates: that takes minutes, and the simulation spends almost no time in them.
-    for package in ["protocol", "storage"] {
+    for package in UNOPTIMIZED_PACKAGES {
         cargo.args(["--config", &format!("profile.dev.package.{package}.opt-level=0")]);
     }
     cargo.args(["test", "--locked", "--package", "raft", "--test", "simulation", "--", "--nocapture"]);

@@ -18,6 +18,9 @@ pub(crate) enum Lane {
     /// These checks run one at a time, alongside compilation. They mostly download or wait, need no broker and are not
     /// timing-sensitive.
     Background,
+    /// These checks only compute. They run one at a time at the lowest priority, on the CPU time that the tests leave
+    /// idle.
+    LowPriority,
     /// Each of these checks runs alone, because it measures time.
     Exclusive,
     /// These checks run alongside one client test suite. They wait about as much as they compute.
@@ -192,8 +195,17 @@ const CHECKS: &[CheckSpec] = &[
         name: "simulation",
         command: &["cargo", "xtask", "simulate"],
         needs: &[],
+        budget_s: 1200,
+        lane: Lane::LowPriority,
+        schedule: Schedule::Default,
+    },
+    // The gate's benchmark is built separately, so that its compilation does not hold up the exclusive checks.
+    CheckSpec {
+        name: "gate-build",
+        command: &["cargo", "xtask", "gate", "--build-only"],
+        needs: &[],
         budget_s: 600,
-        lane: Lane::Compile,
+        lane: Lane::LowPriority,
         schedule: Schedule::Default,
     },
     CheckSpec {
@@ -332,8 +344,14 @@ fn broker() -> BrokerBinary {
     } else {
         (paths::target().join("release/ottla"), &["cargo", "build", "--locked", "--release", "--bin", "ottla"][..])
     };
-    let spec =
-        CheckSpec { name: BUILD, command, needs: &[], budget_s: 600, lane: Lane::Compile, schedule: Schedule::Default };
+    let spec = CheckSpec {
+        name: BUILD,
+        command,
+        needs: &[],
+        budget_s: 1200,
+        lane: Lane::LowPriority,
+        schedule: Schedule::Default,
+    };
     BrokerBinary { program: program.display().to_string(), build: from_spec(&spec) }
 }
 
@@ -345,7 +363,9 @@ fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
     let is_linted = spec.command.starts_with(&["cargo", "test"]) || spec.command.ends_with(&["simulate"]);
     let linted = if is_linted { &CLIPPY_ENV[..] } else { &[] };
-    let env = [("OTTLA_SCHEMAS", schemas.as_str())].into_iter().chain(linted.iter().copied());
+    // The tests' JVMs are short-lived, so their optimizing compiler would cost more CPU time than it saves.
+    let env = [("OTTLA_SCHEMAS", schemas.as_str()), ("ORACLE_JVM", "-XX:TieredStopAtLevel=1")];
+    let env = env.into_iter().chain(linted.iter().copied());
     Check {
         name: spec.name.to_owned(),
         command: spec.command.iter().map(|&word| word.to_owned()).collect(),

@@ -1,7 +1,8 @@
 //! `cargo xtask test`: runs all checks required for a change.
 //!
-//! Compilation runs first, in parallel with checks that only download or wait. Timing-sensitive checks then run alone.
-//! The remaining tests and the client suites, which use the image's binary, run two at a time.
+//! The tests are compiled first, in parallel with checks that only download or wait. The integration tests and the
+//! client suites then run two at a time, while the release build and the simulation use the CPU time that they leave.
+//! Timing-sensitive checks run last, alone.
 //!
 //! Output goes to `target/test-logs`. The terminal shows one line per check, a summary with the slowest items, and the
 //! log tail and reproduction command of each failure. Timeouts and listed third-party suites get one retry
@@ -15,7 +16,7 @@ mod summary;
 use crate::paths;
 use checks::{Check, Lane, Tier};
 use std::collections::VecDeque;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 use summary::{CheckResult, Verdict};
 
@@ -46,8 +47,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let started = Instant::now();
     let in_lane = |lane: Lane| -> Vec<&Check> { checks.iter().filter(|check| check.lane == lane).collect() };
     let mut results = run_concurrently([in_lane(Lane::Compile), in_lane(Lane::Background)]);
+    results.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), in_lane(Lane::LowPriority)));
     results.extend(in_lane(Lane::Exclusive).into_iter().map(run_one));
-    results.extend(run_shared(in_lane(Lane::Shared), in_lane(Lane::Client), &results));
     retry::run(&checks, &mut results);
     summary::print(&results, started.elapsed())
 }
@@ -69,28 +70,32 @@ fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult>
     })
 }
 
-/// Runs the `shared` checks in order, alongside one client test suite at a time. Once they are done, runs two client
-/// suites at a time. More concurrency causes timeouts on a small machine.
-fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, before: &[CheckResult]) -> Vec<CheckResult> {
-    let (mut results, mut waiting) = (Vec::new(), VecDeque::from(clients));
-    if let Some(build) = before
-        .iter()
-        .find(|result| result.name == checks::BUILD && matches!(result.verdict, Verdict::Failed | Verdict::Killed))
-    {
-        let reason = format!("{} failed", build.name);
-        results.extend(waiting.drain(..).map(|check| CheckResult::skipped(&check.name, &reason)));
-    }
-    let queue = Mutex::new(waiting);
+/// Runs the `shared` checks and the client suites, at most two at a time, because more cause timeouts on a small
+/// machine. The `low_priority` checks run alongside them, starting with the build that the client suites need.
+fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Check>) -> Vec<CheckResult> {
+    let (build, low_priority): (Vec<_>, Vec<_>) =
+        low_priority.into_iter().partition(|check| check.name == checks::BUILD);
+    let build_failed = OnceLock::new();
+    let queue = Mutex::new(VecDeque::from(clients));
     let next = || queue.lock().ok().and_then(|mut queue| queue.pop_front());
-    let run_queued = || std::iter::from_fn(next).map(run_one);
+    let run_clients = || {
+        std::iter::from_fn(next).map(|check| match build_failed.wait() {
+            true => CheckResult::skipped(&check.name, &format!("{} failed", checks::BUILD)),
+            false => run_one(check),
+        })
+    };
     std::thread::scope(|scope| {
         let lanes = [
-            scope.spawn(|| shared.into_iter().map(run_one).chain(run_queued()).collect::<Vec<_>>()),
-            scope.spawn(|| run_queued().collect()),
+            scope.spawn(|| shared.into_iter().map(run_one).chain(run_clients()).collect::<Vec<_>>()),
+            scope.spawn(|| run_clients().collect()),
         ];
+        let mut results: Vec<CheckResult> = build.into_iter().map(run_one).collect();
+        let has_failed = |result: &CheckResult| matches!(result.verdict, Verdict::Failed | Verdict::Killed);
+        build_failed.get_or_init(|| results.iter().any(has_failed));
+        results.extend(low_priority.into_iter().map(run_one));
         results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()));
-    });
-    results
+        results
+    })
 }
 
 fn run_one(check: &Check) -> CheckResult {

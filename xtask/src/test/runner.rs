@@ -1,6 +1,6 @@
 //! Runs one check with a timeout, logs its output and parses its test counts.
 
-use super::checks::Check;
+use super::checks::{Check, Lane};
 use super::summary::{CheckResult, Counts, Verdict};
 use crate::paths;
 use crate::process::{is_installed, remove_package_variables, wait};
@@ -50,6 +50,10 @@ fn spawn(check: &Check, log: &Path) -> Result<Child, String> {
         [] => return Err("an empty command".to_owned()),
     };
     let mut command = Command::new(&program);
+    if check.lane == Lane::LowPriority {
+        command = Command::new("nice");
+        command.args(["-n", "19"]).arg(&program);
+    }
     command.args(args).envs(check.env.iter().map(|(key, value)| (key, value))).current_dir(paths::root());
     // Do not pass the C build flags that Cargo sets for this workspace on to scripts.
     command.env_remove("MAKEFLAGS").env_remove("CFLAGS");
