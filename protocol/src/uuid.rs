@@ -15,7 +15,7 @@ pub struct Uuid(pub [u8; 16]);
 const BASE64: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, NO_PAD.with_decode_allow_trailing_bits(true));
 
 impl Uuid {
-    /// No id.
+    /// The all-zero ID, which stands for a missing ID.
     pub const ZERO: Uuid = Uuid([0; 16]);
 
     /// Creates an ID from 16 random bytes, setting the version and variant bits of a random UUID (RFC 9562).

@@ -17,8 +17,8 @@ pub(crate) struct LeaderLease(Mutex<Option<LeaderAcks>>);
 
 struct LeaderAcks {
     leader: LeaderId,
-    /// For each member, the send time of the last request that the member accepted. The member accepted it no earlier
-    /// than that.
+    /// For each member, the send time of the last request that the member accepted. This is a safe lower bound for the
+    /// time at which the member accepted it.
     last_ack_sent_at: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,

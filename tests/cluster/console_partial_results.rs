@@ -34,7 +34,7 @@ async fn poll_until(nodes: &TestCluster, path: &str, is_ready: impl Fn(&Value) -
     }
 }
 
-/// Retries while leaders and coordinators of new topics are starting.
+/// Sends a POST request, retrying while the leaders and coordinators of new topics are starting.
 async fn post(nodes: &TestCluster, path: &str, body: Value) {
     let started = Instant::now();
     loop {
@@ -137,7 +137,7 @@ async fn an_export_is_aborted_when_a_partition_is_lost_midway() {
     post(&nodes, "topics/orders/messages", json!({ "value": "new", "partition": partition })).await;
     nodes.up[&1].await_line(&["record export aborted", "of topic orders is unavailable"]);
     let mut rest = Vec::new();
-    // The connection may be reset.
+    // Ignore a read error, because the server may reset the connection.
     let _ = export.read_to_end(&mut rest);
     assert!(!rest.ends_with(b"\r\n0\r\n\r\n"), "the export ended normally: {}", String::from_utf8_lossy(&rest));
 }

@@ -53,12 +53,12 @@ impl BaselineServer {
     }
 }
 
-/// Prints a free loopback port and serves on it until the process is killed. A keystore enables TLS.
+/// Listens on a free loopback port, prints the address, and serves until the process is killed. A keystore enables TLS.
 pub(crate) fn serve(directory: &Path, key_store: Option<&Path>) -> io::Result<()> {
     std::fs::create_dir_all(directory)?;
     let tls = key_store.map(load_tls_config).transpose()?;
     let listener = TcpListener::bind("127.0.0.1:0")?;
-    // Use Reno congestion control, which does not pace packets, as Ottla does on loopback.
+    // Use Reno congestion control, which does not pace packets. Ottla also uses Reno on loopback.
     socket2::SockRef::from(&listener).set_tcp_congestion(b"reno")?;
     println!("listening on {}", listener.local_addr()?);
     accept(&listener, directory, tls)

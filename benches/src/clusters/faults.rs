@@ -46,7 +46,7 @@ pub(crate) enum Fault {
     ControllerKilled,
     /// Pauses a partition leader until failover completes, then resumes it.
     Paused,
-    /// A rolling restart.
+    /// Restarts the brokers one at a time.
     RollingRestart,
 }
 
@@ -179,7 +179,8 @@ impl Producers {
     async fn wait_for_acks(&self) -> BenchResult<()> {
         let ack_counts = || self.acknowledged.each_ref().map(|count| count.load(Ordering::Acquire));
         let (started, before) = (Instant::now(), ack_counts());
-        // The first acknowledgement may be for a request that was already in flight.
+        // Wait for two new acknowledgements per partition, because the first may be for a request that was already in
+        // flight.
         while ack_counts().iter().zip(before).any(|(ack_counts, before)| *ack_counts < before + 2) {
             if started.elapsed() > RECOVERY_TIMEOUT {
                 return Err(format!("a partition has acknowledged no records for {RECOVERY_TIMEOUT:?}").into());

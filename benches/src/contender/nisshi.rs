@@ -27,14 +27,14 @@ pub(crate) fn prepare() -> Result<(), String> {
     }
     eprintln!("building nisshi {VERSION}, which takes about 15 minutes");
     let mut install = cargo_build::cargo();
-    // Some dependencies declare a newer Rust version than they need.
+    // Pass `--ignore-rust-version`, because some dependencies declare a newer Rust version than they need.
     install.args(["install", "--quiet", "nisshi", "--version", VERSION, "--locked", "--ignore-rust-version"]);
     install.args(["--no-default-features", "--features", "dynostore,libsql", "--root"]).arg(install_dir());
     cargo_build::output(install).map(drop)
 }
 
 pub(super) fn start(directory: &Path) -> Result<RunningServer, String> {
-    // Nisshi needs an explicit port and does not report readiness.
+    // Nisshi needs an explicit port and does not report readiness, so pick a free port here and poll it below.
     let free = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| socket.local_addr());
     let address = free.map_err(|error| error.to_string())?;
     let url = format!("tcp://{address}");

@@ -24,13 +24,13 @@ use crate::warm_up::{until_steady, with_warm_up_time};
 
 /// Number of concurrently reconnecting clients.
 const CLIENTS: usize = 8;
-/// Length of one warm-up interval.
+/// The warm-up repeats runs of this length until the connection rate is steady.
 const WARM_UP_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle connections opened before the first memory reading, to exclude one-time costs.
 const WARM_UP_CONNECTIONS: usize = 100;
 const MEASURED_CONNECTIONS: usize = 1000;
 pub(crate) const CONNECTIONS: usize = WARM_UP_CONNECTIONS + MEASURED_CONNECTIONS;
-/// Time for the contender to release memory used only for handshakes.
+/// The time that the broker under test gets to release memory that it used only for handshakes.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// Timeout for connecting and receiving the response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -60,7 +60,7 @@ pub(super) async fn measure_reconnects(
     Ok(with_warm_up_time(measurements, warm_up))
 }
 
-/// Measures the contender's memory per idle connection.
+/// Measures the memory that the broker under test uses per idle connection.
 pub(super) async fn measure_idle(contender: Contender, pid: u32, target: &Target) -> BenchResult<Measurements> {
     let client = TlsClient::new(target, false)?;
     let mut connections = Vec::with_capacity(CONNECTIONS);
@@ -133,7 +133,7 @@ impl TlsClient {
     async fn connect_and_close(&self) -> BenchResult<bool> {
         let mut stream = self.connect().await?;
         let is_resumed = stream.get_ref().1.handshake_kind() == Some(HandshakeKind::Resumed);
-        // The server may already have closed the connection.
+        // Ignore a shutdown error, because the server may already have closed the connection.
         let _ = stream.shutdown().await;
         Ok(is_resumed)
     }

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 /// Ids per block, as in Kafka. A restart skips the rest of the block, so no id is issued twice.
 const BLOCK_SIZE: i32 = 1000;
 
-/// The unallocated producer ids of the current block.
+/// Hands out producer ids from a block that this broker has reserved in the metadata log.
 pub(crate) struct ProducerIds {
     broker_id: i32,
     broker_epoch: i64,

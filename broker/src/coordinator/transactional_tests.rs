@@ -19,7 +19,7 @@ use crate::partition::fixture::{DEADLINE, Fixture, FlushMode};
 const PRODUCER: i64 = 7;
 const EPOCH: i16 = 3;
 
-/// A committed sum, and the pending additions of open transactions.
+/// The state machine for these tests: a committed sum, and the pending additions of each producer's open transaction.
 #[derive(Default)]
 struct Account {
     sum: u64,
@@ -33,7 +33,7 @@ enum AccountRecord {
     End(i64, bool),
 }
 
-/// A request to add `number`. Zero only queries.
+/// A request to add `number` to the account. With 0, it only reads the sums.
 #[derive(Clone, Copy)]
 struct AddRequest {
     number: u64,
@@ -219,7 +219,8 @@ async fn marker_is_acknowledged_only_after_flush() {
     await_response(coordinator.submit_in_transaction(transactional_add(3, check)).await).await.unwrap();
     fixture.disk.set_flush_mode(FlushMode::Block);
     let mut marker_response = coordinator.submit_marker(marker(true)).await;
-    // This request needs no disk I/O, and its response shows that the marker has been handled.
+    // Send a write after the marker and wait for its rejection, which needs no disk I/O. The rejection proves that the
+    // coordinator has handled the marker, although the flush is blocked.
     let rejected =
         await_response(coordinator.submit_in_transaction(transactional_add(3, TransactionCheck::Ongoing)).await).await;
     assert_eq!(rejected, Err(ErrorCode::INVALID_TXN_STATE));

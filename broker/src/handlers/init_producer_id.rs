@@ -21,8 +21,8 @@ const FIRST_FENCED_VERSION: i16 = 4;
 const CONCURRENT_TXN_BACKOFF: Duration = Duration::from_millis(20);
 const CONCURRENT_TXN_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns a new id with epoch 0, or the transaction coordinator's response. Waits for the previous transaction to
-/// complete.
+/// Gives a non-transactional producer a new id with epoch 0. Passes a transactional producer's request to the
+/// transaction coordinator, and waits briefly if the producer's previous transaction is still completing.
 pub(crate) async fn handle(context: Context, request: InitProducerIdRequest) -> HandlerOutcome<InitProducerIdResponse> {
     if let Err(code) = authorize(&context, request.transactional_id.as_deref()) {
         return HandlerOutcome::Respond(response(ProducerResponse::failed(code)));
@@ -73,7 +73,8 @@ async fn init_idempotent(context: &Context, request: &InitProducerIdRequest) -> 
     }
     match context.broker.cluster().next_producer_id().await {
         Ok(producer_id) => ProducerResponse { error: ErrorCode::NONE, producer_id, producer_epoch: 0 },
-        // An idempotent producer has no coordinator to rediscover, but it retries on COORDINATOR_LOAD_IN_PROGRESS.
+        // COORDINATOR_NOT_AVAILABLE tells a client to find its coordinator again, but an idempotent producer has none.
+        // Return COORDINATOR_LOAD_IN_PROGRESS instead, on which it retries.
         Err(ErrorCode::COORDINATOR_NOT_AVAILABLE) => ProducerResponse::failed(ErrorCode::COORDINATOR_LOAD_IN_PROGRESS),
         Err(error_code) => ProducerResponse::failed(error_code),
     }

@@ -39,7 +39,7 @@ async fn push(context: &Context, request: PushTelemetryRequest) -> Result<(), Er
         let _permit = permit;
         broker.telemetry().store(&push, &owned_client_id, max_bytes, now_ms)
     });
-    // The panic hook has already reported any panic.
+    // `stored.await` fails if the task panicked. The panic hook has already logged that, so drop the join error.
     stored.await.unwrap_or(Err(ErrorCode::UNKNOWN_SERVER_ERROR)).inspect_err(|error| {
         warn!(
             client_id, %id, %error, max_bytes,

@@ -1,6 +1,7 @@
 //! Per-listener connection metrics, named after Kafka's socket server MBeans.
 //!
-//! One worker pool serves all listeners, so there is no network processor label.
+//! Kafka also labels these metrics by network processor thread. Ottla omits that label, because one worker pool serves
+//! all listeners.
 
 use std::sync::Arc;
 
@@ -110,7 +111,7 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     }
 }
 
-/// Writes the authentication metrics that have no rate in Kafka.
+/// Writes the authentication counters that, unlike those in `METERS`, have no matching per-second rate metric in Kafka.
 fn write_authn(snapshots: &[ListenerSnapshot], prefix: &str, out: &mut Exposition<'_>) {
     if !snapshots.iter().any(|listener| listener.has_authn) {
         return;

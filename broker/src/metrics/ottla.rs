@@ -119,7 +119,8 @@ fn write_certificates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family(name, Gauge, "Time until the listener's certificate expires, in seconds; negative if it has expired.");
     for listener_certificate in certificates {
         let (tls, mut soonest) = (listener_certificate.tls(), BTreeMap::new());
-        // A listener may have both an RSA and an ECDSA certificate for the same subject.
+        // Keep the earliest expiry per subject, because a listener may have both an RSA and an ECDSA certificate for
+        // the same subject.
         for certificate in tls.certificates() {
             let end = soonest.entry(&certificate.subject).or_insert(certificate.not_after);
             *end = certificate.not_after.min(*end);

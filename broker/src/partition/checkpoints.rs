@@ -15,7 +15,7 @@ use super::Partitions;
 
 /// The number of flushed bytes that triggers an immediate checkpoint.
 pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
-/// Flushed data below `CHECKPOINT_BYTES` is checkpointed within this interval.
+/// Flushed data is checkpointed within this interval, even if it amounts to less than `CHECKPOINT_BYTES`.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 /// A flushed log closes its files after this long without an append. Its next append then runs on a blocking thread.
 const IDLE_LOG_MS: u64 = 30_000;
@@ -48,7 +48,7 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watc
             written
         };
         let written = tokio::task::spawn_blocking(work).await;
-        // The panic hook has already reported any panic.
+        // Ignore a join error: it means that the task panicked, which the panic hook has already logged.
         if let Ok(Err(error)) = written
             && partitions.log_dir().state().offline().is_none()
         {

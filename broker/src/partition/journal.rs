@@ -19,13 +19,13 @@ use super::flusher::BACKGROUND_INTERVAL;
 
 /// One flush costs about as much as writing this many bytes.
 const BYTES_PER_FLUSH: u64 = 32 << 10;
-/// A journal is created only if enough small flushes happen within this time.
+/// A journal is created only if `JournalSignals::demand_flushes` small flushes happen within this time.
 const DEMAND_WINDOW: Duration = Duration::from_secs(10);
 /// How long to wait before trying again to create a journal.
 const CREATE_BACKOFF: Duration = Duration::from_secs(60);
-/// The journal takes at most the free disk space divided by this.
+/// The journal may use at most 1/16 of the free disk space.
 const FREE_SPACE_DIVISOR: u64 = 16;
-/// A smaller journal would be full most of the time.
+/// The minimum journal size. A smaller journal would be full most of the time.
 const SIZE_MIN_BYTES: u64 = 1 << 20;
 
 /// How the flusher wakes the journal task.
@@ -44,7 +44,8 @@ impl JournalSignals {
         JournalSignals { small_flushes: AtomicU64::new(0), demand_flushes, wake: Notify::new() }
     }
 
-    /// Counts an awaited flush that a journal could have replaced.
+    /// Counts a flush that a request waited for and that a journal could have replaced. Wakes the journal task once
+    /// there are enough such flushes to justify a journal.
     pub(super) fn record_small_flush(&self) {
         if self.small_flushes.fetch_add(1, Ordering::Relaxed) + 1 == self.demand_flushes {
             self.wake.notify_one();
@@ -70,14 +71,15 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
     while partitions.log_dir().state().offline().is_none() {
         let is_woken = tokio::select! {
             () = signals.wake.notified() => true,
-            // After this interval, the background flush has made the journal entries from before the last checkpoint
-            // obsolete.
+            // Also checkpoint on a timer. Within this interval the background flush syncs the logs, so the journal
+            // entries from before the previous checkpoint can be discarded cheaply.
             () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
             _ = stop.changed() => return,
         };
         let worker = Arc::clone(&partitions);
         if journal.is_active() {
-            // The wake-up may date from before the last checkpoint, so check that the journal is still half full.
+            // Checkpoint when the timer fires. After a wake-up, do so only if the journal is still half full, because
+            // the wake-up may date from before the last checkpoint.
             if !is_woken || is_half_full(journal) {
                 // Ignore the result: a failure has already been logged and has taken the log directory offline.
                 drop(tokio::task::spawn_blocking(move || worker.maintain_journal()).await);

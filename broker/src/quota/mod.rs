@@ -224,7 +224,8 @@ impl Quotas {
         }
     }
 
-    /// Calls `action` with the client's sensor and quota. Returns `None` if the client has no quota.
+    /// Calls `action` with the client's usage record (sensor) and its limit for `quota_type`. Returns `None` if the
+    /// client has no such quota.
     fn with_sensor<T>(
         &self,
         quota_type: QuotaType,
@@ -239,7 +240,8 @@ impl Quotas {
         Some(action(sensor, self.sample_windows(quota_type), limit))
     }
 
-    /// Calls `action` with the client's mutation token bucket. Returns `None` if the client has no quota.
+    /// Calls `action` with the token bucket of the client's controller mutation quota. Returns `None` if the client has
+    /// no such quota.
     fn with_bucket<T>(
         &self,
         client: &QuotaClient,
@@ -284,8 +286,8 @@ mod tests {
         assert_eq!(quotas.fetch_max_bytes(&client), 1_000);
         assert_eq!(quotas.record_fetch(&client, 900, 0), FetchQuotaDecision { throttle_ms: 0, is_withheld: false });
         for now_ms in [0, 0, 500] {
-            // 900 + 300 bytes take 12 s at 100 bytes per second. A new client counts as having been idle for 10 s,
-            // which leaves 2 s.
+            // At 100 bytes per second, 900 + 300 bytes must be spread over 12 s. A new client counts as having been
+            // idle for the previous 10 s, so it is throttled for the remaining 2 s.
             let throttle_ms = 2_000 - now_ms as i32;
             assert_eq!(
                 quotas.record_fetch(&client, 300, now_ms),

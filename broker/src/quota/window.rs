@@ -58,7 +58,7 @@ impl Rate {
         if rate <= limit {
             return 0;
         }
-        // The float-to-integer cast saturates.
+        // A result that is too large becomes `i32::MAX`, because the float-to-integer cast saturates.
         ((rate - limit) / limit * self.span_ms(windows, now_ms) as f64).round() as i32
     }
 
@@ -127,7 +127,8 @@ mod tests {
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 0);
         rate.record(KAFKA_WINDOWS, 500.0, 5_000);
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 100.0, 5_000), 5_000);
-        // Above, a 5 s delay spreads 1,500 over 15 s, which is 100 per second. A limit of 150 needs no delay.
+        // The 5 s delay above spreads the recorded 1,500 over 15 s instead of 10 s, which meets the limit of 100 per
+        // second. With a limit of 150, the 10 s are enough, so there is no delay.
         assert_eq!(rate.throttle_ms(KAFKA_WINDOWS, 150.0, 5_000), 0);
     }
 

@@ -7,7 +7,7 @@ use crate::error::Failure;
 /// The maximum repeat count of a pattern letter, far above the digit count of any field.
 const WIDTH_MAX: usize = 100;
 
-/// A parsed pattern.
+/// A parsed `--date-format` pattern.
 pub(super) struct DateFormat(Vec<Part>);
 
 enum Part {

@@ -125,7 +125,7 @@ struct Workload {
     /// The next record's timestamp; `None` to use the current time.
     create_time_ms: Option<i64>,
     started_ms: i64,
-    /// The number of the next record.
+    /// The sequence number of the next record, which is written into its value.
     next_number: u64,
 }
 
@@ -169,7 +169,8 @@ impl Workload {
             None => self.next_number.to_string(),
         };
         let timestamp_ms = self.create_time_ms.unwrap_or(now_ms);
-        // Like Kafka's tool, advance the create time after every record by the whole time elapsed since the start.
+        // Add the total time since the start, not the time since the previous record, because Kafka's tool does the
+        // same.
         self.create_time_ms = self.create_time_ms.map(|time_ms| time_ms.saturating_add(now_ms - self.started_ms));
         self.next_number += 1;
         PendingRecord { key, value, timestamp_ms }

@@ -35,7 +35,7 @@ const RESPONSE_MAX_BYTES: u64 = 256 << 20;
 /// A Schema Registry client.
 #[derive(Debug)]
 pub(crate) struct RegistryClient {
-    /// Equivalent URLs, tried in order.
+    /// Alternative URLs of the same registry, tried in order.
     base_urls: Vec<HttpUrl>,
     tls: Option<ClientTls>,
     authorization: Option<Authorization>,
@@ -68,7 +68,7 @@ impl RegistryClient {
         Ok(Some(RegistryClient { is_explicit, ..RegistryClient::from_urls(&key, &urls, properties)? }))
     }
 
-    /// The registry at comma-separated `urls`. `key` names their origin in errors.
+    /// Creates a client for the comma-separated `urls`. `key` is the setting that they came from, for error messages.
     pub(super) fn from_urls(key: &str, urls: &str, properties: &Properties) -> Result<RegistryClient, Failure> {
         let base_urls = urls.split(',').map(|url| HttpUrl::parse(key, url)).collect::<Result<Vec<_>, _>>();
         let mut base_urls = base_urls.map_err(Failure::Input)?;

@@ -20,7 +20,7 @@ const MERGE: &str = "<<";
 /// A value and its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
-    /// 1-based.
+    /// The line number, starting at 1.
     pub(crate) line: usize,
     /// The line of the node's key if the node is a map value; otherwise equal to `line`.
     pub(crate) key_line: usize,
@@ -48,7 +48,7 @@ pub(crate) enum Value {
 /// A problem in a document, with its syntax or its content.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct LineError {
-    /// 1-based.
+    /// The line number, starting at 1.
     pub(crate) line: usize,
     /// A one-sentence message.
     pub(crate) reason: String,

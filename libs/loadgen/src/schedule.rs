@@ -32,10 +32,10 @@ pub(crate) struct SchedulePlan {
     pub(crate) batch_records: u32,
 }
 
-/// The records of one batch.
+/// A batch of records that are due to be sent, described by their count and due times.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct DueBatch {
-    /// The due time of the first record, and the interval between records.
+    /// The time at which the first record is due. Each further record is due `step_ns` later.
     pub(crate) first_ns: u64,
     pub(crate) step_ns: f64,
     pub(crate) count: u32,
@@ -62,7 +62,7 @@ pub(crate) enum NextAction {
     Done,
 }
 
-/// A plan and its progress.
+/// The send schedule of one connection: its parameters, and how many records have been sent.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     plan: SchedulePlan,
@@ -84,12 +84,13 @@ impl Schedule {
         }
     }
 
-    /// Makes the schedule follow its share of a variable rate.
+    /// Makes the schedule send at the fraction `share` of `target_rate`, which may change during the run.
     pub(crate) fn with_target_rate(self, target_rate: Arc<TargetRate>, share: f64) -> Schedule {
         Schedule { target_rate: Some((target_rate, share)), ..self }
     }
 
-    /// Returns the action at `now`. The returned records are considered sent.
+    /// Returns what the connection should do at `now`. If that is to send a batch, the schedule counts its records as
+    /// sent.
     pub(crate) fn next(&mut self, now: u64) -> NextAction {
         if now < self.plan.start {
             return NextAction::WaitUntil(self.plan.start);

@@ -15,13 +15,13 @@ api! {
         member_epoch: i32,
         instance_id: Option<String> [nullable 0],
         rack_id: Option<String> [nullable 0],
-        /// −1 if unchanged.
+        /// −1 if unchanged since the member's last heartbeat.
         rebalance_timeout_ms: i32 = -1,
-        /// Null if unchanged.
+        /// Null if unchanged since the member's last heartbeat.
         subscribed_topic_names: Option<Vec<String>> [nullable 0],
         subscribed_topic_regex: Option<String> [since 1, nullable 1],
         server_assignor: Option<String> [nullable 0],
-        /// Null if unchanged.
+        /// The partitions that the member owns; null if unchanged since its last heartbeat.
         topic_partitions: Option<Vec<RequestedTopicPartitions>> [nullable 0],
     }
 

@@ -27,7 +27,8 @@ impl WritePlan {
         self.ids_scope = Some(scope);
     }
 
-    /// Adds a tombstone for each serialization of `key` in the topic. Other registries serialize keys differently.
+    /// Deletes `key` from the schemas topic. This may take several tombstones, because another registry implementation
+    /// may have written the same key as different bytes.
     pub(crate) fn delete(&mut self, store: &Store, key: &Key) {
         self.records.extend(store.tombstones(key));
     }
@@ -42,8 +43,9 @@ impl WritePlan {
         self.removed_versions.push((subject.to_owned(), version));
     }
 
-    /// Finishes the plan. Where compaction would lose a context's highest schema ID, adds a record that stores that ID,
-    /// so that it is never reused for another schema.
+    /// Finishes the plan. If the removed versions include the last record of a context's highest schema ID, compaction
+    /// would lose that ID and it could be reused for another schema. The plan then gets an extra record that stores the
+    /// ID.
     pub(crate) fn into_outcome(mut self, store: &Store, response: Response) -> Outcome {
         if self.records.is_empty() {
             return Outcome::Respond(response);

@@ -1,4 +1,5 @@
-//! Limits the password hashing that reading one store may cost, because the file chooses the iteration counts.
+//! Limits the total password hash iterations spent on reading one key store. The iteration counts come from the file,
+//! which could otherwise demand any amount of CPU time.
 
 use std::num::NonZeroU32;
 

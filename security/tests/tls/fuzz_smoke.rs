@@ -1,4 +1,5 @@
-//! The checks of the TLS fuzz targets, on their seeds and on seeded mutations of them.
+//! Runs the TLS fuzz targets as ordinary tests, on their seed inputs and on reproducible random mutations of those
+//! inputs.
 
 use fastrand::Rng;
 use test_support::fuzz::{certificate_chain, tls_records};

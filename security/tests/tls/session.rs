@@ -125,7 +125,8 @@ impl ConnectionPair {
             while !rest.is_empty() {
                 self.client.read_tls(&mut rest).unwrap();
                 self.client.process_new_packets()?;
-                // The read ends with `WouldBlock` unless the connection is closed.
+                // Ignore the result: while the connection is open, the read ends with `WouldBlock` after the available
+                // data.
                 let _ = self.client.reader().read_to_end(&mut data);
             }
         }
@@ -215,7 +216,7 @@ fn client_key_updates_are_honored() {
     for round in 0..100_u8 {
         pair.client.refresh_traffic_keys().unwrap();
         if round % 3 == 0 {
-            // Update twice before the server responds.
+            // Update the traffic keys a second time before the server responds.
             pair.client.refresh_traffic_keys().unwrap();
         }
         pair.client_write(&[round; 70]);

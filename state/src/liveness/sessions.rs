@@ -24,13 +24,13 @@ pub struct Heartbeat {
 /// The state that a broker requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TargetState {
-    /// Fenced, because its logs are not open yet or its disk is stalled.
+    /// The broker asks to be fenced, because its logs are not open yet or its disk is stalled.
     #[serde(rename = "Wait")]
     Fenced,
     /// Unfenced and serving.
     #[serde(rename = "Serve")]
     Active,
-    /// Controlled shutdown: stop once its leaderships have moved.
+    /// The broker asks for a controlled shutdown: it stops once its leaderships have moved to other brokers.
     #[serde(rename = "Stop")]
     Shutdown,
 }
@@ -71,7 +71,8 @@ struct Session {
     is_connection_refused: bool,
     /// The log index at which the broker's controlled shutdown took effect.
     shutdown_index: Option<u64>,
-    /// When a command for this broker was last proposed. `None` if its registration has changed since.
+    /// When a metadata command for this broker was last proposed; no other is proposed for one session timeout. Reset
+    /// to `None` when the broker's registration changes.
     proposed_ms: Option<u64>,
 }
 
@@ -83,7 +84,7 @@ struct Session {
 #[derive(Clone, Debug)]
 pub struct Sessions {
     config: LivenessConfig,
-    /// The caller's clock at the last call.
+    /// The `now_ms` argument of the previous method call. The difference to the next one advances `running_ms`.
     last_call_ms: u64,
     /// The time for which this controller has been running, excluding pauses. All session times use this clock.
     running_ms: u64,
@@ -131,8 +132,8 @@ impl Sessions {
         self.image = image.clone();
     }
 
-    /// Finds the brokers for which `image` ends a leader epoch, and requires them to apply metadata log entry `index`
-    /// before their leases are renewed.
+    /// Finds the brokers that led a partition whose leader epoch changes in `image`. Such a broker must apply metadata
+    /// log entry `index`, and so learn of the change, before its lease is renewed.
     fn record_lost_leaderships(&mut self, index: u64, image: &Image) {
         for change in changes(&self.image, image) {
             let Change::TopicChanged { old, new } = change else { continue };

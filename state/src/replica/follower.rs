@@ -14,7 +14,8 @@ pub enum LeaderResponse {
         /// The leader's high watermark.
         high_watermark: i64,
     },
-    /// The follower's log diverges from the leader's at or before this epoch's end offset.
+    /// The two logs diverge. The value is a leader epoch and its end offset in the leader's log; the follower's log
+    /// differs from that offset on, or from an earlier one.
     Diverging(EpochEnd),
     /// The fetch offset is outside the leader's log. The bounds come from ListOffsets.
     OutOfRange {
@@ -52,8 +53,8 @@ pub enum FollowerStep {
 /// Which records a follower must not truncate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TruncationGuard {
-    /// No records are protected: metadata version 1 does not record unclean elections, and a follower cannot report
-    /// that its leader lacks records.
+    /// No records are protected. Used at metadata version 1, which does not record unclean elections and gives a
+    /// follower no way to report that its leader lacks records.
     Off,
     /// Records below the high watermark are protected, unless an unclean election took place after the log's last
     /// record was written.
@@ -61,8 +62,9 @@ pub enum TruncationGuard {
         /// The leader epoch of the last unclean election.
         unclean_epoch: Option<i32>,
     },
-    /// All records are protected. The controller elected the leader by comparing replica logs without this replica's
-    /// log, and this replica's checkpointed high watermark may be below its committed records.
+    /// All records are protected. Used when the controller elected the leader by comparing the replicas' logs, and this
+    /// replica's log was not among them. Its high watermark is not a safe bound, because the checkpointed value may be
+    /// below the records that were committed.
     All,
 }
 
@@ -129,7 +131,8 @@ impl PartitionFollower {
         FollowerFetch { replica, leader_epoch: self.leader_epoch, offset: log.end, last_epoch: log.last_epoch }
     }
 
-    /// Decides how to handle the response to `request`, given the current `log`. `end_of_epoch` queries the local log.
+    /// Decides how to handle the response to `request`, given the current `log`. `end_of_epoch` looks up where a leader
+    /// epoch ends in the local log.
     pub fn on_response(
         &mut self,
         request: &FollowerFetch,

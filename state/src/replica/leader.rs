@@ -34,9 +34,10 @@ pub struct FollowerFetch {
 pub enum FetchDecision {
     /// Return the records from the fetch offset up to the log end.
     Read,
-    /// Return no records: the follower's log diverges at or before this epoch's end offset.
+    /// Return no records, because the two logs diverge. The value is a leader epoch and its end offset in the leader's
+    /// log; the follower's log differs from that offset on, or from an earlier one.
     Diverging(EpochEnd),
-    /// An error.
+    /// Return this error instead of records.
     Rejected(ErrorCode),
 }
 
@@ -64,8 +65,8 @@ struct FollowerProgress {
     last_fetch: Option<LastFetch>,
     /// When the follower was last caught up with the leader's log end.
     caught_up_ms: Option<u64>,
-    /// When the follower left the ISR although its broker was alive and this leader had not proposed the removal. Its
-    /// disk may have failed.
+    /// The time at which the follower left the ISR, set only if its broker was alive and this leader had not proposed
+    /// the removal. Such a follower may have a failed disk, so `is_eligible` delays its return.
     left_isr_ms: Option<u64>,
 }
 
@@ -180,7 +181,7 @@ impl PartitionLeader {
     }
 
     /// Validates a follower's fetch and records its progress. Call it when the fetch arrives, not when a delayed fetch
-    /// is re-evaluated. `end_of_epoch` queries the log.
+    /// is re-evaluated. `end_of_epoch` looks up where a leader epoch ends in the local log.
     pub fn on_fetch(
         &mut self,
         now_ms: u64,
@@ -221,11 +222,12 @@ impl PartitionLeader {
             Some(before) if fetch.offset >= before.leader_end => Some(before.at_ms),
             _ => None,
         };
-        // The high watermark waits for any caught-up follower outside the ISR. A follower that repeats its fetch cannot
-        // append, so mark it as not caught up.
+        // A follower outside the ISR that repeats its fetch offset is failing to append. Mark it as not caught up;
+        // otherwise it would hold back the high watermark, which also waits for caught-up followers outside the ISR.
         follower.caught_up_ms = if is_stuck_outside_isr { None } else { follower.caught_up_ms.max(caught_up_ms) };
         let broker_epoch = fetch.replica.broker_epoch;
-        // The offset may decrease if the follower has lost records.
+        // Store the offset even if it is lower than that of the previous fetch, because the follower may have lost
+        // records.
         follower.last_fetch = Some(LastFetch { broker_epoch, offset: fetch.offset, at_ms: now_ms, leader_end });
         self.advance_high_watermark(now_ms);
         FetchDecision::Read
@@ -257,11 +259,11 @@ impl PartitionLeader {
         if self.is_below_min_isr() { Err(ErrorCode::NOT_ENOUGH_REPLICAS) } else { Ok(()) }
     }
 
-    /// Returns the acks=all result for records appended in `leader_epoch` and ending at `end`, or `None` while they
-    /// are uncommitted.
+    /// Returns the acks=all result for records appended in `leader_epoch` and ending at `end`, or `None` while they are
+    /// uncommitted.
     ///
-    /// The epoch is checked because another leader may have written to the same offsets since. A duplicate batch waits
-    /// just like the original.
+    /// The epoch is checked because another leader may have written to the same offsets since. A retried batch that was
+    /// detected as a duplicate must also wait for this result, because the original may still be uncommitted.
     pub fn acks_all_result(&self, leader_epoch: i32, end: i64) -> Option<Result<(), ErrorCode>> {
         if leader_epoch != self.assignment.leader_epoch {
             return Some(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER));
@@ -334,8 +336,8 @@ impl PartitionLeader {
     /// Advances the high watermark to the offset reached by all replicas that are, or may be, in the ISR.
     fn advance_high_watermark(&mut self, now_ms: u64) {
         if self.is_below_min_isr() || self.assignment.awaits_confirmation {
-            // Commit nothing: replicas that left the ISR remain eligible leaders only while nothing is committed
-            // without them.
+            // Do not advance. Replicas that have left the ISR remain eligible for election only as long as they have
+            // every committed record, so nothing may be committed without them.
             return;
         }
         let since_ms = now_ms.saturating_sub(self.config.max_lag_ms);

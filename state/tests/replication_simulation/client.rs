@@ -14,7 +14,7 @@ const READ_MAX: usize = 20;
 /// A client that produces one record at a time and consumes all records.
 #[derive(Default)]
 pub(crate) struct Client {
-    /// The record that is about to be produced or awaits its acknowledgement.
+    /// The ID of the record that is about to be produced or awaits its acknowledgement; 0 if there is none.
     id: u64,
     tries: u32,
     pending: Option<PendingWrite>,
@@ -97,7 +97,8 @@ impl World {
         self.clients[number].pending = Some(PendingWrite { leader_process, leader_epoch, end, until_ms });
     }
 
-    /// Appends a record unless it is a duplicate, and returns the leader epoch and its end offset.
+    /// Appends a record on broker `index` unless it is a duplicate. Returns the leader epoch and the offset after the
+    /// record, or `None` if the broker cannot accept the write.
     fn append(&mut self, index: usize, id: u64, is_new: bool) -> Option<(i32, i64)> {
         let (now_ms, is_durable, acks_all) = (self.now_ms, self.setup.is_durable, self.acks_all);
         let Broker { log, process: Some(process), paused_until_ms, .. } = &mut self.brokers[index] else { return None };

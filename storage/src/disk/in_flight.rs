@@ -37,12 +37,13 @@ impl PendingOperation {
     }
 }
 
-/// The operation of this process with the largest [`PendingOperation::delay`], if any is running.
+/// Returns the running disk operation with the largest [`PendingOperation::delay`] in the whole process, if any.
 pub fn slowest_disk_operation() -> Option<PendingOperation> {
     IN_FLIGHT.slowest()
 }
 
-/// The running disk operations. Each occupies one slot of the vector, so there is at most one slot per thread.
+/// The running disk operations. Each occupies one slot of the vector, and free slots are reused, so the vector never
+/// has more slots than there are threads.
 #[derive(Debug)]
 pub(crate) struct InFlight(Mutex<Vec<Option<PendingOperation>>>);
 

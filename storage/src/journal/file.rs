@@ -32,7 +32,7 @@ const FILL_SYNC_BYTES: u64 = 2 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) salt: u64,
-    /// The size of the ring buffer in bytes. Set to 0 once all entries are obsolete.
+    /// The size of the ring buffer in bytes. `JournalFile::clear` sets it to 0 to discard all frames.
     pub(super) capacity: u64,
     /// The ring position of the first frame that replay may need.
     pub(super) tail: u64,

@@ -64,11 +64,12 @@ fn is_plausible(entry: &[u8; TXN_ENTRY_BYTES]) -> bool {
     entry[..2] == VERSION && AbortedTxn::parse(entry).is_plausible()
 }
 
-/// The index of one segment.
+/// The index of one segment's aborted transactions.
 #[derive(Debug)]
 pub(crate) struct TxnIndex {
     file: IndexFile<TXN_ENTRY_BYTES>,
-    /// Whether the file's name is durable.
+    /// Whether the directory is known to have been fsynced since the file was created, so that the file survives a
+    /// power failure.
     is_name_durable: bool,
 }
 
@@ -117,7 +118,8 @@ impl TxnIndex {
             is_plausible(next) && last_offset(before) < last_offset(next)
         };
         let file = IndexFile::open_to_mark(disk, path, mark, is_ordered)?;
-        // The previous process may have been killed before it fsynced the directory.
+        // Set `is_name_durable` to false, because the previous process may have been killed before it fsynced the
+        // directory.
         Ok(file.map(|file| TxnIndex { file, is_name_durable: false }))
     }
 
@@ -147,7 +149,7 @@ impl TxnIndex {
         self.file.write_pending(disk)
     }
 
-    /// Makes the entries and the file's name durable.
+    /// Writes and fsyncs the entries. Also fsyncs the directory if the file's directory entry may not be durable yet.
     pub(crate) fn write_and_sync(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if self.file.len() == 0 {
             return Ok(());
@@ -160,7 +162,8 @@ impl TxnIndex {
         Ok(())
     }
 
-    /// Starts an in-place rebuild. Existing entries are kept only as long as they match the rebuilt entries.
+    /// Starts rebuilding the index in its existing file. The file's entries are kept only as long as they match the
+    /// entries pushed from now on.
     pub(crate) fn start_rebuild_in_place(&mut self) {
         self.file.start_rebuild_in_place();
     }
@@ -219,7 +222,7 @@ impl TxnIndex {
         self.file.truncate_in_memory(count, last);
     }
 
-    /// Durably truncates the file to the index's length.
+    /// Durably truncates the file to the number of entries that the in-memory index has.
     pub(crate) fn truncate_file(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         self.file.truncate_file(disk)
     }
@@ -229,7 +232,7 @@ impl TxnIndex {
         if self.file.is_on_disk() { self.file.pin(disk) } else { Ok(()) }
     }
 
-    /// Reverts to opening the file for each lookup.
+    /// Undoes `pin`: the file is no longer kept open, and each lookup opens it by name.
     pub(crate) fn unpin(&mut self) {
         self.file.unpin();
     }

@@ -68,7 +68,8 @@ fn try_open_log(disk: &FaultyDisk, path: &Path) -> Result<PartitionLog, StorageE
     open_dir(disk, path).open_log(&partition(0), topic_id(1), config())
 }
 
-/// Recovers the log normally and then from the data alone, and asserts that the results are equal.
+/// Recovers the log normally, then again without its indexes, snapshots and checkpoints, and asserts that the results
+/// are equal. Returns the bytes that the normal recovery read.
 fn assert_same_as_full_scan(disk: &FaultyDisk, path: &Path) -> u64 {
     disk.take_read_bytes();
     let log = try_open_log(disk, path).unwrap();
@@ -159,7 +160,8 @@ fn data_before_a_restart_point_is_never_truncated() {
         let data = files(path.path(), ".log").remove(0);
         let length = fs::metadata(&data).unwrap().len();
         if is_truncated {
-            // Remove the batches before and after the restart point.
+            // Truncate the file into the last batch before the restart point, so that the point lies beyond the end of
+            // the file.
             OpenOptions::new().write(true).open(&data).unwrap().set_len(length - BATCH_BYTES as u64).unwrap();
         } else {
             // Corrupt the batch before the restart point, which recovery reads to verify the point.

@@ -75,7 +75,7 @@ fn compacted_topics_reject_records_without_keys() {
 fn out_of_range_timestamps_are_rejected() {
     let limited = LogConfig { timestamp_before_max_ms: Some(300), timestamp_after_max_ms: Some(500), ..config() };
     with_log(limited.clone(), |log| {
-        // The current time is 1,000.
+        // The log's clock is at 1,000, so it accepts timestamps from 700 to 1,500.
         for rejected in [699, 1_501] {
             assert!(matches!(
                 assert_rejected(log, plain_batch(1, rejected, b"v")),

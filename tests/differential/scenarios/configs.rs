@@ -79,7 +79,8 @@ fn changes(resource_type: i8, name: &str, changes: &[Change<'_>]) -> AlterConfig
     AlterConfigsResource { resource_type, resource_name: name.into(), configs: changes.iter().map(change).collect() }
 }
 
-/// Values that are valid at startup but rejected as dynamic updates, so later scenarios still see the defaults.
+/// Broker settings whose values are valid at startup but rejected as dynamic updates. Because the updates fail, later
+/// scenarios still see the defaults.
 const REJECTED_AT_RUNTIME: &[(&str, &str)] = &[
     ("background.threads", "21"),
     ("listener.name.plaintext.max.connections", "0"),
@@ -191,7 +192,7 @@ fn replace(pair: &mut BrokerPair) {
         ("an unknown topic", vec![alter_resource(TOPIC, "missing", &[("retention.ms", Some("1"))])]),
         ("an unknown broker", vec![alter_resource(BROKER, "77", &[("message.max.bytes", Some("1"))])]),
         ("an unknown type", vec![alter_resource(99, "x", &[("a", Some("1"))])]),
-        // A duplicate topic is not tested, because Apache Kafka sends no response to it.
+        // There is no case that lists the same topic twice, because Apache Kafka sends no response to such a request.
         ("nothing", Vec::new()),
     ];
     for (label, resources) in cases {

@@ -96,7 +96,8 @@ fn rejected_creations(pair: &mut BrokerPair) {
     for (label, topics) in cases {
         for validate_only in [true, false] {
             // Send validation-only requests in the latest version only, because version 0 has no `validate_only` and
-            // would create the topics. The same applies to the one case that is not always rejected.
+            // would create the topics. The punctuation case is never sent for real, because it is not always rejected
+            // and could create topics.
             if validate_only || label == "names that differ only in punctuation" {
                 let build =
                     |_: &_| CreateTopicsRequest { topics: topics.clone(), timeout_ms: 5000, validate_only: true };

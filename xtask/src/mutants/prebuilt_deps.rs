@@ -29,7 +29,7 @@ pub(super) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Preserves modification times, which Cargo uses to detect stale artifacts.
+/// Copies a directory, preserving modification times, which Cargo uses to detect stale artifacts.
 fn copy_dir(from: &Path, to: &Path, should_copy: &dyn Fn(&Path) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {

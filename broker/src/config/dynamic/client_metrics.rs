@@ -37,13 +37,13 @@ static KEYS: [ConfigKey; 3] = [
     ),
 ];
 
-/// A parsed subscription.
+/// The parsed settings of a client metrics subscription.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ClientMetricsConfig {
-    /// Metric name prefixes.
+    /// The name prefixes of the metrics that clients are asked to push.
     pub(crate) metrics: Vec<String>,
     pub(crate) interval_ms: u32,
-    /// Unparsed `selector=expression` entries.
+    /// The `selector=expression` entries that choose which clients the subscription applies to, still as text.
     pub(crate) matches: Vec<String>,
 }
 
@@ -95,7 +95,7 @@ fn checked_interval(interval_ms: i64) -> Result<u32, ApiError> {
     })
 }
 
-/// Describes all keys of a subscription with these settings.
+/// Describes every config key of a client metrics subscription. `configs` holds the values that were set explicitly.
 pub(crate) fn describe_client_metrics(configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static ConfigKey| {
         let override_value = configs.get(key.name).and_then(|text| parse(key, text).ok());

@@ -34,8 +34,8 @@ pub(crate) struct DiskConfig {
 pub(crate) struct LeaderRebalanceConfig {
     /// The time between imbalance checks.
     pub(crate) interval: Duration,
-    /// The leader imbalance tolerated per broker: the percentage of the partitions for which it is the preferred leader
-    /// that other brokers may lead.
+    /// The imbalance tolerated per broker: of the partitions that have this broker as their preferred leader, the
+    /// percentage that other brokers may lead.
     pub(crate) tolerated_percent: usize,
 }
 

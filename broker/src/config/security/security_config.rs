@@ -72,7 +72,8 @@ impl SecurityConfig {
                 Some(Err(problem)) => problems.push(problem),
                 None => {}
             }
-            // Every broker accepts the inter-broker user, so it does not have to be created first.
+            // Add the inter-broker user to the configured users, so that brokers can authenticate to each other without
+            // that user being created first.
             if let Some((user, password)) = inter_broker.get("sasl.username").zip(inter_broker.get("sasl.password")) {
                 users.entry(user).or_insert_with(|| Secret::new(password));
             }

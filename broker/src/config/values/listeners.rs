@@ -86,7 +86,8 @@ fn first_address(host: &str, port: u16) -> io::Result<SocketAddr> {
     address.copied().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("cannot resolve host {host}")))
 }
 
-/// Parses `listeners`, skipping the names in `unopened`. Of the security settings, only the protocol is filled in.
+/// Parses `listeners`, skipping the names in `unopened`, such as the controller listeners of a single node. Of the
+/// security settings, only the protocol is filled in.
 ///
 /// # Errors
 /// A message that names the entry and the remedy.
@@ -123,8 +124,8 @@ pub(crate) fn parse_listeners(
     Ok(listeners)
 }
 
-/// Applies the entries of `advertised.listeners` to the listeners that they name. Names in `unopened` need no matching
-/// listener.
+/// Applies the entries of `advertised.listeners` to the listeners that they name. An entry that matches no listener is
+/// an error, unless its name is in `unopened`, the listeners that this node may leave closed.
 ///
 /// # Errors
 /// A message that names the entry and the remedy.
@@ -177,8 +178,8 @@ pub(crate) fn parse_protocols(text: &str) -> Result<BTreeMap<String, String>, St
     entries(text).map(pair).collect()
 }
 
-/// Adds controller listeners to the default protocol map. They are PLAINTEXT unless they are named after another
-/// protocol.
+/// Adds each controller listener that is missing from the default `listener.security.protocol.map` as PLAINTEXT. A
+/// listener named after a protocol, such as `SSL`, is already in that map and keeps its protocol.
 pub(in crate::config) fn add_controllers(protocols: &mut BTreeMap<String, String>, controllers: &[String]) {
     for name in controllers {
         protocols.entry(name.to_uppercase()).or_insert_with(|| "PLAINTEXT".into());
@@ -234,7 +235,7 @@ pub(in crate::config) fn split_address(address: &str) -> Result<(String, u16), &
     let (host, port) = address.rsplit_once(':').ok_or(hint)?;
     let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     let legal = |c: char| c.is_ascii_alphanumeric() || "-%._:".contains(c);
-    // The zone id (network interface) follows the percent sign.
+    // Ignore a zone ID such as `%eth0`, which `Ipv6Addr` cannot parse.
     let is_address = |host: &str| host.split('%').next().is_some_and(|address| address.parse::<Ipv6Addr>().is_ok());
     // As in Java, `::ffff:10.0.0.1` is treated as 10.0.0.1.
     let mapped_ipv4 =

@@ -24,7 +24,7 @@ const MECHANISMS: [(i8, Mechanism); 2] = [(1, Mechanism::ScramSha256), (2, Mecha
 const ITERATIONS: u32 = 4096;
 const SALT_BYTES: usize = 24;
 
-/// The mechanism ids of each user.
+/// The SCRAM mechanisms for which each user has a credential, as wire protocol ids.
 type Users = BTreeMap<String, Vec<i8>>;
 
 /// `GET /api/users`

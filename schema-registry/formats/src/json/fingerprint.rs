@@ -1,11 +1,13 @@
-//! Schema equality. Confluent deduplicates the branches of an `allOf`, `anyOf` or `oneOf` by their printed form.
+//! Builds strings by which JSON schemas are compared for equality. They follow Confluent's registry, which treats two
+//! branches of an `allOf`, `anyOf` or `oneOf` as duplicates if they print as the same text.
 
 use std::fmt::Write;
 
 use super::model::{Model, Node, NodeId, Rule, UnprocessedKeyword};
 use crate::json_parser::{Quoted, Value};
 
-/// Returns a string that is equal for schemas that Confluent prints equally. Order matters only where it does in JSON.
+/// Returns a string that is the same for two schemas if Confluent's registry prints them as the same JSON. The order of
+/// object members and of `enum` values does not matter.
 pub(super) fn fingerprint(model: &Model, id: NodeId) -> String {
     let mut printer = Printer { model, text: String::new() };
     printer.schema(id);

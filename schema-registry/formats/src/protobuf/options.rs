@@ -5,10 +5,10 @@ use super::tokenizer::{ParseResult, Tokenizer};
 
 /// The maximum nesting depth of braces and brackets.
 const DEPTH_MAX: usize = 64;
-/// The memory charged for each option, each part of an option's name and each member of its value. Includes an entry in
-/// the member index.
+/// The bytes charged to the parser's memory budget for each option, each part of an option's name and each member of a
+/// message literal. Includes an entry in the index that looks up members by name.
 const OPTION_BYTES: usize = size_of::<ProtoOption>() + 80;
-/// The memory of an item of a list.
+/// The bytes charged to the parser's memory budget for each item of a list value.
 const ITEM_BYTES: usize = size_of::<Value>() + 32;
 
 /// Parses a bracketed option list, if present.
@@ -32,8 +32,8 @@ pub(super) fn option(tokenizer: &mut Tokenizer<'_>, separator: u8) -> ParseResul
     nested_option(tokenizer, separator, 0)
 }
 
-/// Parses the parts of an option name, each with a flag for parentheses. Like Java's library, does not split the first
-/// word at dots.
+/// Parses a dotted option name into its parts, each with a flag that says whether it was in parentheses. As in Java's
+/// library, the first part is kept whole even if it contains dots.
 fn name(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
     let mut parts: Vec<(String, bool)> = Vec::new();
     loop {
@@ -43,7 +43,8 @@ fn name(tokenizer: &mut Tokenizer<'_>) -> ParseResult<Vec<(String, bool)>> {
         let (word, has_dot) = word.strip_suffix('.').map_or((word.as_str(), false), |word| (word, true));
         let word = if first == b'[' { format!("[{word}]") } else { word.to_owned() };
         if matches!(first, b'(' | b'[') {
-            // Charge the budget for the enclosing scope's name, because normalization writes an extension's full name.
+            // A name in parentheses or brackets is an extension, which normalization expands to its full name. Charge
+            // the parser's memory budget now for the package or message name that it may gain as a prefix.
             tokenizer.spend(tokenizer.scope_bytes)?;
         }
         if first == b'(' || parts.is_empty() {
@@ -134,8 +135,8 @@ fn members(tokenizer: &mut Tokenizer<'_>, close: u8, depth: usize) -> ParseResul
     Ok(Value::Map(members))
 }
 
-/// Converts a number or identifier to a string. Java's library does this to the value of a message literal's member
-/// whose name has a dot, and so prints it quoted.
+/// Turns a number or identifier into a string value, so that it is printed in quotes. Java's library does the same
+/// inside a message literal, for the value of any member with a dot in its name.
 fn as_quoted(value: Value) -> Value {
     match value {
         Value::Number(text) | Value::Identifier(text) => Value::Text(text),

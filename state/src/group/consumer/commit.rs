@@ -31,7 +31,7 @@ impl CommitScope<'_> {
     }
 }
 
-/// The error for a mismatched member epoch in the member's protocol.
+/// Returns the error for a wrong member epoch, which depends on whether the member uses the classic protocol.
 fn stale_epoch_error(member: &Member) -> ErrorCode {
     if member.metadata.classic.is_some() { ErrorCode::ILLEGAL_GENERATION } else { ErrorCode::STALE_MEMBER_EPOCH }
 }

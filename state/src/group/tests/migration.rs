@@ -198,8 +198,9 @@ fn upgrade_does_not_reassign_partitions_a_cooperative_member_may_own() {
     let (mut fixture, topics) = (Fixture::with_pattern_compiler(), topics(&[3]));
     fixture.form_classic_group(&[&[0, 1, 2], &[]], &topics);
     fixture.rejoin_all(&topics);
-    // The leader's assignment revokes partitions 1 and 2 from the first member. During the upgrade, the coordinator
-    // cannot know whether the member has received that assignment.
+    // The leader's assignment revokes partitions 1 and 2 from the first member. When the group is upgraded, the
+    // coordinator cannot know whether that member has received the assignment, so the new member gets no partition
+    // until the first member rejoins.
     let assignments = vec![
         (FIRST_CLASSIC.to_owned(), encoded_assignment(&[0])),
         (SECOND_CLASSIC.to_owned(), encoded_assignment(&[])),

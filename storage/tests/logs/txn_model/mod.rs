@@ -117,7 +117,7 @@ impl ReplayedState {
     }
 }
 
-/// The batch of an event, as a client sends it.
+/// Encodes a batch of records as a client sends it.
 pub(crate) fn batch(producer: (i64, i16), sequence: i32, transactional: bool, pairs: &[Pair], now_ms: i64) -> Bytes {
     let mut builder = BatchBuilder::new(0);
     if producer.0 >= 0 {

@@ -22,7 +22,7 @@ pub(super) struct Coverage {
     pub(super) complete: bool,
     stale: bool,
     unreachable_brokers: Vec<i32>,
-    /// Partitions of `__consumer_offsets` whose groups may be missing.
+    /// The number of `__consumer_offsets` partitions whose groups may be missing from the list.
     unavailable_coordinators: usize,
 }
 
@@ -34,7 +34,8 @@ pub(super) struct GroupEntry {
     pub(super) lags: Option<BTreeMap<Uuid, Lag>>,
 }
 
-/// Calls `visit` for every group that can be listed.
+/// Asks every broker for its groups and calls `visit` for each group. The result says whether groups may be missing,
+/// for example because a broker was unreachable.
 pub(super) async fn scan(
     session: &ConsoleSession,
     with_lag: bool,
@@ -62,7 +63,8 @@ pub(super) async fn scan(
             visit(GroupEntry { lags: lags.remove(&group.group_id), group, coordinator });
         }
     }
-    // If a coordinator moved during the scan, neither the old nor the new broker may have listed its groups.
+    // An offsets partition counts as missing if its leader returned no complete list, or if its leader changed during
+    // the scan. After such a change, it is possible that neither broker listed its groups.
     let is_missing = |(before, after): &(i32, i32)| before != after || !listed_by.contains(before);
     let unavailable_coordinators = leaders_before.into_iter().zip(coordinators(session)).filter(is_missing).count();
     let stale = session.is_stale();

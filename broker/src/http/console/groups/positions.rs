@@ -170,7 +170,8 @@ pub(super) async fn add_time_lag(session: &ConsoleSession, positions: &mut [Posi
     Ok(())
 }
 
-/// Returns the offset of each partition's next unread record, allowing for records that retention has deleted.
+/// Returns the offset of each partition's next unread record: the committed offset, or the log start offset if that is
+/// higher, as after retention has deleted records.
 async fn next_unread_offsets<'a>(
     session: &ConsoleSession,
     image: &'a Image,
