@@ -6,7 +6,7 @@ use crate::metrics::ResultTable;
 use crate::number_format::format_number;
 use crate::workloads as w;
 
-/// A bound on one metric of a workload, either absolute or as a ratio to another contender.
+/// A bound on one metric of a workload, either absolute or as a ratio to the result of another benchmarked server.
 struct PerfTarget {
     workload: &'static str,
     metric: Metric,

@@ -25,7 +25,7 @@ static FOLLOWERS: Semaphore = Semaphore::const_new(THREADS_PER_CLASS);
 pub(crate) enum WriterClass {
     /// Produce requests.
     Producers,
-    /// Coordinators, whose group members wait for the write.
+    /// The coordinators' state records and transaction markers, for which clients such as group members wait.
     Coordinators,
     /// Changes to topics, configs and log start offsets.
     Administrators,

@@ -21,11 +21,11 @@ const LEAVE_EPOCH: i32 = -1;
 const STATIC_LEAVE_EPOCH: i32 = -2;
 /// The ConsumerGroupHeartbeat version to send. In version 0 the coordinator generates the member ids.
 const VERSION: i16 = 0;
-/// The maximum number of heartbeats spent waiting for a stable assignment. It is reached only while membership keeps
-/// changing; later changes arrive with regular heartbeats.
+/// The maximum number of heartbeats that `reconcile` sends while waiting for the assignment to stop changing. The limit
+/// is reached only if membership keeps changing; regular heartbeats then pick up the later changes.
 const RECONCILE_HEARTBEATS_MAX: usize = 20;
 
-/// The lower bound on the heartbeat interval that the coordinator requests.
+/// The minimum heartbeat interval, used if the coordinator asks for a shorter one.
 const MIN_HEARTBEAT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Partitions by topic id.
@@ -131,7 +131,7 @@ impl GroupCoordinatorClient {
         Ok(response)
     }
 
-    /// Resolves topic ids to names. Every assigned topic is in the subscription.
+    /// Resolves topic ids to names by looking up the subscribed topics, which include every assigned topic.
     async fn resolve_topic_names(&self, by_topic_id: &PartitionsByTopicId) -> Result<Vec<TopicPartition>, ClientError> {
         let names: Vec<&str> = self.config.topics.iter().map(String::as_str).collect();
         let mut resolved = Vec::new();

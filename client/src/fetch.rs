@@ -203,7 +203,8 @@ fn decode_partition(
 pub struct AbortedTransactions {
     /// Aborted transactions that have not been reached yet, in descending offset order.
     upcoming: Vec<AbortedTransaction>,
-    /// Producers whose batches are aborted, up to their next transaction marker.
+    /// The producers whose current transaction is known to be aborted. A producer is removed at its next transaction
+    /// marker.
     aborted_producers: BTreeSet<i64>,
 }
 

@@ -7,7 +7,7 @@ use storage::{Disk, file_io};
 
 use crate::error::RaftError;
 
-/// The version that introduced the current metadata files.
+/// The data directory format version that this crate's files need. Version 3 adds only the storage crate's journal.
 pub(crate) const VERSION: u32 = format_version::WITHOUT_JOURNAL;
 
 /// Returns the directory's format version, or `None` if there is no `ottla-format` file.

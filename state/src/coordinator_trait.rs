@@ -33,7 +33,6 @@ pub enum SendWhen {
 pub struct Reply<R> {
     /// The request that this reply belongs to.
     pub to: ReplyTo,
-    /// The response.
     pub response: R,
     /// When the reply may be sent.
     pub when: SendWhen,
@@ -102,7 +101,7 @@ pub trait Machine {
 /// The estimated heap size of a machine's state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Footprint {
-    /// The total size.
+    /// The size of all groups or transactions together.
     pub total_bytes: usize,
     /// The largest size that any single group or transaction has reached.
     pub largest_bytes: usize,

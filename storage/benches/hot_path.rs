@@ -104,7 +104,8 @@ fn append_repeatedly(bencher: &mut Bencher<'_>, batch: &Bytes) {
             if fixture.log.size_bytes() > LOG_MAX_BYTES {
                 fixture = Fixture::new(SharedLimits::default().tail_cache_bytes);
             }
-            // Use a fresh buffer, as a socket read would: large batches are cached without a copy.
+            // Give each append its own buffer, as a socket read would, because the tail cache keeps the buffer of a
+            // large batch instead of copying it.
             let frame = Bytes::copy_from_slice(batch);
             let started = Instant::now();
             fixture.append(frame);

@@ -19,7 +19,7 @@ use crate::broker_pair::BrokerPair;
 use crate::scenarios::{create_topic, produce_to, wait_for_coordinator};
 use crate::{batch, known_differences};
 
-/// Default for `DIFFERENTIAL_ROUNDS`.
+/// The number of rounds of random requests, unless the environment variable `DIFFERENTIAL_ROUNDS` is set.
 const ROUNDS: usize = 500;
 const TOPICS: &[&str] = &["random.a", "random.b", "random.missing", "random.c", "a/b", ""];
 const GROUPS: &[&str] = &["random.1", "random.2", "", "random.3"];

@@ -20,9 +20,9 @@ use files::copy_dir;
 use kafka::{ClientOutput, KafkaBroker, KafkaRelease, command};
 use mirror_maker::MirrorMaker;
 
-/// Topics that Kafka's clients fill on Kafka.
+/// The topics that are first written on the Kafka broker, by Kafka's clients.
 const KAFKA_TOPICS: [&str; 3] = ["k-codecs", "k-compacted", "k-transactions"];
-/// Topics that Kafka's clients fill on Ottla.
+/// The topics that are first written on the Ottla broker, by Kafka's clients.
 const OTTLA_TOPICS: [&str; 2] = ["o-codecs", "o-compacted"];
 
 const OTTLA_SETTINGS: [&str; 4] = [
@@ -32,7 +32,7 @@ const OTTLA_SETTINGS: [&str; 4] = [
     "log.roll.ms=50",
 ];
 
-/// Builds a command for several topics.
+/// Builds a command for `run_clients` from `args` followed by `topics`.
 fn command_for_topics(args: &[&str], topics: &[&str]) -> Vec<String> {
     command(&[args, topics].concat())
 }

@@ -86,7 +86,7 @@ const SETTING_METRICS: &[&str] = &[
 
 /// Metrics that a test cannot change reliably: page cache misses, and states too brief for a scrape.
 const MAY_CHANGE: &[&str] = &[
-    // A pass of the scrubber may or may not fall between two scrapes.
+    // The scrubber (the background check of stored data) may or may not run between two scrapes.
     "ottla_scrub_bytes_total",
     "ottla_scrub_last_pass_timestamp_seconds",
     "ottla_scrub_passes_total",
@@ -261,7 +261,8 @@ fn send_foreign_protocols(broker: &BrokerProcess) -> TcpStream {
     incomplete
 }
 
-/// Advances and empties the group, adds partitions to a topic and deletes a first record.
+/// Makes the group commit offsets and lose its members, adds a partition to one topic and deletes the first record of
+/// another.
 async fn exercise_groups_and_admin(cluster: &Cluster, mut member: GroupConsumer) {
     member.next(DEADLINE).await.unwrap().expect("another record");
     member.commit().await.unwrap();
@@ -387,7 +388,7 @@ async fn make_cleaner_fail(broker: &BrokerProcess, observed: &mut ObservedValues
     }
 }
 
-/// Fills the disk.
+/// Fills the disk, to change the metrics that report a full disk.
 async fn exercise_full_disk(observed: &mut ObservedValues) {
     let broker = full_disk::start("");
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();

@@ -37,7 +37,8 @@ async fn retention_deletes_segments_by_age_and_size_and_consumers_reset() {
     create_topic(&cluster, "kept", 1, &[SMALL_SEGMENTS, ("retention.ms", "-1"), ("retention.bytes", "-1")]).await;
     create_topic(&cluster, "compact", 1, &[SMALL_SEGMENTS, ("retention.ms", "1000"), ("cleanup.policy", "compact")])
         .await;
-    // Two records per segment; the fourth record is the first within the retention time.
+    // Each segment holds two records. In `aged`, the first three records are older than the two-hour retention set
+    // below, so only the first segment expires.
     let old_ms = now_ms() - 4 * HOUR_MS;
     for topic in ["kept", "compact", "sized"] {
         write_large_records(&cluster, topic, 7, old_ms).await;

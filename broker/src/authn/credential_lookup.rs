@@ -25,11 +25,11 @@ const INTER_BROKER_MECHANISM: Mechanism = Mechanism::ScramSha512;
 pub(super) struct CommonAccounts {
     /// Provides the metadata image with the SCRAM credentials and delegation tokens.
     partitions: Arc<Partitions>,
-    /// `ottla.users`.
+    /// The users and passwords from the `ottla.users` setting.
     users: BTreeMap<String, Password>,
     /// The secret shared by all nodes of the cluster.
     cluster_secret: Option<Password>,
-    /// `delegation.token.secret.key`.
+    /// The key from which the passwords of delegation tokens are derived (`delegation.token.secret.key`).
     token_secret: Option<Secret>,
     decoys: Mutex<Decoys>,
 }
@@ -198,7 +198,8 @@ impl ListenerAccounts {
         self.settings.mechanisms.contains(&mechanism) || self.is_broker_only(mechanism)
     }
 
-    /// Whether only brokers may use `mechanism`.
+    /// Whether `mechanism` is accepted only so that brokers can authenticate with the cluster secret, and is not
+    /// advertised to clients.
     fn is_broker_only(&self, mechanism: Mechanism) -> bool {
         let is_offered = self.settings.mechanisms.contains(&mechanism);
         !is_offered && mechanism == INTER_BROKER_MECHANISM && self.common.cluster_secret.is_some()

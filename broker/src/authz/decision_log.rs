@@ -177,7 +177,8 @@ impl<'a> Decision<'a> {
             return format!("`kafka-acls --remove {principal_flag} {host} {resource_flags}` would remove the deny ACL");
         }
         let Resource { kind, name } = self.resource;
-        // A check for the wildcard name succeeds with access to any one resource, so suggest an ACL for a single name.
+        // A check on the name `*` asks whether the principal may access at least one resource of this type. An ACL for
+        // any single resource satisfies it, so suggest a placeholder name instead of `*`.
         let name = if name == WILDCARD { "NAME" } else { name };
         let resource_flags = AclFlags { operation: self.operation, kind, name, pattern: PatternType::Literal };
         let mut remedy = format!(

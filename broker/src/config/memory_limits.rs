@@ -18,8 +18,8 @@ const MIN_CGROUP_BYTES: u64 = 32 << 20;
 const CONNECTION_BYTES: u64 = 32 << 10;
 /// The estimated memory of a group with a few members and offsets.
 const GROUP_BYTES: u64 = 16 << 10;
-/// The estimated memory of a transactional id with a few partitions in its transaction, doubled to leave memory for
-/// other transactions.
+/// The memory allowed per transactional id when deriving `max_transactional_ids`: twice the estimate for an id whose
+/// transaction has a few partitions, to leave memory for other transactions.
 const TRANSACTIONAL_ID_BYTES: u64 = 4 << 10;
 /// Kafka's default sizes for a request, a fetch response and the log cleaner's dedupe buffer. A small memory limit
 /// lowers them.
@@ -28,8 +28,8 @@ const MAX_FETCH_BYTES: u64 = 55 << 20;
 const MAX_DEDUPE_BYTES: u64 = 128 << 20;
 /// The maximum uncompressed size of a telemetry push. The data is numeric and compresses by at least 4:1.
 const MAX_TELEMETRY_PUSH_BYTES: usize = 8 << 20;
-/// The minimum decompression budget, large enough that a record of the default `message.max.bytes` is always handled in
-/// memory.
+/// The minimum memory budget for decompression. It is large enough to hold a record of the default `message.max.bytes`
+/// in memory.
 const MIN_DECOMPRESS_BYTES: usize = 1088 << 10;
 const MAX_DECOMPRESS_BYTES: usize = 64 << 20;
 
@@ -69,7 +69,8 @@ pub(crate) struct MemoryShares {
     pub(crate) state_bytes: usize,
     pub(crate) limit_bytes: Option<usize>,
     pub(crate) decompress_bytes: usize,
-    /// The maximum estimated memory of a request that cannot be split into smaller requests (pages).
+    /// The maximum estimated memory for handling a request that the broker cannot split into smaller ones. A request
+    /// that needs more closes its connection.
     pub(crate) request_cost_bytes: usize,
     /// The budget for consumers' incremental fetch sessions.
     pub(crate) fetch_session_bytes: usize,
@@ -147,7 +148,7 @@ pub(crate) fn check_memory_limit(cgroup_bytes: u64, configured: Option<u64>) -> 
     )))
 }
 
-/// Defaults of the keys that depend on memory, by name.
+/// Returns the default values of the config keys whose defaults scale with the memory limit.
 pub(crate) fn defaults(memory_bytes: u64) -> BTreeMap<&'static str, String> {
     BTreeMap::from([
         ("fetch.max.bytes", (memory_bytes / 4).min(MAX_FETCH_BYTES).to_string()),

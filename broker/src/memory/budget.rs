@@ -28,10 +28,11 @@ impl ByteBudget {
         self.units * UNIT_BYTES
     }
 
-    /// Waits for `bytes`, or for the whole budget if it is smaller. Waiters are served in order.
+    /// Waits until `bytes` are free and reserves them. A request for more than the whole budget reserves the whole
+    /// budget. Waiters are served in order.
     pub(crate) async fn acquire(self: &Arc<Self>, bytes: usize) -> BytePermit {
         let units = u32::try_from(bytes.div_ceil(UNIT_BYTES).min(self.units)).unwrap_or(u32::MAX);
-        // The semaphore is never closed.
+        // Acquiring cannot fail, because the semaphore is never closed.
         let held = Arc::clone(&self.free).acquire_many_owned(units).await.ok();
         BytePermit { budget: Arc::clone(self), held, overdraft: None }
     }
@@ -101,7 +102,7 @@ impl BytePermit {
         if more == 0 {
             return;
         }
-        // Neither semaphore is ever closed, so these cannot fail.
+        // Neither semaphore is ever closed, so acquiring a permit cannot fail.
         tokio::select! {
             biased;
             permit = Arc::clone(&self.budget.free).acquire_many_owned(more) => {

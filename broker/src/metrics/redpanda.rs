@@ -151,7 +151,7 @@ fn write_groups(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
         ];
         out.sample(name, &labels, position.committed);
     }
-    // Keep two numbers per group instead of one per consumed partition.
+    // To save memory, collect only each group's maximum and total lag, not the lag of every partition.
     let lags: Vec<(i64, i64)> =
         groups.iter().map(|(id, group)| max_and_total_lag(positions(view, id, group))).collect();
     let mut family = |suffix: &str, help: &str, values: &mut dyn Iterator<Item = i64>| {

@@ -12,7 +12,7 @@ const WINDOWS: SampleWindows = SampleWindows { samples: 11, window_ms: 1000 };
 /// The longest single throttling pause, because the rate limit may change during a pause.
 const MAX_DELAY_MS: u64 = 1000;
 
-/// The recent throttled replication traffic in one direction.
+/// Measures the recent rate of the replication traffic that is subject to the quota, either sent or received.
 #[derive(Default)]
 pub(crate) struct ReplicationQuota(Mutex<Rate>);
 
@@ -46,7 +46,8 @@ mod tests {
                 }
             }
         }
-        // The range allows for an initial burst, because the sample windows before the first bytes count as idle.
+        // 60 s at 100 kB/s is 6 MB. The upper bound allows for an initial burst, because the sample windows before the
+        // first bytes count as idle.
         assert!((5_900_000..=7_100_000).contains(&replicated_bytes), "{replicated_bytes}");
         assert_eq!(quota.delay(0, now_ms), Some(Duration::from_secs(1)), "the limit is zero and bytes were replicated");
     }

@@ -30,10 +30,12 @@ impl FailedAppend {
         FailedAppend { partition: partition_id(key), is_disk_full }
     }
 
-    /// Whether this follower should ask to leave the ISR. A replica that leaves at its own request does not join the
-    /// eligible leader replicas (ELR). If the disk is merely full, the log is intact and should stay electable. Such a
-    /// replica therefore stays if leaving would take the ISR below its minimum: acks=all fails either way, and a
-    /// replica that the leader removes does join the ELR.
+    /// Whether this follower should ask to leave the ISR.
+    ///
+    /// A replica that leaves at its own request does not join the eligible leader replicas (ELR), whereas one that the
+    /// leader removes does. A replica whose disk is merely full has an intact log and should remain electable. So if
+    /// its leaving would take the ISR below the minimum size, it waits for the leader to remove it. Waiting costs
+    /// nothing, because acks=all writes fail either way.
     fn should_resign(&self, image: &Image, node_id: i32) -> bool {
         let Some(topic) = image.topic_by_id(self.partition.topic_id) else { return false };
         let Some(state) = topic.partition(self.partition.partition) else { return false };
@@ -42,7 +44,7 @@ impl FailedAppend {
     }
 }
 
-/// One fetcher's proposals to leave ISRs. At most one is in flight.
+/// Sends a replica fetcher's requests to the controller to remove this broker from ISRs. At most one is in flight.
 #[derive(Default)]
 pub(super) struct Resignations {
     in_flight: Option<JoinHandle<()>>,

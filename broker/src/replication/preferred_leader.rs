@@ -11,7 +11,8 @@ use tracing::info;
 use crate::cluster::Cluster;
 use crate::partition::LeadershipTransfer;
 
-/// The most partitions whose leadership is moved at a time. Each accepts only acks=all until its move completes.
+/// The most partitions whose leadership is moved at a time. Until its move completes, a partition accepts only writes
+/// with acks=all.
 pub(super) const TRANSFER_BATCH_MAX: usize = 100;
 
 /// Periodically moves leadership back to preferred replicas, until `stop` changes. Returns at once if automatic leader
@@ -34,7 +35,8 @@ pub(super) async fn run_leader_rebalance(cluster: Arc<Cluster>, mut stop: watch:
     }
 }
 
-/// Returns how many partitions moved. The next check retries the rest.
+/// Moves the leadership of `partitions` to their preferred replicas, and returns how many moved. The next periodic
+/// rebalance retries the rest.
 async fn elect_preferred(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> usize {
     let open = partitions.iter().filter_map(|id| cluster.partitions().get_open(id.topic_id, id.partition)).collect();
     let Some(_transfer) = LeadershipTransfer::start(open).await else { return 0 };

@@ -28,8 +28,8 @@ struct RegistryMember {
 }
 
 impl SchemaRegistry {
-    /// Returns the URL of another registry that is eligible to write, if any. Fails while the registries' leader
-    /// election group cannot be described, which holds back this registry's writes.
+    /// Returns the URL of another registry that is eligible to write, if any. Fails if the group in which registries
+    /// elect their leader cannot be described; this registry then postpones its writes.
     pub(super) async fn other_writer(&self) -> Result<Option<String>, RetryLater> {
         if self.cluster.image().topic(OFFSETS_TOPIC).is_none() {
             return Ok(None);

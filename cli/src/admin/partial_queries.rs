@@ -78,7 +78,7 @@ async fn group_by_leader(
                 }
             }
             Err(error) if error.code() == Some(ErrorCode::LEADER_NOT_AVAILABLE) => return Err(error),
-            // The topic was deleted, or this user may not describe it.
+            // Skip a topic that was deleted or that this user may not describe.
             Err(_) => {}
         }
     }
@@ -103,7 +103,7 @@ pub(crate) struct PartialGroups {
     pub(crate) found: Vec<ListedGroup>,
     /// Why groups may be missing. Empty if the list is complete.
     pub(crate) gaps: Vec<String>,
-    /// Why it was not possible to check that the list is complete.
+    /// A warning for the user, set if the list may be incomplete but they lack the permission to check.
     pub(crate) caveat: Option<String>,
 }
 

@@ -26,7 +26,7 @@ use crate::record_printer::{RecordFormat, write_record, write_row};
 use crate::schema::Decoder;
 use crate::terminal_output::print_data;
 
-/// The duration of one poll when no timeout is set.
+/// How long to wait for a record at a time if `--timeout-ms` is not set.
 const DEFAULT_POLL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The retry backoff while waiting for a broker.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -150,7 +150,8 @@ async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<
             idle_timeout.filter(|_| args.waits_for_cluster).map(|idle_timeout| Instant::now() + idle_timeout);
         let record = match with_deadline(deadline, source.next(Duration::ZERO)).await? {
             Some(record) => record,
-            // No record is ready. Stop at the end, or flush the output before waiting for more.
+            // No record is ready. With `stops_at_end`, stop if the consumer has reached the end of its partitions.
+            // Otherwise (next arm), flush the output before waiting for more.
             None if args.stops_at_end => match source.next_before_end(idle_timeout).await? {
                 Some(record) => record,
                 None => break,

@@ -87,7 +87,8 @@ async fn execute(parsed: &ParsedArgs) -> Outcome {
     let mut text = String::new();
     for (name, topic_partition, result) in found {
         match result {
-            // Writing to a string cannot fail.
+            // Print only the offsets that were found. The result of `writeln!` is ignored, because writing to a string
+            // cannot fail.
             Ok(offset) if offset >= 0 => {
                 let _ = writeln!(text, "{}:{}:{offset}", topic_partition.topic, topic_partition.partition);
             }

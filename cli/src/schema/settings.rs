@@ -52,7 +52,7 @@ impl Setting {
     pub(super) fn set(self, registry: &RegistryClient, scope: &str, value: &str) -> Result<(), RegistryError> {
         let (target, body) = match self {
             Setting::CompatibilityLevel => (self.target(scope), json!({"compatibility": value})),
-            // Without `force`, soft-deleted schemas would have to be removed before an import.
+            // Without `force`, the registry refuses to enter IMPORT mode until soft-deleted schemas have been removed.
             Setting::Mode => (format!("{}?force=true", self.target(scope)), json!({"mode": value})),
         };
         registry.send::<Value>("PUT", &target, Some(&body)).map(drop)

@@ -19,7 +19,8 @@ const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 const CLASSES: &str = "FileConfigProvider, DirectoryConfigProvider and EnvVarConfigProvider";
 /// The class that Strimzi used before Kafka had a provider for environment variables.
 const STRIMZI_ENVIRONMENT: &str = "io.strimzi.kafka.EnvVarConfigProvider";
-/// Conventional provider names. An unresolvable reference to one is an error even if no provider is configured.
+/// The names that providers are usually given. `${NAME:...}` with one of these names is an error if it cannot be
+/// resolved, even if no provider is configured, instead of being left as literal text.
 const CONVENTIONAL_NAMES: [&str; 4] = ["file", "dir", "directory", "env"];
 
 enum Provider {
@@ -35,7 +36,7 @@ struct AllowedPaths(Option<Vec<PathBuf>>);
 pub struct Providers<'a> {
     by_name: BTreeMap<String, Provider>,
     environment: &'a [(String, String)],
-    /// The settings that configure the providers.
+    /// The names of the settings that configure the providers: `config.providers` and `config.providers.NAME.*`.
     pub keys: BTreeSet<String>,
 }
 
@@ -44,7 +45,7 @@ pub struct Providers<'a> {
 pub struct Resolved {
     /// The text after substitution.
     pub value: String,
-    /// The first reference that resolved to only whitespace.
+    /// The first `${...}` reference whose value was empty or only whitespace. Callers reject that in security settings.
     pub blank_reference: Option<String>,
     /// The environment variables that were read.
     pub variables: Vec<String>,
@@ -196,7 +197,7 @@ impl AllowedPaths {
         if let Some(relative) = list_items(text).find(|path| !Path::new(path).is_absolute()) {
             return Err(format!("{relative} is not an absolute path"));
         }
-        // A path that does not exist allows nothing.
+        // Drop the allowed paths that do not exist. If none remains, nothing may be read.
         let existing = list_items(text).filter_map(|path| fs::canonicalize(path).ok());
         Ok(AllowedPaths((!text.is_empty()).then(|| existing.collect())))
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-/// The error for any other encoding.
+/// The error message for a file that is neither UTF-8 nor UTF-16.
 const UNSUPPORTED_ENCODING: &str = "neither UTF-8 nor UTF-16: save it as UTF-8";
 /// The Windows-1252 characters for bytes 0x80 to 0x9f, which are control characters in Latin-1.
 const WINDOWS_1252: [char; 32] = [
@@ -37,7 +37,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
     }
 }
 
-/// Whether the bytes have the byte-order mark of UTF-16, or its pattern of zeros.
+/// Whether the bytes look like UTF-16: they have its byte-order mark, or the alternating zero bytes of ASCII text in
+/// UTF-16.
 pub fn is_utf16(bytes: &[u8]) -> bool {
     detect_utf16(bytes).is_some()
 }
@@ -98,8 +99,8 @@ fn detect_utf16(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
     let zeros = |half: usize| pairs.iter().filter(|pair: &&[u8; 2]| pair[half] == 0).count();
     let (first, second) = (zeros(0), zeros(1));
     let ends_lines = |end: [u8; 2]| pairs.contains(&end) || !bytes.contains(&b'\n');
-    // A small share of zero bytes is enough: the file's comments may be mostly non-ASCII, and only its settings and its
-    // first character are known to be ASCII.
+    // Require a zero in only one eighth of the code units, because the file's comments may be mostly non-ASCII. Only
+    // its settings and its first character are known to be ASCII.
     let zeros_dominate = |zeros: usize, others: usize| zeros * 8 > pairs.len() && zeros > others * 8;
     if bytes.get(1) == Some(&0) && zeros_dominate(second, first) && ends_lines([b'\n', 0]) {
         Some((u16::from_le_bytes, bytes))

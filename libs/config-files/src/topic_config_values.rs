@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-/// The maximum number of digits in an integer: enough for an `i64`, plus trailing zeros that a negative exponent
-/// removes.
+/// The maximum number of digits when parsing an integer: enough for an `i64`, plus trailing zeros that a negative
+/// exponent cancels, as in `1000e-3`.
 const DIGITS_MAX: usize = 36;
 
 /// The type of a setting's value.

@@ -49,7 +49,8 @@ fn drive(stream: &mut dyn Stream, request: Request<String>, max_bytes: u64) -> i
         let (sender, connection) = builder.handshake(transport).await.map_err(head_error)?;
         let (mut connection, mut response) = (Some(Box::pin(connection)), pin!(receive(sender, request)));
         poll_fn(|context| {
-            // Connection errors surface through the response future, at the latest when the connection is dropped.
+            // Drive the connection, and drop it once it finishes. Its result is ignored, because its errors also fail
+            // `response`, at the latest when it is dropped.
             connection.take_if(|connection| connection.as_mut().poll(context).is_ready());
             response.as_mut().poll(context)
         })

@@ -45,7 +45,7 @@ pub(crate) struct ProduceEncoder {
     /// The next sequence number of each partition.
     sequences: Vec<i32>,
     frame: Vec<u8>,
-    /// The layout of `frame`, if it can be patched for the next request.
+    /// The positions of the changing fields in `frame`, if the next request can be built by overwriting only those.
     template: Option<Template>,
 }
 
@@ -101,7 +101,7 @@ impl ProduceEncoder {
         self.template = None;
     }
 
-    /// Encodes a request that sends the records described by `due` to the partition at index `partition_index`.
+    /// Encodes a request for the partition at `partition_index`, with the batch of records that is due to be sent.
     pub(crate) fn encode(&mut self, partition_index: usize, due: &DueBatch, correlation_id: i32) {
         let sequence = self.sequences[partition_index];
         if self.template.as_ref().is_none_or(|template| template.count != due.count) {

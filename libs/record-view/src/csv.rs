@@ -28,7 +28,7 @@ pub enum Cell<'a> {
     Json(&'a str),
 }
 
-/// One record.
+/// One record as a CSV row.
 #[derive(Clone, Debug)]
 pub struct Row<'a, H> {
     /// The record's partition.

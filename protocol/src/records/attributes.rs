@@ -6,7 +6,7 @@ pub enum Codec {
     /// Uncompressed.
     #[default]
     None = 0,
-    /// One or more gzip members.
+    /// Gzip: one stream, or several concatenated streams ("members" in RFC 1952).
     Gzip = 1,
     /// Snappy, either a raw block or the framing of the Java library.
     Snappy = 2,

@@ -151,7 +151,7 @@ impl<'a> Batch<'a> {
         self.has_delete_horizon().then(|| self.base_timestamp())
     }
 
-    /// The last offset, and the last sequence number, relative to the first.
+    /// The last offset minus the base offset. It is also the difference between the last and the base sequence number.
     pub fn last_offset_delta(&self) -> i32 {
         i32::from_be_bytes(self.field(LAST_OFFSET_DELTA))
     }
@@ -369,7 +369,8 @@ mod tests {
             let mut bytes = sample();
             bytes[at..at + value.len()].copy_from_slice(value);
             assert_eq!(Batch::parse(&bytes).err(), Some(expected.clone()));
-            // An invalid size or magic is detected from a prefix. Other errors need the whole batch.
+            // An invalid size or magic is detected from the batch's first bytes alone. An unknown codec is detected
+            // only in a complete batch.
             match expected {
                 BatchError::UnknownCodec(_) => {}
                 _ => assert_eq!(Batch::parse(&bytes[..MAGIC + 1]).err(), Some(expected)),

@@ -18,7 +18,7 @@ pub(crate) struct LogSummary {
 }
 
 impl LogSummary {
-    /// Summarizes an intact log, leaving the membership empty.
+    /// Summarizes `wal`. `health` and `membership` keep their defaults: intact and empty.
     pub(crate) fn from_wal(wal: &WalStore) -> LogSummary {
         LogSummary {
             durable: wal.flush_state().durable,

@@ -14,8 +14,8 @@ use crate::transport::message::HandshakeRejected;
 use crate::transport::pending_handshakes::Origin;
 use crate::types::{Address, Member};
 
-/// Limits the concurrent address checks. Each check connects to another node, so a flood of handshakes would otherwise
-/// be passed on.
+/// Limits the concurrent address checks. Each check connects to another node, so without a limit a flood of incoming
+/// handshakes would make this node flood its peers with connections.
 pub(super) struct AddressChecks {
     from_nodes: Semaphore,
     from_unknown: Semaphore,
@@ -46,7 +46,8 @@ pub(super) async fn check(
             return Ok(());
         }
     }
-    // Prefer the more specific error if the caller has a copy of a running node's directory.
+    // The caller is rejected either way. If it uses a copy of a running node's data directory, report that instead of
+    // the general error below.
     node.connections.check_not_duplicate(caller).await?;
     Err(HandshakeRejected::Unauthenticated(format!(
         "node {} refused node {} at {}: without a cluster secret only the configured controllers and existing \
@@ -73,8 +74,8 @@ fn candidate_addresses(node: &Node, caller: &Hello) -> Vec<Address> {
     listed.map(Address::from).filter(|address| *address != node.me.address).collect()
 }
 
-/// Whether the caller is at the member's address. Either the port or the directory id may differ: a broker-only node
-/// may get another port at each start, and another directory when its disk is replaced.
+/// Whether the caller has the member's node ID and host, and also its port or its directory ID. One of those two is
+/// enough: a broker-only node may get another port at each start, and another directory when its disk is replaced.
 fn is_at_address_of(member: &Member, caller: &Hello) -> bool {
     let Some(address) = member.address.as_ref().filter(|_| member.node_id == caller.node_id) else { return false };
     address.host == caller.address.host

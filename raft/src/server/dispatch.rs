@@ -13,7 +13,8 @@ use crate::transport::message::{Reply, Request};
 pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut FramedStream) -> io::Result<Reply> {
     let starting = || Reply::Rejected(format!("node {} is starting", node.me.node_id));
     let Some(handles) = node.handles() else {
-        // A standalone node waits for this notification in `wait_for_joiner`.
+        // Raft is not running on this node. If it is a single node that is waiting in `wait_for_joiner` for a second
+        // node to connect, wake it.
         node.node_arrived.notify_one();
         return match request {
             Request::NodeInfo => Ok(node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo)),

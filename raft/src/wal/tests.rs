@@ -329,7 +329,8 @@ async fn random_operations_match_an_in_memory_model() {
                     kept = next;
                 }
                 _ => {
-                    // The old writer must not update the checkpoint while the directory is copied or reopened.
+                    // Simulate a restart. Flush first, so that the old `WalStore` does not update the checkpoint file
+                    // while the directory is copied or reopened.
                     wal.flush().await.unwrap();
                     if random.bool() {
                         dir = copy_dir(dir.path());

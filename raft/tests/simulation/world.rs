@@ -22,7 +22,7 @@ const HEAL_TIMEOUT_MS: u64 = 120_000;
 
 pub(crate) struct World {
     pub(crate) random: Rng,
-    /// Indexes into `machines`, which are also node ids.
+    /// The node IDs of the voters. A node's ID is also its index in `machines`.
     pub(crate) voters: Vec<usize>,
     pub(crate) members: Vec<usize>,
     pub(crate) workload: Rc<RefCell<Workload>>,
@@ -30,7 +30,7 @@ pub(crate) struct World {
     pub(crate) backups: BTreeMap<usize, Backup>,
     sim: Sim<'static>,
     machines: Vec<Rc<RefCell<Machine>>>,
-    /// The first image seen at each log index.
+    /// The first metadata image seen at each log index. Every node must have the same image at that index.
     images: BTreeMap<u64, Image>,
     trace: Vec<String>,
     is_verbose: bool,
@@ -166,7 +166,7 @@ impl World {
             .for_each(|other| self.sim.hold(format!("n{node}"), format!("n{other}")));
     }
 
-    /// Resets the expected state to `image`, because the operator has accepted the loss of everything else.
+    /// Resets the expected state to `image`, after an operator has accepted the loss of all changes that it lacks.
     pub(crate) fn rewind_to(&mut self, image: &Image) {
         self.workload.borrow_mut().acknowledged = config_keys(image);
         self.images.clear();

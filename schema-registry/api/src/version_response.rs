@@ -19,9 +19,9 @@ pub(crate) struct VersionView {
     pub(crate) version: u32,
     pub(crate) id: u32,
     pub(crate) definition: Arc<Definition>,
-    /// The write timestamp and deleted flag. `None` when echoing a schema that the client sent.
+    /// When the version was written, and whether it is deleted. `None` when echoing a schema that the client sent.
     pub(crate) record: Option<(i64, bool)>,
-    /// The tagged entities, as JSON, if the request searches for tags.
+    /// If the request searches for tags, the parts of the schema that have one of them, each as JSON.
     pub(crate) tags: Vec<String>,
 }
 

@@ -22,7 +22,7 @@ impl<'a> Jwt<'a> {
             signing_input.split_once('.').ok_or("it is not a valid JWT: it has two parts instead of three")?;
         let mut header = decode_object(header).ok_or("it is not a valid JWT: its header cannot be parsed")?;
         let mut claims = decode_object(claims).ok_or("it is not a valid JWT: its claims cannot be parsed")?;
-        // Some issuers write absent claims as null.
+        // Treat null claims as absent, because some issuers write absent claims as null.
         claims.retain(|_, value| !value.is_null());
         let signature =
             base64::decode_url(signature).ok_or("it is not a valid JWT: its signature is not valid base64")?;

@@ -151,8 +151,8 @@ impl TlsIdentity {
     }
 }
 
-/// Explains a missing certificate or key, or too many keys. `pem_source` is set for PEM, where the key and the
-/// certificates may be separate.
+/// Returns the error message for a store that lacks a certificate or a key, or has too many keys. `pem_source` is set
+/// if the store is PEM, for which the message can suggest separate key and certificate files.
 fn explain_incomplete_store(
     sources: &str,
     pem_source: Option<&KeystoreSource>,

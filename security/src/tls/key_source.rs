@@ -5,7 +5,7 @@ use std::io::Read;
 
 use crate::Secret;
 
-/// The file size limit, which is larger than a bundle of all public CAs.
+/// The maximum size of a key or certificate file. It is large enough for a bundle of all public CAs.
 const MAX_BYTES: u64 = 16 << 20;
 
 /// A setting that provides keys or certificates.

@@ -19,7 +19,8 @@ const P256: &[u8] = &[0x2a, 0x86, 0x48, 0xce, 0x3d, 3, 1, 7];
 const P384: &[u8] = &[0x2b, 0x81, 4, 0, 34];
 const ED25519: &[u8] = &[0x2b, 0x65, 112];
 
-/// A parsed private key, which may still need its public key in order to sign.
+/// A parsed private key. An EC key that was stored without its public key cannot sign until it gets that from the
+/// certificate.
 pub(crate) enum PrivateKey {
     Complete(Arc<dyn SigningKey>),
     /// An EC key without its public point, as Java writes it. The point comes from the certificate.

@@ -11,8 +11,9 @@ use super::partition::PartitionState;
 use super::scram_credential::ScramCredentials;
 
 impl Image {
-    /// Returns how many more bytes this image takes than `before` on broker `broker_id`, where each replica costs
-    /// `replica_bytes`. If one image was derived from the other, the running time is proportional to their difference.
+    /// Returns how many more bytes of heap this image takes than `before` on broker `broker_id`. Each replica on that
+    /// broker costs `replica_bytes`. If one image was derived from the other, this call takes time proportional to the
+    /// changes between them.
     pub fn growth_bytes(&self, before: &Image, broker_id: i32, replica_bytes: usize) -> isize {
         let topic = |topic: &Topic| {
             let replicas = topic.partitions.iter().filter(|partition| partition.replicas.contains(&broker_id));

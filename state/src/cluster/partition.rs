@@ -26,8 +26,8 @@ pub struct PartitionState {
     /// when the ISR is empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elr: Vec<i32>,
-    /// The last leader, while the partition is leaderless. Below metadata version 2, this broker is elected when the
-    /// ISR and the ELR are empty.
+    /// Holds the previous leader while the partition has no leader. Below metadata version 2, that broker is elected
+    /// when the ISR and the ELR are empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_known_elr: Vec<i32>,
     /// Replicas that an ongoing reassignment adds.
@@ -39,8 +39,8 @@ pub struct PartitionState {
     /// Whether the leader was elected although it may lack committed records, and has not proposed an ISR change since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_recovering: bool,
-    /// The leader epoch of the last unclean election. A log that ends in an earlier epoch may be truncated below its high
-    /// watermark. Recorded from metadata version 2.
+    /// The leader epoch of the last unclean election. A replica whose log ends in an earlier epoch may have to truncate
+    /// it below its high watermark. Recorded only in metadata version 2 and later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unclean_epoch: Option<i32>,
     /// The state for electing a leader by comparing the logs of replicas outside the ISR and ELR. Recorded from
@@ -69,7 +69,7 @@ impl PartitionState {
     }
 
     /// Records that the current leader epoch began with an unclean election, so that followers adopt the leader's log
-    /// even if they lose records. Call it after raising the leader epoch, and only from metadata version 2.
+    /// even if they lose records. Call it after raising the leader epoch, and only in metadata version 2 and later.
     pub(super) fn mark_unclean_election(&mut self) {
         self.unclean_epoch = Some(self.leader_epoch);
         self.log_election = LogElection::default();

@@ -64,8 +64,8 @@ impl Log {
         EpochEnd { epoch: self.epochs[index].0, end }
     }
 
-    /// Appends a record. Later epochs that started at this offset and wrote nothing are dropped; otherwise the log
-    /// would report that this record's epoch ended before the record.
+    /// Appends a record. First drops the epochs that start at the log end and so have no records; otherwise the log
+    /// could report that this record's epoch ended before the record.
     pub(crate) fn append(&mut self, record: Record) {
         let end = self.end();
         self.epochs.retain(|(_, start)| *start < end);

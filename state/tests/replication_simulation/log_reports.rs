@@ -1,4 +1,4 @@
-//! What a broker reports to the controller about its log, from metadata version 2.
+//! What a broker reports to the controller about its log, in metadata version 2 and later.
 
 use state::cluster::{
     BrokerIncarnation, Command, Image, LogReport, Loss, MetadataVersion, NO_LEADER, ReplicaFinding, ReplicaReport,
@@ -25,8 +25,9 @@ impl World {
     }
 
     pub(crate) fn report_log(&mut self, index: usize) {
-        // Keep the election waiting until the rolled-back replica has recovered. Otherwise the only replica with the
-        // lost records could be down for longer than the election waits, and the rollback would be undetectable.
+        // A broker cannot detect that its disk was rolled back to an older state; only another replica's log reveals
+        // it. That replica could be down for longer than an election waits, so keep the election waiting until the
+        // rolled-back replica has recovered.
         let awaits_intact_replica = self.is_last_damaged_rolled_back && !self.has_damaged_replica_recovered();
         let (incarnation, high_watermark) = (self.brokers[index].incarnation(), self.brokers[index].high_watermark());
         let Broker { log, process: Some(process), .. } = &mut self.brokers[index] else { return };

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::mutex::lock;
 
-/// The pending deletions.
+/// The files and directories that are waiting for their deletion delay to pass.
 #[derive(Debug, Default)]
 pub(crate) struct PendingDeletes(Mutex<Vec<PendingDelete>>);
 
@@ -32,8 +32,9 @@ impl PendingDeletes {
         lock(&self.0).push(PendingDelete { path, is_dir: true, deadline: Instant::now().checked_add(delay) });
     }
 
-    /// Removes and returns the files that are due, or all files if `ignore_delay`. Due directories are not returned, but
-    /// disappear from [`PendingDeletes::dirs`].
+    /// Removes the entries whose delay has passed, or all entries if `ignore_delay`, and returns the files among them.
+    /// Directories are not returned: the caller finds them on disk and deletes those that [`PendingDeletes::dirs`] no
+    /// longer lists.
     pub(crate) fn take_due(&self, ignore_delay: bool) -> Vec<PathBuf> {
         let now = Instant::now();
         let is_due =

@@ -56,8 +56,8 @@ impl PartitionLog {
         Ok(())
     }
 
-    /// Removes the segments that exceed the retention limits and returns their number. The log start offset moves
-    /// first.
+    /// Removes the segments that exceed the retention limits and returns their number. The log start offset is advanced
+    /// before any segment is removed.
     pub fn apply_retention(&self, now_ms: i64) -> Result<usize, StorageError> {
         let config = self.config();
         let mut writer = lock(&self.writer);

@@ -25,8 +25,8 @@ impl PartitionLog {
             let Some(segment) = segments.iter().find(|segment| segment.max_timestamp() >= timestamp) else {
                 return Ok(None);
             };
-            // No earlier segment has a late enough timestamp. The match in this segment may be below the log start
-            // offset, so the search continues into later segments.
+            // Start in the first segment that has a late enough timestamp. Its matching records may all be below the
+            // log start offset, so the scan can continue into later segments.
             let from = segment.offset_before_time(&*self.shared.disk, timestamp)?.max(start);
             self.first_at_or_after(from, timestamp)
         })
@@ -80,7 +80,7 @@ impl PartitionLog {
                 return Ok(in_batch);
             }
         }
-        // The record with the largest timestamp is deleted, so scan the remaining records.
+        // The record with the largest timestamp has been deleted, so scan the remaining records for their maximum.
         let mut newest: Option<OffsetAndTimestamp> = None;
         self.for_each_batch(start, |batch| {
             let max_so_far = newest.map_or(-1, |(_, timestamp)| timestamp);

@@ -173,7 +173,8 @@ fn timestamp_limits_are_checked_per_record() {
     let limited = LogConfig { timestamp_before_max_ms: Some(520), timestamp_after_max_ms: Some(0), ..config() };
     for codec in Codec::ALL {
         with_log(limited.clone(), |log| {
-            // The current time is 1,000, and the first record's timestamp is 500.
+            // The current time is 1,000, so the earliest valid timestamp is 480.
+            // The records' timestamps are 500, 479, 480 and 478.
             let records = [record(0, 0, b"a"), record(1, -21, b"b"), record(2, -20, b"c"), record(3, -22, b"d")];
             let AppendError::InvalidTimestamp { records, .. } = assert_rejected(log, compressed(codec, 4, &records))
             else {

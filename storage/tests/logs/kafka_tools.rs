@@ -15,7 +15,8 @@ use storage::{AppendOrigin, LogConfig, PartitionLog, TransactionCheck, TxnMarker
 use test_support::compaction_model::NoThrottle;
 use test_support::log_fixture::{FaultyDisk, config, files, idempotent_batch, open_first_partition, read_all, tempdir};
 
-/// The last release before the dump tool changed its package, and the newest release.
+/// Kafka releases with the class name of their dump tool: the last release before the class moved to another package,
+/// and the newest release.
 const DUMP_TOOLS: [(&str, &str); 2] =
     [("3.9.1", "kafka.tools.DumpLogSegments"), ("4.3.1", "org.apache.kafka.tools.DumpLogSegments")];
 
@@ -85,7 +86,7 @@ fn dumped_batches(dump: &str) -> Vec<DumpedBatch> {
     lines.map(|line| FIELDS.iter().map(|name| (*name, field(line, name).to_owned())).collect()).collect()
 }
 
-/// Returns the same fields for the batches in `bytes`.
+/// Returns the fields that a dump should show for each batch in `bytes`.
 fn expected_batches(bytes: &[u8]) -> Vec<DumpedBatch> {
     let show = |batch: protocol::records::Batch<'_>| {
         BTreeMap::from([

@@ -91,7 +91,8 @@ fn corrupt_log_fails_to_open_until_it_is_repaired() {
     let length = fs::metadata(&last).unwrap().len();
     flip_bit(&last, length - 20);
     for _ in 0..2 {
-        // The rest of the broker keeps running, writes its checkpoints and shuts down cleanly.
+        // The damaged log fails to open, but the broker keeps using its other log, writes checkpoints and shuts down
+        // cleanly. The next start must still detect the damage.
         let dir = open_dir(&disk, path.path());
         assert!(!dir.was_clean(), "a damaged log was marked as cleanly shut down");
         dir.open_log(&partition(0), topic_id(1), small_segments()).unwrap_err();
@@ -185,7 +186,8 @@ fn mapped_reads_outlive_the_segment_and_the_log() {
 
 #[test]
 fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
-    // Test with many segments, each ending in a snapshot, and with one segment that has no snapshot before the stop.
+    // Small segments roll often, and each roll writes a producer state snapshot. With one large segment, no snapshot
+    // exists before the stop.
     for (clean, segment_bytes) in [(true, 300), (false, 300), (true, 1 << 20), (false, 1 << 20)] {
         let config = LogConfig { segment_bytes, ..config() };
         let (disk, path) = (FaultyDisk::default(), tempdir());
@@ -216,7 +218,8 @@ fn duplicates_are_detected_after_clean_and_unclean_shutdown() {
 fn producer_state_is_rebuilt_from_the_log_when_snapshots_are_corrupt() {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), LogConfig { segment_bytes: 300, ..config() });
-    // This producer writes only the very first batch.
+    // Producer 9 writes only the first batch, so its state is lost unless the rebuild starts at the beginning of the
+    // log.
     append(&log, idempotent_batch(9, 0, 0, 1)).unwrap();
     for i in 0..8 {
         append(&log, idempotent_batch(7, 0, i * 2, 2)).unwrap();
@@ -339,8 +342,8 @@ fn a_directory_without_records_is_not_kept() {
     dir.remove_deleted().unwrap();
     assert_eq!(names(), ["holiday.photos-stray"]);
 
-    // This directory must be kept, because a `.swap` file holds the records of the segments that it was about to
-    // replace.
+    // A directory with only a `.swap` file must be kept: that file is compaction's output, and holds the records of the
+    // segments that it was about to replace.
     create_empty_dir("orders-0");
     fs::write(path.path().join("orders-0/00000000000000000000.log.swap"), b"records").unwrap();
     assert!(dir.set_aside(&partition(0)).unwrap().is_some());
@@ -400,7 +403,7 @@ fn log_directory_is_locked_by_one_process() {
     // The lock must also exclude Kafka, whose Java code uses POSIX locks. These conflict only across processes, so look
     // for the lock in `/proc/locks` instead of trying to take it.
     let inode = format!(":{} ", fs::metadata(path.path().join(".lock")).unwrap().ino());
-    // Retry, because reading the list can skip a line while other processes take locks.
+    // The check is retried below, because a read of `/proc/locks` can skip a line while other processes take locks.
     let is_listed = |kind: &str| {
         let locks = fs::read_to_string("/proc/locks").unwrap();
         locks.lines().any(|line| line.contains(&inode) && line.contains(kind) && line.contains("WRITE"))
@@ -455,7 +458,8 @@ fn segment_age_uses_record_timestamps() {
         log.append_as_leader(plain_batch(1, timestamp, b"v"), 0, AppendOrigin::Client, now_ms).unwrap();
         log.segment_base_offsets().len()
     };
-    // Records that are twenty years old but within one week of each other share a segment.
+    // These records are twenty years old but within one week of each other. They share a segment, because a roll
+    // depends on the span of the segment's timestamps and not on the clock.
     for day in 0..7 {
         assert_eq!(append_at(1_000_000_000_000 + day * 24 * 3_600_000), 1);
     }

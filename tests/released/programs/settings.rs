@@ -24,7 +24,8 @@ pub(super) fn lines() -> Vec<String> {
         lines.push(format!("setting broker {name}:{one_of}"));
     }
     for variable in reference_docs::special_variables() {
-        // Some variables take effect only together with the advertised host name.
+        // Some variables take effect only if the advertised host name is set too, so always set it, and list only the
+        // keys that `variable` adds or changes.
         let others = [HOST_NAME].into_iter().filter(|other| *other != variable);
         let before = settings_from_variables(others.clone());
         let changed =
@@ -35,7 +36,7 @@ pub(super) fn lines() -> Vec<String> {
     lines
 }
 
-/// The cells of Markdown tables.
+/// Returns the cells of each body row of the Markdown tables in `page`.
 fn rows(page: &str) -> impl Iterator<Item = Vec<String>> {
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.ends_with("| Description |"));
     let cells = |row: &str| row.split('|').skip(1).map(|cell| cell.trim().replace('`', "")).collect();
@@ -47,7 +48,8 @@ fn api(row: &[String]) -> String {
     format!("api {}: key={} from={from} to={to}", row[0], row[1])
 }
 
-/// The row's cells are name, type, default, valid values, update mode and description.
+/// Formats a setting's table row as one line. The cells are name, type, default, valid values, update mode and
+/// description.
 fn setting(scope: &str, row: &[String]) -> String {
     let mut attributes = vec![
         row[1].clone(),
@@ -73,7 +75,8 @@ fn limits(values: &str) -> Vec<String> {
     attributes
 }
 
-/// The environment variable for a config key, in both spellings that images use.
+/// Returns the environment variable that sets a config key, or `None` if there is none. A `KAFKA_` variable counts only
+/// if Bitnami's spelling, `KAFKA_CFG_`, works too.
 fn env_variable_for(key: &str) -> Option<String> {
     let escape_char = |c: char| match c {
         '.' => "_".to_owned(),

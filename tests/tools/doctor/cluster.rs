@@ -7,7 +7,8 @@ use protocol::ErrorCode;
 use super::mock::{MockBroker, log_dir, tls_alert_server, topic, unused_address};
 use super::{TIMEOUT_MS, doctor};
 
-/// Serves one mock broker per entry of `mocks`, with IDs from 1. Their metadata also lists the brokers in `other_brokers`.
+/// Starts one mock broker per entry of `mocks`, with IDs from 1, and returns the first one's address. Their metadata
+/// lists the topics of `cluster`, and also the brokers in `other_brokers`.
 fn serve(cluster: &MockBroker, mocks: Vec<MockBroker>, other_brokers: &[(i32, String)]) -> String {
     let listeners: Vec<TcpListener> = mocks.iter().map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
     let own_brokers = (1..).zip(&listeners).map(|(id, listener)| (id, listener.local_addr().unwrap().to_string()));

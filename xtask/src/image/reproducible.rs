@@ -14,7 +14,7 @@ pub(super) fn compare(first: &Path, target: Target, profile: &str) -> Result<(),
     let (tree, build) = (clone.join("sources"), clone.join("build"));
     fs::create_dir_all(build.join("image")).map_err(|e| format!("{}: {e}", clone.display()))?;
     run(Command::new("git").args(["clone", "--quiet", "--shared"]).arg(paths::root()).arg(&tree))?;
-    // Reuse the Debian packages, which are downloaded and not built.
+    // Copy the downloaded Debian packages instead of downloading them again. They are inputs of the build, not outputs.
     let package = Path::new("image").join(target.debian_arch());
     run(Command::new("cp").arg("-a").arg(paths::target().join(&package)).arg(build.join(&package)))?;
     let mut rebuild = process::cargo();

@@ -78,7 +78,8 @@ impl BrokerConfigChange<'_> {
         self.configs.iter().try_for_each(|(name, text)| self.check(name, text))?;
         let (source, node_id) = (self.config.layers.source(), self.config.node_id);
         let before = Layers::new(source, self.image, node_id);
-        // Another broker's settings are validated as if they were this broker's.
+        // Build this broker's config with the resource's current settings and with the proposed ones. If the resource
+        // is another broker, its settings are validated as if they were this broker's.
         let current = self.image.configs(self.resource).map(|configs| (**configs).clone()).unwrap_or_default();
         let (before, layers) =
             (before.clone().with_dynamic(self.resource, &current), before.with_dynamic(self.resource, self.configs));
@@ -141,8 +142,8 @@ impl BrokerConfigChange<'_> {
     }
 }
 
-/// Whether `name` is a password or private key setting under any prefix, such as a listener, an unimplemented
-/// mechanism or another program.
+/// Whether `name` ends with the name of a password or private key setting. Any prefix is allowed, such as that of a
+/// listener, an unimplemented SASL mechanism or another program.
 fn is_secret(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let ends_with_key =
@@ -187,8 +188,8 @@ fn check_stores(before: Option<&TlsSettings>, after: &TlsSettings) -> Result<(),
     }
 }
 
-/// Validates a name that is not in the table of config keys. The name is accepted only if `unknown::is_unknown_key`
-/// allows storing it.
+/// Validates a name that is not in the table of config keys. As in Kafka, it is accepted because a plug-in may read it,
+/// unless it starts with `ottla.` or is a current Kafka setting that Ottla does not implement.
 fn check_unknown_key(name: &str, text: &str) -> Result<(), ApiError> {
     if unknown::is_unknown_key(name) {
         return Ok(());
@@ -328,7 +329,7 @@ mod tests {
                 }
             }
         }
-        // Certificates are public, although Kafka hides them.
+        // Certificates are public, so they are not treated as secrets, although Kafka hides this setting's value.
         assert!(!is_secret("listener.name.x.ssl.truststore.certificates"));
     }
 

@@ -25,8 +25,8 @@ pub(in crate::config) fn listener_name(name: &str) -> Option<&str> {
     Some(name.strip_prefix(PREFIX)?.split_once('.')?.0)
 }
 
-/// Returns the key of a per-listener name if that key can be set per listener. Other keys always apply to all
-/// listeners.
+/// For a name of the form `listener.name.NAME.KEY`, returns the definition of `KEY`. Returns `None` if `KEY` cannot
+/// differ between listeners.
 pub(in crate::config) fn per_listener_key(name: &str) -> Option<&'static ConfigKey> {
     listener_key(name).filter(|key| is_per_listener(key)).and_then(key_table::broker_key)
 }
@@ -41,9 +41,10 @@ fn mechanisms() -> impl Iterator<Item = &'static str> {
     Mechanism::ALL.into_iter().map(Mechanism::name).chain([KERBEROS])
 }
 
-/// Normalizes the separators in a per-listener setting's name. In environment variables, a dash must be written as
-/// `___` and an underscore as `__`, but users often write a single `_`, as in
-/// `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
+/// Restores the dashes and underscores in the listener and mechanism parts of a per-listener setting's name.
+///
+/// In environment variables, a dash must be written as `___` and an underscore as `__`. Users often write a single `_`,
+/// which is read as a dot, as in `KAFKA_LISTENER_NAME_SASL_SSL_SCRAM_SHA_256_SASL_JAAS_CONFIG`.
 pub(in crate::config) fn canonical_name(name: &str, listeners: &BTreeSet<String>) -> Option<String> {
     let rest =
         name.get(..PREFIX.len()).filter(|start| start.eq_ignore_ascii_case(PREFIX)).map(|_| &name[PREFIX.len()..])?;

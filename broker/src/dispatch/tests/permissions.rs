@@ -44,7 +44,8 @@ fn permission_cases() -> Vec<(&'static [RequiredPermission], &'static str, ApiCa
     const ALTER_CONFIGS: &[RequiredPermission] = &[permission(Operation::AlterConfigs, ResourceType::Topic)];
     const CLUSTER_ACTION: &[RequiredPermission] = &[permission(Operation::ClusterAction, ResourceType::Cluster)];
     const TRANSACTIONAL_ID_DENIED: &[ErrorCode] = &[ErrorCode::TRANSACTIONAL_ID_AUTHORIZATION_FAILED];
-    // Requires Write on any topic, but a denial is reported as a cluster authorization error.
+    // InitProducerId without a transactional ID requires Write on any topic, but reports a denial as a cluster
+    // authorization error.
     const WRITE_ANY_TOPIC: &[RequiredPermission] = &[(WRITE.0, WRITE.1, ErrorCode::CLUSTER_AUTHORIZATION_FAILED)];
     vec![
         (&[WRITE], EXISTING, api_case(&[], produce)),

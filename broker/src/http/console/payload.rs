@@ -60,7 +60,7 @@ impl<'a> ReadableSchemas<'a> {
 pub(super) struct Payload<'a> {
     bytes: &'a [u8],
     decoded: Option<Decoded>,
-    /// The schema that the wire format prefix names.
+    /// The Schema Registry ID of the payload's schema, if the payload names its schema by number.
     schema_id: Option<u32>,
     /// Why a payload that names a schema was not decoded.
     decode_error: Option<String>,
@@ -70,7 +70,8 @@ struct Decoded {
     /// The schema type, or the type of a coordinator record.
     kind: &'static str,
     json: String,
-    /// The Protobuf message indexes; empty for the first message.
+    /// For Protobuf, the index path of the payload's message type within the schema. Empty for the schema's first
+    /// message type.
     message_indexes: Vec<usize>,
 }
 
@@ -94,8 +95,8 @@ impl<'d> PayloadDecoder<'d> {
         )
     }
 
-    /// Decodes with the schema named by `header` or the wire format prefix. If decoding fails, the raw bytes are
-    /// shown.
+    /// Decodes `bytes` with the schema whose ID is in the record header value `header`, or at the start of `bytes`
+    /// (Confluent's wire format). If decoding fails, the raw bytes are shown.
     fn decode_with_schema<'a>(&self, bytes: &'a [u8], header: Option<&[u8]>) -> Payload<'a> {
         let mut payload = Payload::plain(bytes);
         let Some(framed) = parse_framed(bytes, header) else { return payload };
@@ -167,7 +168,7 @@ impl<'a> Payload<'a> {
         Part::new(self.bytes, self.decoded.as_ref().map(|decoded| decoded.json.as_str()))
     }
 
-    /// The text that a filter parses as JSON.
+    /// Returns the bytes that a record filter parses as JSON: the decoded form if there is one, or else the raw bytes.
     pub(super) fn searched_bytes(&self) -> &[u8] {
         self.decoded.as_ref().map_or(self.bytes, |decoded| decoded.json.as_bytes())
     }
@@ -220,7 +221,7 @@ pub(super) struct PayloadJson<'a> {
     content: &'a [u8],
     is_truncated: bool,
     schema: Option<&'static str>,
-    /// The payload whose schema details are included in the JSON. Set only for `PayloadView::Readable`.
+    /// The payload itself, from which the schema details are serialized. Set only for `PayloadView::Readable`.
     details: Option<&'a Payload<'a>>,
 }
 

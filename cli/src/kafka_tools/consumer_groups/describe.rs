@@ -28,7 +28,7 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     // Describe all groups before printing, so that a failure produces no partial output.
     for id in selected_groups(cluster, parsed).await? {
         let group = match groups::describe(cluster, &id).await {
-            // The group was deleted after it was listed.
+            // Skip a group that was deleted after `--all-groups` listed it.
             Err(error) if parsed.has("all-groups") && error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => continue,
             group => group?,
         };
@@ -212,7 +212,8 @@ fn format_members(group: &Group, verbose: bool) -> String {
     let client_width = width(|cells| cells.member.client_id.len(), MIN_WIDTH);
     let current_width = width(|cells| cells.assigned.len(), MIN_ASSIGNMENT_WIDTH);
     let target_width = width(|cells| cells.target.len(), MIN_ASSIGNMENT_WIDTH);
-    // A group has members of both protocols while it is migrating between them.
+    // Show the UPGRADED column only if the group has both classic and consumer protocol members, as it does during a
+    // migration.
     let is_mixed = ["true", "false"].iter().all(|known| cells.iter().any(|cells| cells.upgraded == *known));
     let line = |member_columns: [&str; 6], verbose_columns: [&str; 5]| {
         let [group, id, instance_id, address, client_id, count] = member_columns.map(escape::line);

@@ -11,8 +11,8 @@ use std::collections::{HashMap, HashSet};
 
 /// The maximum number of type pairs compared. This many pairs take 12 MB.
 const PAIRS_MAX: usize = 114_000;
-/// Bounds the memory of the comparison stack: the maximum total number of comparison steps in its frames. Each frame
-/// also counts as [`FRAME_STEPS`] steps.
+/// Bounds the memory of the comparison stack: the maximum number of `Step`s in all of its frames together. Each frame
+/// adds [`FRAME_STEPS`] to that number for its own overhead.
 const OPEN_STEPS_MAX: usize = 120_000;
 const FRAME_STEPS: usize = 4;
 /// Reporting stops once the mismatch paths reach this total length.
@@ -25,7 +25,7 @@ const STEPS_MAX: usize = 4_000_000;
 const SMALL_UNION_MAX: usize = 32;
 /// The maximum number of mismatches reported. Java repeats a mismatch for each path that leads to it.
 const MISMATCHES_MAX: usize = 1000;
-/// The step budget for reporting mismatches after the first.
+/// Collecting mismatches stops after this many steps, provided that at least one mismatch has been found.
 const REPORT_STEPS_MAX: usize = 1_000_000;
 
 /// An incompatibility between two types.
@@ -85,7 +85,7 @@ type PairId = usize;
 struct Pair {
     reader: TypeId,
     writer: TypeId,
-    /// The enclosing pair in which this pair was first met.
+    /// The pair of enclosing types, such as two records, whose comparison first led to this pair.
     parent: PairId,
     segment: PathSegment,
     /// The pair's position in the order in which comparisons finished. `None` while the pair is being compared; until
@@ -94,7 +94,7 @@ struct Pair {
     is_incompatible: bool,
 }
 
-/// One segment of the path to a mismatch, within a pair of types.
+/// One segment of the JSON pointer that locates a mismatch. It leads from a type to a part of it, such as a field.
 #[derive(Clone, Copy)]
 enum PathSegment {
     /// Starts a new path: comparisons made for a union are reported as if they were at the root.
@@ -132,7 +132,8 @@ struct Frame {
     weight: usize,
 }
 
-/// The branches of a union by simple name and alias. Unnamed types are under the empty name.
+/// The branches of a union, keyed by their names and aliases without the namespace. Branches that have no name, such as
+/// arrays, are under the key `""`.
 type ByName<'a> = HashMap<&'a str, Vec<TypeId>>;
 
 struct Checker<'a> {
@@ -155,7 +156,8 @@ impl<'a> Checker<'a> {
                 Some(Step::Compare { reader, writer, .. }) if self.can_read_primitive(reader, writer) => {
                     self.apply_result(frame, false);
                 }
-                // Skip a primitive union branch that does not match: errors name the whole union, not a branch.
+                // This primitive branch of the reader's union cannot read the writer's primitive, so try the next
+                // branch. The failure is not recorded, because errors name the whole union, not a branch.
                 Some(Step::Compare { reader, writer, .. })
                     if frame.combinator == Combinator::AnyBranch
                         && matches!(self.reader[reader].kind, TypeKind::Primitive(_))
@@ -263,8 +265,8 @@ impl<'a> Checker<'a> {
                 Some(Step::Mismatch { kind, segment }) => mismatches.push(self.mismatch(pair, kind, segment)),
                 Some(Step::Compare { reader, writer, .. }) => {
                     let pair_id = self.pair_ids.get(&(reader, writer)).copied();
-                    // Report a nested pair only if its comparison finished before that of `pair`. Otherwise it was
-                    // still in progress at this step, and counted as compatible.
+                    // Report a nested pair only if its comparison finished before that of `pair`. One that finished
+                    // later is a recursive reference, which counted as compatible when `pair` was compared.
                     let incompatible = pair_id.filter(|&id| {
                         self.pairs[id].is_incompatible
                             && self.pairs[id].completion_order < self.pairs[pair].completion_order
@@ -425,7 +427,7 @@ fn by_name<'a>(types: &'a Types, branches: &[TypeId]) -> ByName<'a> {
     by_name
 }
 
-/// The cost of examining a type, excluding nested types.
+/// How much examining a type counts toward `STEPS_MAX`, excluding nested types.
 fn examination_cost(shape: &TypeKind) -> usize {
     match shape {
         TypeKind::Record(record) => record.fields.len(),
@@ -436,7 +438,7 @@ fn examination_cost(shape: &TypeKind) -> usize {
 
 fn name_steps(reader: &NamedAttributes, writer: &NamedAttributes) -> Vec<Step> {
     let (name, written) = (&reader.name, &writer.name);
-    // An alias without a namespace does not apply to a type that has one.
+    // An alias without a namespace counts only if the reader's type has no namespace either.
     let is_alias = || {
         let mut aliases = reader.aliases.iter();
         aliases.any(|alias| alias == written && (alias.namespace().is_some() || name.namespace().is_none()))

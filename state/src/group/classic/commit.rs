@@ -35,7 +35,8 @@ impl ClassicGroup {
         Ok(())
     }
 
-    /// Treats a commit as a heartbeat, except while the group awaits its assignment.
+    /// Extends the committing member's session as a heartbeat would, unless the group is waiting for its leader's
+    /// assignment.
     pub(crate) fn extend_committer_session(&mut self, committer: &Committer, ctx: &CallContext<'_>) {
         if matches!(self.state, ClassicGroupState::Stable | ClassicGroupState::PreparingRebalance) {
             self.extend_session(&committer.member_id, ctx);

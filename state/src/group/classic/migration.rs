@@ -68,7 +68,7 @@ impl ClassicGroup {
     pub(crate) fn fail_parked_requests(&mut self, ctx: &mut CallContext<'_>) {
         for (member_id, member) in &mut self.members {
             if let Some(to) = member.awaiting_join.take() {
-                // A member that has not received its ID yet rejoins as a new member.
+                // Send an empty ID to a member that has not received its ID yet, so that it rejoins as a new member.
                 let response_member_id = if member.is_new { "" } else { member_id };
                 ctx.reject_join(to, ErrorCode::REBALANCE_IN_PROGRESS, response_member_id);
             }

@@ -9,7 +9,8 @@ use crate::broker_pair::{BrokerPair, ResponsePair};
 
 type Heartbeat = ConsumerGroupHeartbeatRequest;
 
-/// A member's identity. Its epoch and assignment are stored per broker, because they may differ.
+/// A group member that exists on both of the compared brokers. Its epoch and assignment are kept in each broker's
+/// `BrokerClient`, because the two brokers may return different ones.
 #[derive(Clone, Copy)]
 pub(crate) struct SimulatedMember<'a> {
     pub(crate) group: &'a str,

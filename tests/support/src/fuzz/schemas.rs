@@ -23,7 +23,7 @@ const AVRO: [&str; 7] = [
     r#""string""#,
 ];
 
-/// The seed corpus: a letter for the schema type, two schemas and a payload.
+/// Returns the seed corpus. An input consists of a letter for the schema type, two schemas and a payload.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut seeds = Vec::new();
     for (letter, lines) in [(b'J', JSON), (b'P', PROTOBUF)] {
@@ -74,7 +74,7 @@ pub fn check(bytes: &[u8]) -> bool {
     }
     if let Ok(json) = schema.decode(&[0], parts.next().unwrap_or_default()) {
         Value::parse(&json).expect("a decoded payload is valid JSON");
-        // Re-encoding may fail if a union is ambiguous.
+        // Check only that re-encoding does not panic. It may fail if the JSON fits several branches of a union.
         let _ = schema.encode(&[0], &json);
     }
     true
@@ -93,8 +93,8 @@ fn check_generated(generator: &schema_generators::Generator, size: usize) -> boo
     true
 }
 
-/// Parses a schema. For a registrable schema, the stored text must parse and print identically, because the schema ID
-/// depends on it.
+/// Parses a schema. If it is valid for registration, also checks that its printed text is unchanged by parsing and
+/// printing it again, because the schema ID depends on that text.
 fn parse_checked(kind: SchemaKind, text: &[u8]) -> Option<Schema> {
     let text = std::str::from_utf8(text).ok()?;
     let stored = Schema::parse(kind, text, &[], Strictness::Stored);
