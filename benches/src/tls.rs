@@ -1,7 +1,7 @@
 //! TLS benchmarks: produce, consume, connection churn and idle connections.
 //!
-//! Workloads are warmed up until steady. The baseline server uses Ottla's TLS configuration, so any difference is
-//! Ottla's overhead.
+//! Each workload is warmed up until its results are steady. The baseline server, a minimal Kafka server that shows what
+//! the machine can do, uses the same TLS configuration as Ottla, so any difference between the two is Ottla's overhead.
 
 mod connections;
 

@@ -133,12 +133,12 @@ impl Broker {
         &self.connections
     }
 
-    /// Client authentication.
+    /// The authenticators that verify clients on each listener.
     pub(crate) fn authn(&self) -> &Arc<Authenticators> {
         &self.authn
     }
 
-    /// Authorization.
+    /// The authorizer, which checks operations against the ACLs.
     pub(crate) fn authorizer(&self) -> &AccessControl {
         self.cluster.access_control()
     }

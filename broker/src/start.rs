@@ -39,7 +39,7 @@ use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
 use standalone_or_cluster::StartupMode;
 
-/// The interval for expiring the state of idle clients.
+/// How often the quota and telemetry state of idle clients is removed.
 const IDLE_CLIENT_EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The broker epoch of a controller-only node. No broker registration has this epoch, so the cluster metadata never
@@ -63,7 +63,7 @@ pub enum BrokerError {
     /// An HTTP listener, such as `ottla.http.listener`, could not be bound.
     #[error("cannot listen on {address} for HTTP: {source}; set {key} to a free port, or to none")]
     ListenHttp {
-        /// The name of the setting.
+        /// The name of the setting that configures the listener.
         key: &'static str,
         /// The listener as configured.
         address: String,
@@ -214,7 +214,7 @@ async fn serve_kafka_listeners(broker: &Arc<Broker>, listeners: Vec<BoundListene
         images,
         stopped.clone(),
     ));
-    // Both lists are in configuration order.
+    // `zip` pairs each listener with its authenticator, because both lists are in the order of the configuration.
     for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
         server::serve(broker, bound, authenticator, stopped);
     }
@@ -254,7 +254,8 @@ async fn join_cluster(
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
     let quorum = start_quorum(config.quorum(multi_node), health).await?;
-    // As at runtime, an invalid dynamic setting is not fatal: deleting the setting requires a running broker.
+    // Log an invalid dynamic setting and start with the static configuration. Failing would leave no way to fix the
+    // setting, because deleting it requires a running broker.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
         error!(%problem, "failed to apply dynamic settings; delete them with kafka-configs");
         config.clone()
@@ -273,8 +274,8 @@ async fn join_cluster(
     let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
     partitions.set_broker_epoch(broker_epoch);
     if needs_session {
-        // Start without a leadership lease: other brokers may lead this broker's partitions until the controller
-        // unfences this broker.
+        // Start with an expired leadership lease, so that this broker does not act as a partition leader until the
+        // controller unfences it. Until then, other brokers may be leading its partitions.
         partitions.renew_lease(0);
     }
     let mut session_seed = [0; 4];
@@ -330,7 +331,7 @@ async fn start_quorum(config: QuorumConfig, health: &Health) -> Result<Quorum, B
     }
 }
 
-/// The second address of each dual-stack listener, if there are any.
+/// Returns the IPv6 address of each listener that binds both IPv4 and IPv6, or `None` if no listener does.
 fn ipv6_addresses(listeners: &[BoundListener]) -> Option<Vec<SocketAddr>> {
     let others = listeners.iter().flat_map(|bound| bound.sockets.iter().skip(1));
     let addresses: Vec<_> = others.filter_map(|socket| socket.local_addr().ok()).collect();
@@ -382,8 +383,8 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
 /// as belonging to no known topic, and the program that wrote the directory could no longer find its partitions.
 fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
     let path = config.data_dir();
-    // A cluster member may lack the metadata log, because it fetches the log from its peers. The format version file
-    // shows that the directory is Ottla's, because Apache Kafka does not write that file.
+    // Accept a directory that has the metadata log. A cluster member can fetch that log from its peers, so for a member
+    // it is enough that the directory has Ottla's format version file, which Apache Kafka does not write.
     if path.join(METADATA_DIR).exists()
         || config.membership.is_some() && path.join(storage::format_version::FILE_NAME).exists()
     {

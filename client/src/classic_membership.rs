@@ -43,7 +43,7 @@ pub(crate) struct GroupCoordinatorClient {
 pub(crate) struct Membership {
     /// Empty until the coordinator assigns an id.
     pub(crate) member_id: String,
-    /// −1 outside a generation.
+    /// The generation ID, or −1 while the member is not part of a generation.
     pub(crate) generation_id: i32,
 }
 

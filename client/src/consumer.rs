@@ -223,7 +223,7 @@ impl Consumer {
 
     /// Invalidates the cached metadata and backs off. Returns the error if it is not retriable.
     async fn recover(&mut self, failure: ClientError) -> Result<(), ClientError> {
-        // Invalidate the metadata before the backoff, because the caller may be cancelled while it sleeps.
+        // Invalidate the metadata before the backoff, because this future may be dropped during the backoff sleep.
         self.positions.keys().for_each(|topic_partition| self.cluster.invalidate_topic(&topic_partition.topic));
         self.retries.after(failure).await
     }

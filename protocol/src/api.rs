@@ -140,7 +140,7 @@ macro_rules! api {
     };
 }
 
-/// Declares a top-level message, without API metadata.
+/// Declares a struct that implements `Message`. Unlike `api!`, it does not associate the struct with an API key.
 macro_rules! message {
     ( $(#[$meta:meta])* $name:ident $(, flexible $flexible:literal ..)?; $body:tt ) => {
         wire_struct! { $(#[$meta])* $name $body }

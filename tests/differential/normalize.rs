@@ -31,7 +31,7 @@ pub(crate) fn normalize_response<R: std::fmt::Debug + Any>(side: &BrokerClient, 
     }
 }
 
-/// Unordered lists: a member's partitions and subscriptions.
+/// Fields that list a member's partitions or subscribed topics in no defined order. They are sorted before comparison.
 const UNORDERED_LISTS: &[&str] = &["partitions", "subscribed_topic_names"];
 /// ACL lists, which are unordered and may have several entries for one resource.
 const ACL_LISTS: &[&str] = &["acls", "matching_acls"];
@@ -40,7 +40,8 @@ struct NormalizeContext<'a> {
     side: &'a BrokerClient,
     /// Whether offsets refer to the metadata log, which differs between the brokers.
     is_quorum: bool,
-    /// Broker-generated member IDs for which the scenario stored no alias, in order of appearance.
+    /// The broker-generated member IDs that the scenario has not given a name, in order of appearance. Each ID is
+    /// replaced by its index here, so that the two brokers' responses are comparable.
     generated: &'a mut Vec<String>,
 }
 

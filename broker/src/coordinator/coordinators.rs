@@ -21,7 +21,7 @@ type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> 
 /// broker's leader epoch for its partition ends.
 pub(super) struct Coordinators<M: Machine> {
     cluster: Arc<Cluster>,
-    /// The name of the internal topic.
+    /// The internal topic that stores the coordinators' state: `__consumer_offsets` or `__transaction_state`.
     topic: &'static str,
     start: Box<StartFn<M>>,
     running: DashMap<PartitionKey, CoordinatorHandle<M>>,
@@ -163,7 +163,8 @@ impl<M: Machine> Coordinators<M> {
             self.running.contains_key(&(topic.id, *index))
                 || self.led_partition(&topic, *index).is_ok_and(|partition| partition.log_end_offset() > 0)
         };
-        // An error means a corrupt log, which is already logged. Requests for that partition get the error code.
+        // Skip a coordinator that fails to start because its log is corrupt. The failure has already been logged, and
+        // requests for that partition get an error code.
         let start = |index| self.for_partition(&topic, index).ok();
         (0..topic.partition_count()).filter(is_running_or_nonempty).filter_map(start).collect()
     }

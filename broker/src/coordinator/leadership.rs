@@ -22,7 +22,8 @@ pub(crate) async fn track_leadership(
 ) {
     let mut image = Arc::clone(&images.borrow_and_update());
     loop {
-        // `&` does not short-circuit, so both calls run.
+        // Use `&` rather than `&&`, so that the transaction coordinators are updated even if the first call returns
+        // false.
         let all_started = groups.apply_image(&image) & transactions.apply_image(&image);
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },

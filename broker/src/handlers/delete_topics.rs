@@ -90,7 +90,8 @@ fn may_delete(context: &Context, topic: &DeleteTopicState) -> bool {
         || context.check_topic(Operation::Delete, topic.name.as_deref().unwrap_or_default(), topic.topic_id).is_ok()
 }
 
-/// Builds the authorization error. The name behind a topic id is revealed only with `Describe`.
+/// Builds the result for a topic that the client may not delete. If the request gave only a topic ID, the result
+/// includes the topic's name only if the client has `Describe` on the topic.
 fn unauthorized_result(context: &Context, image: &Image, result: DeletableTopicResult) -> DeletableTopicResult {
     let is_visible = |name: &String| context.authorize_quietly(Operation::Describe, Resource::topic(name));
     let visible_name = image.topic_by_id(result.topic_id).map(|topic| topic.name.to_string()).filter(is_visible);
@@ -141,7 +142,8 @@ async fn delete(context: &Context, results: &mut [DeletableTopicResult], to_dele
                     result.error_message = Some(error.message);
                 }
             }
-            // Skip topics that another request deleted first, because their name may already belong to a new topic.
+            // Delete committed offsets only for the topics that this request deleted. If another request deleted a
+            // topic first, its name may already belong to a new topic.
             let deleted =
                 to_delete.values().map(|index| &results[*index]).filter(|result| !result.error_code.is_error());
             let named = deleted.filter_map(|result| Some((result.name.clone()?, result.topic_id)));

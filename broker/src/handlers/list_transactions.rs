@@ -49,7 +49,7 @@ pub(crate) async fn handle(
                         transaction_state: transaction.state.name().to_owned(),
                     }));
                 }
-                // These transactions have moved to another broker, which lists them.
+                // This coordinator's partition has moved to another broker, which now lists its transactions.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
                 // Fail the request, because a partial list would look complete.
                 Err(code) => return ListTransactionsResponse { error_code: code, ..Default::default() },

@@ -13,8 +13,8 @@ use storage::TxnMarker;
 
 use crate::context::{Context, HandlerOutcome};
 
-/// Writes the markers and responds once they are committed. Requires `ClusterAction`, or `Alter` on the cluster for
-/// operators.
+/// Writes the markers and responds once they are committed. The sender needs one of two permissions on the cluster:
+/// `ClusterAction` (a coordinator) or `Alter` (an operator aborting a transaction).
 pub(crate) async fn handle(
     context: Context,
     request: WriteTxnMarkersRequest,

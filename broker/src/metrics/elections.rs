@@ -65,8 +65,9 @@ impl ElectionObserver {
         ElectionObserver { node_id, image, leaderless: BTreeMap::new() }
     }
 
-    /// `since_last_contact` is the time since each broker was last heard from. A partition counts as leaderless from the moment
-    /// its leader became unresponsive, even though the image still named that leader.
+    /// Returns the ISR changes and elections between the previous image and `image`. `since_last_contact` is the time
+    /// since each broker was last heard from. A partition counts as leaderless from the moment its leader became
+    /// unresponsive, even though the metadata still named that leader then.
     fn compare(
         &mut self,
         image: Arc<Image>,

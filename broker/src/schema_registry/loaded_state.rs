@@ -20,7 +20,8 @@ use crate::partition::Partition;
 /// The maximum bytes read from the log at a time.
 const READ_BYTES: usize = 1 << 20;
 
-/// The registry state loaded from `_schemas`. A recreated topic gets a new state. The log is read only on demand.
+/// The registry state loaded from the `_schemas` topic. It is replaced if the topic is deleted and recreated. New
+/// records are applied only when `catch_up` is called.
 pub(super) struct LoadedState {
     pub(super) topic_id: Uuid,
     registry: RwLock<Registry>,
@@ -31,7 +32,7 @@ pub(super) struct LoadedState {
     /// Lets one task read the log while the others wait.
     read_lock: Mutex<()>,
     memory: Arc<Memory>,
-    /// The memory account that the registry's state is charged to.
+    /// Reports the size of `registry` to the broker's memory budget for long-lived state.
     pub(super) account: StateAccount,
 }
 
@@ -103,7 +104,7 @@ impl LoadedState {
             let applied = panics::spawn_blocking(move || loaded.apply_records(&records, end, &log));
             let read_to = applied.await.unwrap_or(Err(CoordinatorLoadError::Closed))?;
             if read_to <= next {
-                // Compaction has removed every record up to `end`.
+                // The read made no progress, so compaction has removed every record up to `end`. Skip that gap.
                 self.advance_to(end, partition);
             }
         }
@@ -143,7 +144,8 @@ fn apply_batch(
 ) -> Result<(), StorageError> {
     let set = match memory.decompress(batch) {
         Ok(set) => set,
-        // Fail instead of skipping the batch: its records may be valid, and their schema ids could be issued again.
+        // The spill file for decompression could not be written, so the batch itself may be valid. Fail, because
+        // skipping it would let the registry issue its schema IDs again.
         Err(DecompressError::Spill(source)) => {
             return Err(StorageError::Io { operation: "spill to", path: memory.spill_dir().to_owned(), source });
         }

@@ -36,7 +36,8 @@ pub(crate) use subscription::{Client, Subscription};
 const TERMINATING_RETENTION_MS: u64 = 120_000;
 /// Kafka reserves the UUIDs whose first 15 bytes are zero and whose last byte is below this value.
 const RESERVED_IDS: u8 = 100;
-/// A push with more data points is rejected. This is five times the number of series stored per client.
+/// The maximum number of data points in one push; a larger push is rejected. This is five times the limit on series
+/// stored per client.
 const POINTS_MAX: usize = 10_000;
 /// Accepted compression codecs in order of preference, as Kafka lists them.
 pub(crate) const ACCEPTED_CODECS: [Codec; 4] = [Codec::Zstd, Codec::Lz4, Codec::Gzip, Codec::Snappy];
@@ -92,7 +93,7 @@ pub(crate) struct Telemetry {
     series: Mutex<SeriesStore>,
     /// Pushes with an unknown or outdated subscription ID.
     pub(crate) unknown_subscriptions: Counter,
-    /// Requests rejected for arriving too early.
+    /// Requests rejected because the client's push interval had not elapsed yet.
     pub(crate) throttled: Counter,
     /// Subscriptions in the metadata that this release cannot parse.
     pub(crate) invalid_subscriptions: Counter,
@@ -112,7 +113,7 @@ impl Telemetry {
         telemetry
     }
 
-    /// Applies the subscriptions of `image`.
+    /// Replaces the client metrics subscriptions with those in the metadata `image`, skipping invalid ones.
     pub(crate) fn apply_image(&self, image: &Image) {
         let subscriptions = &mut lock(&self.state).subscriptions;
         let same = |(name, configs): &(String, Configs), (other, others): (&str, &Configs)| {
@@ -141,7 +142,7 @@ impl Telemetry {
     /// Handles GetTelemetrySubscriptions. `id` is the client's instance ID, or a newly assigned one if it sent none.
     ///
     /// # Errors
-    /// `THROTTLING_QUOTA_EXCEEDED` if the request is too early.
+    /// `THROTTLING_QUOTA_EXCEEDED` if the client's last request or push was less than one push interval ago.
     pub(crate) fn get_subscription(
         &self,
         client: &Client<'_>,
@@ -253,7 +254,8 @@ impl Telemetry {
 }
 
 impl State {
-    /// Returns the client's instance under the current subscriptions.
+    /// Returns the state tracked for client instance `id`. It is created anew if it is unknown or expired, or if the
+    /// subscriptions have changed since it was created.
     fn instance(&mut self, client: &Client<'_>, id: Uuid, now_ms: u64) -> &mut Instance {
         let Subscriptions { version, parsed, .. } = &self.subscriptions;
         let create = || {

@@ -169,7 +169,8 @@ impl ParsedArgs {
         self.occurrences.iter().filter(|(flag, _)| names.contains(flag)).map(|(_, value)| value.as_deref())
     }
 
-    /// Fails if a flag is missing. As in Kafka's tools, a repeated flag is rejected only later, when its value is read.
+    /// Fails if a flag is missing. Unlike `required`, it accepts a repeated flag: as in Kafka's tools, a repetition is
+    /// rejected only later, when the value is read.
     pub(crate) fn ensure_present(&self, name: &'static str) -> Result<(), Failure> {
         if self.has(name) { Ok(()) } else { self.required(name).map(drop) }
     }

@@ -31,7 +31,8 @@ pub(crate) enum Part {
 pub(crate) struct Decoder {
     /// The cluster whose registry is discovered when the first record needs it.
     discovery: Option<(Target, Properties)>,
-    /// `None` if there is no registry or decoding has been abandoned.
+    /// The registry client. `None` if there is no registry, or if lookups were stopped after a registry error or too
+    /// many unknown schema IDs.
     registry: Option<RegistryClient>,
     /// The schema cache. `None` marks an ID that is unknown or could not be loaded.
     schemas: HashMap<SchemaId, Option<Schema>>,
@@ -49,7 +50,8 @@ impl Decoder {
         Decoder { discovery: None, registry, schemas: HashMap::new(), consecutive_unknown_ids: 0, has_warned: false }
     }
 
-    /// Uses the registry of the cluster at `target`, unless one was configured.
+    /// Makes the decoder discover the Schema Registry from the cluster at `target` when a record first needs it. Does
+    /// nothing if a registry was configured explicitly.
     pub(crate) fn with_discovery(mut self, target: &Target, properties: &Properties) -> Decoder {
         if self.registry.take_if(|registry| !registry.is_explicit).is_some() {
             self.discovery = Some((target.clone(), properties.clone()));
@@ -80,8 +82,8 @@ impl Decoder {
         self.decode(record, part, None)
     }
 
-    /// Returns the schema ID and JSON of the key or value. Without a `scope`, Avro logical types keep their raw form,
-    /// as in Confluent's console consumer.
+    /// Returns the schema ID and JSON of the key or value. `scope` selects the Avro logical types, such as timestamps,
+    /// that are decoded to a readable form. With `None`, all keep their raw form, as in Confluent's console consumer.
     fn decode(
         &mut self,
         record: &FetchedRecord,
@@ -148,8 +150,8 @@ impl Decoder {
                 if registry.is_explicit {
                     return Err(io::Error::other(failure.with_remedy()));
                 }
-                // The registry was not configured explicitly, so warn only if it has responded and is thus known to
-                // exist.
+                // The user did not configure this registry, so it may not exist. Warn only if it has responded, to this
+                // request or to an earlier one.
                 if !is_unreachable || !self.schemas.is_empty() {
                     self.warn_once(&failure.with_remedy());
                 }

@@ -95,8 +95,8 @@ impl Resource {
         Ok(())
     }
 
-    /// Checks an object's `status`. Kubernetes operators add status fields in each release, so only keys that belong in
-    /// another section are errors.
+    /// Checks an object's `status`. Unknown keys are allowed, because Kubernetes operators add status fields in each
+    /// release. Only a key that belongs in another section, such as `spec`, is an error.
     fn check_status(&self, status: &Node) -> Result<(), LineError> {
         for (key, value) in unknown_keys::entries(status)? {
             let section = self.sections.iter().find(|(_, keys)| keys.contains(&key.as_str()));

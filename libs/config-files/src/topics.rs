@@ -23,7 +23,8 @@ const KAFKA_TOPIC: Resource = Resource {
 };
 /// The keys of a topic in Ottla's list format.
 const NATIVE_KEYS: [&str; 4] = ["name", "partitions", "replicas", "config"];
-/// The keys that apply to a whole list of topics. The error for a misspelt key suggests one of these spellings.
+/// The `topics` key, and the keys beside it that set defaults for all its topics. The error for a misspelt key suggests
+/// one of these spellings.
 const LIST_KEYS: [&str; 5] = ["topics", "partitions", "replicas", "numPartitions", "replicationFactor"];
 /// Keys that may appear next to `topics` because they only describe the file and cannot be topic settings.
 const DESCRIPTIVE_KEYS: [&str; 5] = ["version", "apiVersion", "description", "comment", "$schema"];
@@ -35,7 +36,7 @@ const UNMANAGED: [(&str, bool); 2] = [("strimzi.io/managed", false), ("strimzi.i
 pub struct SourceLocation {
     /// The name of the source.
     pub file: String,
-    /// 1-based.
+    /// The line number, starting at 1.
     pub line: usize,
 }
 
@@ -52,9 +53,9 @@ pub struct DeclaredTopic {
     pub name: String,
     /// The location of the topic's settings.
     pub location: SourceLocation,
-    /// `None` uses the broker's default, or keeps the existing count.
+    /// The partition count. `None` means the broker's default for a new topic, and no change for an existing one.
     pub partitions: Option<i32>,
-    /// `None` uses the broker's default, or keeps the existing replication factor.
+    /// The replication factor. `None` means the broker's default for a new topic, and no change for an existing one.
     pub replicas: Option<i16>,
     /// The complete set of config overrides. Settings not listed get the broker's default.
     pub config: BTreeMap<String, String>,
@@ -63,7 +64,7 @@ pub struct DeclaredTopic {
 /// The result of parsing one declaration.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ParsedTopic {
-    /// The first declaration of a topic.
+    /// A valid topic declaration. A later declaration of the same name is `Invalid`.
     Topic(DeclaredTopic),
     /// An object that is ignored.
     Skipped {
@@ -74,7 +75,7 @@ pub enum ParsedTopic {
     },
     /// An invalid topic declaration.
     Invalid {
-        /// The kind and name, as far as they are known.
+        /// The kind and name of the declared object, as far as they could be parsed.
         description: String,
         /// The location of the error.
         location: SourceLocation,
@@ -136,7 +137,8 @@ impl Reader<'_> {
                     let is_extension = key.starts_with("x-") || key.starts_with(['.', '_']);
                     node.is_anchored || is_extension || DESCRIPTIVE_KEYS.contains(&key.as_str())
                 };
-                // An unknown key may be a misplaced setting of any topic in the list, so no topic is applied.
+                // Reject the whole list if there is an unknown key beside `topics`: the key may be a wrongly indented
+                // setting of any of the topics.
                 if let Some((key, node)) = others.clone().find(|entry| !is_harmless(entry)) {
                     return vec![self.error("the list", unknown_list_key(key, node))];
                 }

@@ -1,4 +1,5 @@
-//! A connection that sends and receives raw frames. It relies only on responses arriving in request order.
+//! A broker connection that sends and receives raw frames. Responses are assumed to arrive in the order of their
+//! requests.
 
 use std::future::poll_fn;
 use std::io;

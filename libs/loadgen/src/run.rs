@@ -51,7 +51,7 @@ pub enum Phase {
 pub struct Progress {
     /// The current phase.
     pub phase: Phase,
-    /// The time since the first record was due.
+    /// The time since the run's start, when the first record was scheduled to be sent.
     pub elapsed: Duration,
     /// The producers' throughput in the last second.
     pub produced: Option<IntervalStats>,
@@ -148,7 +148,8 @@ struct ActiveRun<'a> {
     workload: &'a Workload,
     senders: JoinSet<Result<u64, LoadError>>,
     readers: JoinSet<Result<(), LoadError>>,
-    /// Readers that wait for the start of the run or for the backlog to build up.
+    /// Consumers that have not been started yet. They wait for the start of the run, or for the producers to build up
+    /// the requested backlog.
     pending_readers: Vec<Reader>,
     start: u64,
     measure_from: u64,
@@ -160,7 +161,8 @@ struct ActiveRun<'a> {
     records_to_consume: Option<u64>,
     /// The number of records consumed by the end of the warm-up.
     consumed_in_warmup: Option<u64>,
-    /// The consumed record count and the time when it last changed.
+    /// The number of records consumed so far, and the last time that this number changed or a producer was still
+    /// running. Used to detect idle consumers.
     last_consumed: (u64, u64),
     produced: [Counts; 2],
     consumed: [Counts; 2],
@@ -354,8 +356,8 @@ impl<'a> ActiveRun<'a> {
     }
 }
 
-/// Returns whether `count` records have been consumed since the warm-up. `before` is the total at the end of the
-/// warm-up, and `idle` is the time since the last record.
+/// Returns whether `count` records have been consumed since the warm-up. `read` is the total consumed so far, `before`
+/// is the total at the end of the warm-up (`None` during it), and `idle` is the time since the last record.
 ///
 /// # Errors
 /// Fails if no record has arrived for too long.

@@ -14,7 +14,7 @@ api! {
         owner_principal_type: Option<String> [since 3, nullable 3],
         owner_principal_name: Option<String> [since 3, nullable 3],
         renewers: Vec<CreatableRenewers>,
-        /// −1 uses the broker's configured value.
+        /// The token's maximum lifetime, or −1 for the broker's configured maximum.
         max_lifetime_ms: i64,
     }
 

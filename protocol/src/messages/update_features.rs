@@ -22,7 +22,7 @@ api! {
 
     struct FeatureUpdateKey {
         feature: String,
-        /// Below 1 removes the feature.
+        /// The new version level. A value below 1 removes the feature.
         max_version_level: i16,
         allow_downgrade: bool [until 0],
         /// 1 upgrade only, 2 safe (lossless) downgrade, 3 unsafe downgrade.

@@ -96,7 +96,7 @@ pub(crate) enum Mode {
     ReadOnlyOverride,
     /// Schemas are registered with IDs and versions assigned by another registry.
     Import,
-    /// Another registry is the writer.
+    /// Schemas come from another registry and are accepted unchanged. This mode can only be set globally.
     Forward,
 }
 
@@ -127,7 +127,8 @@ impl Mode {
     }
 }
 
-/// How strictly JSON Schema's content models are compared.
+/// How strictly JSON Schemas are checked for compatibility. `Lenient` lets an object that allows additional properties
+/// gain optional properties.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompatibilityPolicy {
     Strict,
@@ -167,8 +168,8 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Parses a JSON object. `level_name` is the key that holds the compatibility level, because that key is
-    /// `compatibility` only in requests.
+    /// Parses a JSON object. `level_name` is the key that holds the compatibility level: `compatibility` in requests,
+    /// and `compatibilityLevel` in stored records.
     pub(crate) fn read(fields: Fields<'_>, level_name: &str) -> Result<Config, Error> {
         let level = fields.text(level_name)?.map(|name| name.parse().map_err(|UnknownLevel| Error::invalid_level()));
         let metadata = |name| fields.object(name)?.map(Metadata::read).transpose();
@@ -241,7 +242,8 @@ impl Config {
             || self.override_rules.is_some()
     }
 
-    /// Serializes the response to an update. Unlike other responses, it includes empty strings.
+    /// Serializes the response to a config update. Unlike other responses, it includes an alias or compatibility group
+    /// that is set to the empty string.
     pub(crate) fn update_response_json(&self) -> String {
         let text = |text: &Option<String>| text.as_ref().filter(|text| text.is_empty()).map(|_| r#""""#);
         let mut object = ObjectBuilder::new();
@@ -250,7 +252,7 @@ impl Config {
         object.optional("compatibilityGroup", text(&self.group)).finish()
     }
 
-    /// Writes the fields into an open JSON object.
+    /// Adds the config's fields to `object`, with the compatibility level under the key `level_name`.
     pub(crate) fn write(&self, object: &mut ObjectBuilder, level_name: &str) {
         object
             .optional_text("alias", self.alias.as_deref())

@@ -27,7 +27,8 @@ pub(super) fn read(bytes: &[u8], passwords: &[&str]) -> Result<Keystore, Keystor
             store.keys.push(StoredKey { der: key, certificate: None });
             continue;
         }
-        // Skip EC and DH parameters, which would be mistaken for keys.
+        // Skip EC and DH parameter blocks by their label, because `detect_der_kind` below would mistake their content
+        // for a key.
         if block.label.ends_with("PARAMETERS") {
             other_labels.push(sanitize_label(block.label));
             other_labels.truncate(3);

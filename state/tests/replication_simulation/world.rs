@@ -22,7 +22,7 @@ const CLIENTS: usize = 3;
 const FAULT_PHASE_MS: u64 = 4_000;
 const SETTLE_MS: u64 = 10_000;
 
-/// The cluster configuration of a schedule.
+/// The cluster configuration for one simulation run.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Setup {
     pub(crate) brokers: usize,

@@ -149,8 +149,9 @@ impl DirTree {
         self.unsynced.push(change);
     }
 
-    /// Makes a directory's entries durable. A journaling file system would also persist all earlier changes; this
-    /// method persists only this directory and the directories linked to it by renames.
+    /// Simulates an fsync of a directory: makes its entries durable, along with those of the directories linked to it
+    /// by renames. This is deliberately weaker than a journaling file system, which would persist all earlier changes
+    /// in every directory.
     pub(crate) fn sync(&mut self, path: &Path) -> io::Result<()> {
         let mut affected = BTreeSet::from([self.dir(path)?]);
         let mut synced = Vec::new();

@@ -31,7 +31,7 @@ pub(crate) struct LogOffsets<'a> {
     pub(crate) partition: &'a TopicPartition,
     pub(crate) flushed_offset: i64,
     pub(crate) log_start_offset: i64,
-    /// `None` if the log is not replicated.
+    /// The high watermark, or `None` if the log is not replicated.
     pub(crate) high_watermark: Option<i64>,
 }
 
@@ -141,8 +141,8 @@ impl Checkpoints {
         tables.cleaner_offsets.write(disk)
     }
 
-    /// Persists the current offsets of `logs`. Entries of logs that failed to open are kept; without them, the next
-    /// recovery would mistake corruption for a torn write.
+    /// Persists the current offsets of `logs`. The entries of other logs, such as those that failed to open, are kept:
+    /// without its recovery point, a log's next recovery would mistake corruption for a torn write.
     ///
     /// The `logs` iterator is consumed under the checkpoint lock, and must read each log's offsets only then. Offsets
     /// that were read earlier could overwrite the lower offsets that a concurrent truncation stored.
@@ -214,7 +214,8 @@ impl Checkpoints {
         lock(&self.tables).tables().into_iter().flat_map(|table| table.offsets.keys().cloned()).collect()
     }
 
-    /// Caps the checkpointed offsets at the `end` of a salvaged log. [`Checkpoints::save`] writes the files.
+    /// Caps a partition's checkpointed offsets at `end`, the end offset of its log after an offline repair (salvage).
+    /// [`Checkpoints::save`] writes the files.
     pub(crate) fn cap_at_salvaged_end(&self, partition: &TopicPartition, end: i64) {
         let mut tables = lock(&self.tables);
         tables.recovery_points.lower(partition, end);
@@ -256,7 +257,7 @@ fn set_offset(offsets: &mut Offsets, partition: &TopicPartition, offset: i64) ->
 /// the logs.
 fn read_offsets(disk: &dyn Disk, path: &Path) -> Result<Offsets, StorageError> {
     let rows = read_rows(disk, path)?.unwrap_or_default();
-    // Kafka and older releases write no checksum.
+    // Verify the checksum only if the file has one: Kafka and older Ottla releases write none.
     if let Some((last, others)) = rows.split_last()
         && last.starts_with(CHECKSUM_PREFIX)
         && *last != checksum_row(others)

@@ -1,4 +1,5 @@
-//! Makes a segment durable: flushes its data, tracks how much of it is flushed or in the journal, and seals it.
+//! Makes a segment durable: flushes its data, tracks how much of it is flushed or copied to the write-ahead journal,
+//! and finishes its files when appends end.
 
 use std::sync::atomic::Ordering;
 
@@ -21,7 +22,7 @@ impl Segment {
         Ok(end)
     }
 
-    /// Makes all data that was published before the call durable.
+    /// Fsyncs the data file if it is dirty, so that every append that completed before this call is durable.
     pub(crate) fn flush(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let _syncing = lock(&self.sync_lock);
         let size = self.size();
@@ -43,7 +44,8 @@ impl Segment {
         if self.synced_size() >= end { Ok(()) } else { self.flush(disk) }
     }
 
-    /// Records that the whole segment is flushed and has no journal entries, after a recovery or a truncation.
+    /// Marks the whole segment as flushed, with nothing copied to the write-ahead journal. Called after a recovery or a
+    /// truncation.
     pub(crate) fn mark_synced(&self) {
         self.synced_size.store(self.size(), Ordering::Release);
         self.set_journaled_size(0);
@@ -65,7 +67,8 @@ impl Segment {
         self.journaled_size.store(size, Ordering::Release);
     }
 
-    /// Returns how many bytes are flushed or in the journal.
+    /// Returns how many bytes of the segment survive a crash, because they are either flushed or copied to the
+    /// write-ahead journal.
     pub(crate) fn durable_size(&self) -> u64 {
         self.synced_size().max(self.journaled_size())
     }
@@ -83,7 +86,7 @@ impl Segment {
         self.release_excess_space(disk)
     }
 
-    /// Like `seal`, but the caller must make the index files and their names durable.
+    /// Like `seal`, but does not fsync the index files. The caller must make them and their directory entries durable.
     pub(crate) fn seal_without_sync(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         {
             let indexes = &mut *lock(&self.indexes);

@@ -52,7 +52,7 @@ impl WorkTreeCopy {
 
 impl Drop for Mutation {
     fn drop(&mut self) {
-        // If restoring the file fails, the next run copies it again.
+        // A failure to restore the file can be ignored: the next run copies it from the work tree again.
         let _ = write(&self.path, &self.original);
     }
 }

@@ -17,7 +17,8 @@ pub(crate) struct ConfigKey {
     pub(crate) kind: ConfigType,
     /// The default value. `None` corresponds to Kafka's null.
     pub(crate) default: Option<&'static str>,
-    /// Whether `memory_limits.rs` derives the actual default from the memory limit.
+    /// Whether the default is computed from the broker's memory limit (in `memory_limits.rs`) instead of being taken
+    /// from `default`.
     pub(crate) is_sized_by_memory: bool,
     pub(crate) check: Check,
     pub(crate) update: UpdateMode,
@@ -26,8 +27,8 @@ pub(crate) struct ConfigKey {
     /// If set, only the default value is accepted, and this text explains why. Used for unimplemented keys that Kafka's
     /// tools expect to see.
     pub(crate) default_only: Option<&'static str>,
-    /// If set, the key has no effect, and this text explains why. Used for Kafka's dynamic keys, which are still
-    /// accepted, stored and described.
+    /// If set, the key has no effect in Ottla, and this text explains why. Used for dynamic keys of Kafka that Ottla
+    /// does not need: their values are still accepted, stored and returned by DescribeConfigs.
     pub(crate) no_effect: Option<&'static str>,
     /// User documentation, also returned by DescribeConfigs (KIP-569).
     pub(crate) doc: &'static str,
@@ -94,7 +95,7 @@ pub(crate) enum Check {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Value {
     Boolean(bool),
-    /// Int, Short and Long.
+    /// A value of config type `Int`, `Short` or `Long`.
     Integer(i64),
     Double(f64),
     Text(String),
@@ -302,7 +303,7 @@ impl Check {
 }
 
 impl fmt::Display for Check {
-    /// Kafka's notation for a range, for the reference page.
+    /// Formats the valid values in Kafka's notation, for the configuration reference in the docs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Check::Any => Ok(()),

@@ -53,8 +53,9 @@ impl ConfigSource {
         names.into_iter().filter(|name| !name.is_empty()).collect()
     }
 
-    /// Returns the name and entries of the setting that lists the controllers. If both `controller.quorum.voters` and
-    /// `controller.quorum.bootstrap.servers` are set, a list with several entries wins.
+    /// Returns the name and entries of the setting that lists the controllers: `controller.quorum.voters`, or else
+    /// `controller.quorum.bootstrap.servers`. The latter also wins if it has several entries and the former has only
+    /// one.
     pub(in crate::config) fn controller_list(&self) -> Option<(&'static str, Vec<String>)> {
         let lists = [VOTERS_KEY, BOOTSTRAP_SERVERS_KEY].map(|key| (key, self.list_setting(key)));
         let with_min_len = |min_len: usize| lists.iter().find(|(_, entries)| entries.len() >= min_len).cloned();
@@ -128,7 +129,8 @@ impl ConfigSource {
         }
     }
 
-    /// Returns the defaults that differ in a cluster. With three nodes, losing one must not lose records.
+    /// Returns the replication defaults of a cluster member, or none for a standalone node. They are chosen so that a
+    /// cluster of three or more brokers loses no records when one fails.
     pub(super) fn cluster_defaults(&self) -> BTreeMap<&'static str, String> {
         if self.is_standalone() {
             return BTreeMap::new();

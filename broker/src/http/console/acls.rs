@@ -27,7 +27,7 @@ const ANY: i8 = 1;
 #[serde(deny_unknown_fields)]
 struct AclBody {
     resource: String,
-    /// Optional only for the cluster resource.
+    /// The resource name. It may be omitted only for the cluster resource.
     #[serde(default)]
     name: Option<String>,
     #[serde(default = "literal")]

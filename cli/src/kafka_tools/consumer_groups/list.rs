@@ -50,7 +50,8 @@ fn capitalize(kind: &str) -> String {
     format!("{}{rest}", first.to_uppercase())
 }
 
-/// Returns a filter's values in lower case. An empty list matches everything.
+/// Returns the comma-separated values of the filter option `flag`, in lower case. An empty result means that no group
+/// is filtered out.
 fn filter_values(parsed: &ParsedArgs, flag: &str, label: &str, known: &[&str]) -> Result<Vec<String>, Failure> {
     let Some(list) = parsed.value(flag)? else { return Ok(Vec::new()) };
     let filter_values: Vec<String> = java_split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();

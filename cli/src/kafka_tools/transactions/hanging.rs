@@ -24,7 +24,7 @@ const BATCH_PARTITIONS: usize = 500;
 /// An open transaction as seen by one partition.
 type Candidate = (TopicPartition, ProducerState);
 
-/// The scope of the search.
+/// Where to search for hanging transactions, and how long a transaction must be idle to count as one.
 #[derive(Debug)]
 struct Scope<'a> {
     broker: Option<i32>,
@@ -120,7 +120,7 @@ async fn partitions_by_producer(
 ) -> Result<BTreeMap<i64, BTreeSet<TopicPartition>>, Failure> {
     let producer_ids: BTreeSet<i64> = candidates.iter().map(|(_, producer)| producer.producer_id).collect();
     let mut partitions_by_producer = BTreeMap::new();
-    // An empty filter would list all transactions.
+    // Return early, because ListTransactions with an empty producer ID filter would list all transactions.
     if producer_ids.is_empty() {
         return Ok(partitions_by_producer);
     }

@@ -37,7 +37,7 @@ pub(super) fn compress(level: Option<i32>, data: &[u8]) -> Vec<u8> {
     encoder.finish().expect("writing into memory does not fail")
 }
 
-/// Compresses into `out`.
+/// Returns a gzip encoder that writes its compressed output to `out`.
 pub(super) fn encoder(level: Option<i32>, out: Vec<u8>) -> GzEncoder<Vec<u8>> {
     let level = level.filter(|level| *level > 0).map_or(6, |level| level.min(9));
     GzEncoder::new(out, Compression::new(level as u32))
@@ -46,7 +46,7 @@ pub(super) fn encoder(level: Option<i32>, out: Vec<u8>) -> GzEncoder<Vec<u8>> {
 /// A decoder of gzip members.
 pub(super) struct GzipDecoder<'a> {
     rest: &'a [u8],
-    /// Created for the first member that is not decoded in one shot.
+    /// The streaming decompressor. It is created only when a gzip member cannot be decoded in a single call.
     inflater: Option<Decompress>,
     /// The running CRC and length of the current member, to compare with its trailer.
     crc: crc32fast::Hasher,
@@ -152,7 +152,7 @@ impl<'a> GzipDecoder<'a> {
 impl Drop for GzipDecoder<'_> {
     fn drop(&mut self) {
         if let Some(inflater) = self.inflater.take() {
-            // The thread-local is unavailable while the thread exits.
+            // Ignore the error: the thread-local is gone if the thread is exiting, and then nothing needs to be cached.
             let _ = INFLATER.try_with(|cached| cached.set(Some(inflater)));
         }
     }

@@ -27,12 +27,12 @@ impl<'a> Stream<'a> {
         Some(Stream { decoder, output: Output::streaming(buffer, max_bytes), at: 0 })
     }
 
-    /// Returns the unread part of the current piece.
+    /// Returns the decompressed bytes that are buffered and have not been consumed yet.
     pub(in super::super) fn rest(&self) -> &[u8] {
         &self.output.as_slice()[self.at..]
     }
 
-    /// Consumes `bytes` of the current piece.
+    /// Marks the first `bytes` bytes of `rest()` as consumed.
     pub(in super::super) fn advance(&mut self, bytes: usize) {
         self.at += bytes;
     }
@@ -68,7 +68,7 @@ impl Drop for Stream<'_> {
     fn drop(&mut self) {
         let buffer = self.output.take_buffer();
         if buffer.len() <= MAX_CACHED_BYTES {
-            // The thread-local is unavailable while the thread exits.
+            // Ignore the error: the thread-local is gone if the thread is exiting, and then nothing needs to be cached.
             let _ = CACHED_BUFFER.try_with(|cached| cached.set(buffer));
         }
     }

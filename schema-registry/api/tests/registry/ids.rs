@@ -129,7 +129,7 @@ fn choosing_ids_needs_a_permission_on_the_whole_registry() {
     for path in ["/subjects/s/versions", "/subjects/alias/versions"] {
         assert_eq!(on_registry("POST", path, &with_id(ID_MAX, &fixed(1))), [Operation::Write], "{path}");
     }
-    // These requests need no registry-wide permission, and store nothing.
+    // Each of these requests is rejected and stores nothing, so it does not need a registry-wide permission.
     let rejected_requests = [
         ("/subjects/s/versions", fixed(1).replacen('{', r#"{"version":9,"#, 1)),
         ("/subjects/t/versions", with_id(7, &fixed(1))),
@@ -151,7 +151,8 @@ fn legacy_protobuf_text_keeps_its_id() {
             assert_eq!(id_of(&mut node, url, &source("bytes", "\"abc\"")), 1);
         }
         assert_eq!(id_of(&mut node, "/subjects/d/versions?normalize=true", &source("double", "0.0001")), 2);
-        // Schemas first registered by this release are compared exactly, so 0 and 0.0001 get different IDs.
+        // Above, 0.0001 matched the default 0 that an earlier release stored. Schemas first registered by this release
+        // are compared exactly, so here 0 and 0.0001 get different IDs.
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0")), 3);
         assert_eq!(id_of(&mut node, "/subjects/e/versions?normalize=true", &source("float", "0.0001")), 4);
         node = restarted(&node);

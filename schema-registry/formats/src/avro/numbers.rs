@@ -71,8 +71,9 @@ fn non_finite(value: f64) -> String {
     format!("\"{word}\"")
 }
 
-/// Returns the number of fraction digits in Rust's shortest exponential form, but at least 1. Java prints the nearest
-/// decimal of the shortest length, rounds ties to even, and prints at least two significant digits.
+/// Returns how many fraction digits Java prints for a number whose shortest exponential form in Rust is `shortest`: the
+/// same number, but at least 1. Callers format the number again with this precision, because Java picks the nearest
+/// decimal of that length and rounds ties to even.
 fn fraction_digits(shortest: &str) -> usize {
     let mantissa = shortest.split('e').next().unwrap_or_default();
     mantissa.split('.').nth(1).map_or(1, str::len)

@@ -94,7 +94,8 @@ impl Schema {
         let imports = imports.iter().map(import).collect::<Result<_, _>>()?;
         let mut text = printer::print(&file, Style::Canonical)?;
         text.shrink_to_fit();
-        // Add what the budget does not count: the length of names, and the rounding of allocations.
+        // The parser's memory `budget` counted most of the parsed files. Add `input_bytes` for the names, which it does
+        // not count, and 50% for the rounding of allocations.
         let model_bytes = (budget.spent_bytes() + input_bytes + 2 * files_bytes) / 2 * 3 + 2048;
         Ok(Schema { files: Arc::new(Files { file, imports, text, model_bytes, layouts: OnceLock::new() }) })
     }
@@ -102,7 +103,8 @@ impl Schema {
     pub(crate) fn heap_bytes(&self) -> usize {
         let model_bytes = self.files.model_bytes;
         // For a small schema, build the message layouts and measure them. An estimate from the schema's size could be
-        // too low, because the layouts may consist mostly of well-known types.
+        // too low, because the layouts also cover Protobuf's built-in well-known types, which the schema only refers
+        // to.
         let layouts_bytes = match model_bytes {
             ..=MEASURED_MODEL_MAX_BYTES => {
                 self.layouts().map_or_else(|error| 2 * error.0.capacity(), Layouts::heap_bytes)
@@ -122,7 +124,7 @@ impl Schema {
         self.files.text.clone()
     }
 
-    /// Falls back to the canonical text if normalization fails or leaves nothing.
+    /// Returns the normalized text, or the canonical text if normalization fails or yields blank text.
     pub(crate) fn normalized_text(&self) -> String {
         self.normalized().ok().filter(|text| !text.trim().is_empty()).unwrap_or_else(|| self.text())
     }
@@ -134,8 +136,8 @@ impl Schema {
                 // Serialize the descriptor only if all types resolve, because a descriptor with unresolved types is
                 // useless.
                 let Files { file, imports, layouts, .. } = &*self.files;
-                // Building the message layouts checks the types. Do not cache them here, because the descriptor of a
-                // large schema needs the memory.
+                // Building the message layouts fails if a type does not resolve. Drop them at once instead of caching
+                // them, so that a large schema's layouts and descriptor are not in memory together.
                 let has_types = layouts.get().map_or_else(|| Layouts::new(file, imports).is_ok(), Result::is_ok);
                 let descriptor = has_types.then(|| descriptor::serialize(file, imports))?;
                 descriptor.ok().map(|descriptor| base64::encode(&descriptor))
@@ -177,7 +179,9 @@ impl Schema {
         layouts.get_or_init(|| Layouts::new(file, imports)).as_ref().map_err(Clone::clone)
     }
 
-    /// Resolves a record's message indexes: the position in the file, followed by positions in nested messages.
+    /// Finds the message type that a record's message indexes (Confluent's wire format) select. The first index picks a
+    /// top-level message of the file, and each further index a message nested in the previous one. Returns the layouts
+    /// and the message's index in them.
     fn message(&self, indexes: &[usize]) -> Result<(&Layouts, usize), SchemaError> {
         let layouts = self.layouts()?;
         let file = self.files.message_file();
@@ -203,8 +207,8 @@ impl Schema {
 }
 
 impl Files {
-    /// Returns the file that a record's message indexes refer to. A file that only has a single public import stands
-    /// for the imported file.
+    /// Returns the file in which a record's message indexes are looked up. This is the schema's own file, unless that
+    /// file contains nothing but one `import public`; then it is the imported file.
     fn message_file(&self) -> &File {
         let File { types, imports, services, extends, public_imports, .. } = &self.file;
         let [path] = public_imports.as_slice() else { return &self.file };

@@ -15,7 +15,8 @@ pub(super) const SUBSCRIPTION: &[u8] = b"\0\x01\0\0\0\x01\0\x08consumed\xff\xff\
 /// A version 1 assignment of both partitions of the topic.
 const ASSIGNMENT: &[u8] = b"\0\x01\0\0\0\x01\0\x08consumed\0\0\0\x02\0\0\0\0\0\0\0\x01\xff\xff\xff\xff";
 
-/// A classic member commits for retained and revoked partitions, in its own and nearby generations.
+/// Compares how both brokers handle a classic member's offset commits: for a partition that it still owns and one that
+/// was revoked, and with its own generation ID as well as older and newer ones.
 fn commit_in_generations(pair: &mut BrokerPair, group: &str, member: &str) {
     for (partition, generation_id) in [(0, 1), (1, 1), (0, 0), (0, 2), (0, 3)] {
         let label = format!("migration: classic commit of {partition} in generation {generation_id}");

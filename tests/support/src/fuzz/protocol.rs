@@ -38,8 +38,9 @@ fn find_api(key: i16, version: i16) -> Option<&'static ApiInfo> {
 fn round_trips(recode: fn(&mut Decoder, i16) -> Result<Encoder, DecodeError>, body: Bytes, version: i16) -> bool {
     let Ok(written) = recode(&mut Decoder::new(body.clone()), version) else { return false };
     let written = written.into_bytes();
-    // Pad the input with the original body. The decoder limits item counts by the input size, and the re-encoded
-    // message may be shorter because it lacks unknown tagged fields.
+    // Append the original body as padding, so that the decoder's input is at least as long as before. The decoder
+    // limits item counts by the input size, so without padding it could reject the re-encoded message, which is shorter
+    // if unknown tagged fields were dropped.
     let mut decoder = Decoder::new([&written[..], &body[..]].concat().into());
     let again = recode(&mut decoder, version).expect("an encoded message decodes");
     assert_eq!(decoder.remaining(), body.len(), "decoding consumes the whole encoded message");

@@ -16,10 +16,12 @@ const TLS_PREFIX: &str = "listener.name.registry.ssl.";
 enum VariableRule {
     /// The variable sets this key.
     Sets(&'static str),
-    /// The variable configures clients, which often share their environment with a broker.
+    /// The variable is meant for Schema Registry clients, which often share their environment with a broker. It is
+    /// ignored without a warning.
     ForClients,
     NoEffect(&'static str),
-    /// Accepted only if empty or one of these values, which match the registry's actual behavior.
+    /// The variable is rejected unless it is empty or has one of the listed values, which describe what Ottla's
+    /// registry does anyway. The string is the reason shown in the error.
     RejectedUnless(&'static [&'static str], &'static str),
 }
 
@@ -186,7 +188,8 @@ const RULES: &[(&str, VariableRule)] = &[
     ("ENABLE_STORE_HEALTH_CHECK", NoEffect("the broker's /readyz reports the health of its storage")),
 ];
 
-/// Confluent's extensions that add features and restrict nothing, by the end of their class name.
+/// The class name suffixes of Confluent's resource extensions that only add features. They do not restrict access, so
+/// ignoring them with a warning is safe.
 const FEATURE_EXTENSIONS: [&str; 2] = [".RuleSetResourceExtension", ".DekRegistryResourceExtension"];
 
 /// Handles one variable, skipping any that are not Schema Registry settings.
@@ -213,7 +216,7 @@ pub(super) fn read(variable: &str, value: &str, environment: &mut EnvSettings) {
         // Bitnami's container image uses this name for `SSL_CLIENT_AUTHENTICATION`.
         "CLIENT_AUTHENTICATION" if value_is("NONE") => return,
         "CLIENT_AUTHENTICATION" => return set(&client_auth, &value.to_lowercase()),
-        // Confluent reads an empty list as its default.
+        // Ignore an empty CORS variable, because Confluent treats an empty value as "use the default".
         _ if name.starts_with("ACCESS_CONTROL_") && value_is("") => return,
         _ if name.contains("RESOURCE_EXTENSION") && value.split(',').all(is_feature_extension) => {
             NoEffect("Java plug-ins cannot be loaded; rule sets are stored without one, and there is no DEK registry")

@@ -34,7 +34,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Returns the branches of an `allOf`, `anyOf` or `oneOf`, without duplicates (branches with equal fingerprints).
+    /// Returns the branches of an `allOf`, `anyOf` or `oneOf`, without duplicates. Two branches are duplicates if
+    /// `fingerprint` returns the same string for both.
     fn branches(&mut self, node_ref: NodeRef, combined: &Combined) -> Rc<[Branch]> {
         if let Some(branches) = self.branches.get(&node_ref) {
             return Rc::clone(branches);
@@ -126,7 +127,8 @@ impl Comparison<'_> {
 /// A branch of an `allOf`, `anyOf` or `oneOf`.
 pub(super) struct Branch {
     node: NodeRef,
-    /// The hash of the branch's fingerprint.
+    /// A hash of the branch's content (its `fingerprint` string), used to find an identical branch in the other schema
+    /// quickly.
     fingerprint_hash: u64,
 }
 
@@ -137,7 +139,7 @@ struct Matching {
 }
 
 impl Matching {
-    /// Matches two branches and returns the old branch's previous partner.
+    /// Pairs branch `old` with branch `new`. Returns the new branch that `old` was paired with before, if any.
     fn link(&mut self, old: usize, new: usize) -> Option<usize> {
         self.new_to_old[new] = Some(old);
         self.old_to_new[old].replace(new)
