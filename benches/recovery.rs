@@ -18,8 +18,8 @@ use test_support::topics::{create_topic, current_record_of_size};
 
 const MIB: f64 = (1 << 20) as f64;
 const TOPIC: &str = "measured";
-/// The number of times that the broker is killed and restarted on the same data. Only the first restart has to recover
-/// from a kill directly after the bulk writes.
+/// The number of kills and restarts per measurement. The data is written only once, so only the very first restart has
+/// to recover freshly written data.
 const ROUNDS: usize = 5;
 const BATCH_RECORDS: usize = 900;
 const RECORD_BYTES: usize = 1000;

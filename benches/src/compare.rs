@@ -21,7 +21,7 @@ use crate::{BenchResult, cargo_build, fd_limit, flame, performance_targets};
 /// fresh VM, the first access to a page is many times slower than later ones, which would penalize the system that is
 /// measured first.
 const PREFAULT_BYTES_MAX: u64 = 1 << 30;
-/// The file that faults in memory pages is no larger than the machine's memory divided by this.
+/// The file described at `PREFAULT_BYTES_MAX` is also limited to the machine's memory size divided by this.
 const PREFAULT_MEMORY_DIVISOR: u64 = 4;
 /// Default measurement time per workload.
 const DEFAULT_SECONDS: f64 = 2.0;
@@ -232,7 +232,8 @@ fn describe_machine(scratch: &Path) -> BenchResult<Machine> {
     Ok(machine)
 }
 
-/// Writes and deletes a file of `bytes` bytes. Returns the write rate in MB/s.
+/// Makes the page cache touch `bytes` of memory, by writing and deleting a file of that size. Returns the write rate in
+/// MB/s.
 fn touch_pages(directory: &Path, bytes: u64) -> BenchResult<f64> {
     let path = directory.join("throw-away");
     let mut file = fs::File::create(&path)?;

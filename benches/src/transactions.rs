@@ -142,7 +142,8 @@ async fn init(connection: &Connection, id: &str) -> BenchResult<(i64, i16)> {
             ErrorCode::NONE => return Ok((response.producer_id, response.producer_epoch)),
             code => backoff_or_fail(started, code).await?,
         }
-        // The first FindCoordinator request creates the transaction state topic.
+        // The transaction state topic may not exist yet. Send FindCoordinator, which makes the broker create it, before
+        // retrying.
         let find = FindCoordinatorRequest { key_type: 1, coordinator_keys: vec![id.to_owned()], ..Default::default() };
         connection.send(&find).await?;
     }

@@ -64,7 +64,7 @@ impl Principal {
         &self.name
     }
 
-    /// The bare name, for cheap cloning.
+    /// The name without the `User:` prefix, as an `Arc` that is cheap to clone.
     pub(crate) fn shared_name(&self) -> &Arc<str> {
         &self.name
     }

@@ -16,9 +16,7 @@ const CONTROLLED_SHUTDOWN_KEY: i16 = 7;
 /// The header of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
-    /// The API key.
     pub api_key: i16,
-    /// The API version.
     pub api_version: i16,
     /// Echoed in the response.
     pub correlation_id: i32,

@@ -17,9 +17,9 @@ pub const SHARED_MIN_BYTES: usize = 1024;
 /// An encoder starts a new chunk instead of growing one that has reached this size.
 const CHUNK_BYTES: usize = 128 * 1024;
 
-/// The memory that decoded values may take per byte of their frame. Small items expand most: a struct of a few strings
-/// takes a hundred bytes in memory and twenty on the wire. Only a frame of empty items, which no client sends, needs
-/// more.
+/// Limits the memory used to decode a frame: this many bytes per byte of the frame. Small items expand most: a struct
+/// of a few strings takes twenty bytes on the wire and a hundred in memory. Only a frame full of empty items, which no
+/// real client sends, exceeds the limit.
 pub const MEMORY_PER_BYTE: usize = 8;
 
 /// The additional memory that decoded values may take regardless of the frame size.
@@ -34,13 +34,13 @@ pub enum DecodeError {
     InvalidLength(i64),
     /// The items need more memory than the size of the frame allows ([`MEMORY_PER_BYTE`]).
     TooManyItems,
-    /// A variable-length integer has more bytes than its type.
+    /// A varint is too long for its integer type.
     InvalidVarint,
     /// The marker of a nullable struct is neither −1 nor 1.
     InvalidMarker(i8),
     /// A tagged field's declared size exceeds its decoded value by this many bytes.
     TagLeftOver(usize),
-    /// An internal record has an unknown version.
+    /// A record of an internal topic, such as `__consumer_offsets`, has an unknown version.
     UnknownVersion(i16),
 }
 
@@ -64,7 +64,7 @@ impl std::error::Error for DecodeError {}
 #[derive(Clone, Debug)]
 pub struct Decoder {
     bytes: Bytes,
-    /// The remaining allocation budget in bytes.
+    /// How many more bytes of memory the values decoded from this frame may allocate.
     memory_budget: usize,
 }
 
@@ -95,7 +95,8 @@ impl Decoder {
         Ok(self.bytes.split_to(count))
     }
 
-    /// Accounts for memory that is about to be allocated.
+    /// Deducts `bytes`, which the caller is about to allocate, from the memory that decoding this frame may use. Fails
+    /// if too little is left.
     pub(crate) fn charge(&mut self, bytes: usize) -> Result<(), DecodeError> {
         self.memory_budget = self.memory_budget.checked_sub(bytes).ok_or(DecodeError::TooManyItems)?;
         Ok(())
@@ -233,7 +234,8 @@ thread_local! {
 /// Writes fields, and collects large byte fields without copying them.
 #[derive(Debug, Default)]
 pub struct Encoder {
-    /// The first chunk, once a later chunk follows it. It stays mutable so that the frame size can be filled in.
+    /// The first chunk of output; empty while that chunk is still being written in `tail`. It stays mutable so that the
+    /// frame size can be filled in at the end.
     head: BytesMut,
     parts: Vec<Bytes>,
     parts_bytes: usize,
@@ -256,7 +258,8 @@ impl Encoder {
     pub(crate) fn frame() -> Encoder {
         let mut block = BLOCK.take();
         if block.capacity() < MIN_BLOCK_REMAINDER_BYTES {
-            // If all earlier frames from this block were dropped, reuse it from the start.
+            // Little of this thread's buffer is left. Reuse it from the start if all frames cut from it have been
+            // dropped; otherwise allocate a new one.
             if !block.try_reclaim(BLOCK_BYTES) {
                 block = BytesMut::with_capacity(BLOCK_BYTES);
             }
@@ -366,7 +369,7 @@ impl Encoder {
         self.parts.push(bytes.clone());
     }
 
-    /// Ends the current chunk.
+    /// Ends the chunk being written in `tail`, moving it to `head` if it is the first chunk and to `parts` otherwise.
     fn seal(&mut self) {
         let sealed = self.tail.split();
         if self.parts.is_empty() && self.head.is_empty() {
@@ -405,9 +408,9 @@ impl Encoder {
 /// The integer type of a length prefix in a version that is not flexible. Flexible versions use a varint.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum LengthWidth {
-    /// For strings.
+    /// The length prefix of a string.
     Int16,
-    /// For byte fields and arrays.
+    /// The length prefix of a byte field or an array.
     Int32,
 }
 

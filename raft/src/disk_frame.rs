@@ -45,12 +45,13 @@ fn chain_checksum(unchained: u32, seed: u32) -> u32 {
     crc32c::crc32c_append(unchained, &seed.to_le_bytes())
 }
 
-/// The checksum of the record at the start of `bytes`.
+/// Returns the checksum stored in the record header at the start of `bytes`, or 0 if the header is incomplete.
 pub(crate) fn checksum_of(bytes: &[u8]) -> u32 {
     bytes.first_chunk().map_or(0, |header| split_header(*header).1)
 }
 
-/// Computes the checksum of an unchained record. `body` is the kind and the payload, and `length` is its size.
+/// Computes a record's own checksum, without chaining it to the previous record's. `body` is the kind and the payload,
+/// and `length` is the size of `body`.
 pub(crate) fn checksum(length: u32, body: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&length.to_le_bytes()), body)
 }

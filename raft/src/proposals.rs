@@ -17,7 +17,7 @@ use crate::error::ProposeError;
 use crate::metrics::LatencyMetrics;
 use crate::types::{MAX_COMMAND_BYTES, Proposal, Raft, node_id};
 
-/// The maximum number of commands in one entry.
+/// The maximum number of commands that are batched into one Raft log entry.
 const BATCH_COMMANDS_MAX: usize = 256;
 /// The queue capacity. Proposers wait when the queue is full.
 const QUEUED_COMMANDS_MAX: usize = 1024;
@@ -40,7 +40,6 @@ struct QueuedCommand {
     reply: oneshot::Sender<Result<ProposalOutcome, ProposeError>>,
 }
 
-/// The queue of commands.
 #[derive(Clone)]
 pub(crate) struct ProposalQueue {
     queue: mpsc::Sender<QueuedCommand>,

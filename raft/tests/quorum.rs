@@ -20,7 +20,7 @@ async fn start(dir: &Path) -> Quorum {
     Quorum::start(QuorumConfig::new(dir, 1)).await.unwrap()
 }
 
-/// Registers broker 1, as at each start, and returns its epoch.
+/// Registers broker 1, as a broker does whenever it starts, and returns its broker epoch.
 async fn register(quorum: &Quorum, incarnation: u8) -> i64 {
     let replaces_epoch = quorum.image().broker(1).map_or(-1, |broker| broker.epoch);
     let command = Command::RegisterBroker(RegisterBroker {
@@ -61,7 +61,8 @@ fn set_default_retention(value: impl ToString) -> Command {
     }])
 }
 
-/// The image's records, except the first, which every election changes.
+/// Returns the image's snapshot records for comparison. Skips the first, which holds the controller epoch and so
+/// changes with every election.
 fn contents(image: &Image) -> Vec<state::cluster::Record> {
     image.records().skip(1).collect()
 }
@@ -158,7 +159,8 @@ async fn snapshot_plus_remaining_log_restore_the_same_image() {
     let expected = contents(&quorum.image());
     let killed = copy_data_dir(dir.path());
     quorum.shutdown().await;
-    // A snapshot in progress at shutdown finishes on its own thread, which then deletes the oldest one.
+    // A snapshot that was in progress at shutdown finishes on its own thread, and only then is the oldest snapshot
+    // deleted. Wait for that.
     let started = std::time::Instant::now();
     while count_files_with_extension(dir.path(), "snapshot") > 2 {
         assert!(started.elapsed().as_secs() < 30, "obsolete snapshots were not deleted");
@@ -248,7 +250,8 @@ async fn ids_are_written_only_under_the_directory_lock() {
     drop(lock);
     raft::format(&config()).unwrap();
 
-    // A file from Kafka may lack directory.id and must then be rewritten under the lock; a complete file is only read.
+    // `format` only reads a complete `meta.properties`, so it needs no lock. A file written by Kafka may lack
+    // `directory.id`; adding it needs the lock.
     let written = fs::read_to_string(&ids).unwrap();
     let without_id: Vec<&str> = written.lines().filter(|line| !line.starts_with("directory.id")).collect();
     let lock = OsDisk.lock(&dir.path().join(".lock")).unwrap();

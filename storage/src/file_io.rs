@@ -30,8 +30,9 @@ pub fn create_dir(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
         disk.create_dir(dir)?;
     }
     for (i, dir) in ancestors.into_iter().enumerate().rev() {
-        // Fsync existing directories too, because a killed process may have created them without an fsync. The kernel
-        // reports a disk failure only once: the next fsync of the directory can succeed although its entries are lost.
+        // Fsync existing directories too, because a killed process may have created them without an fsync. Never ignore
+        // a disk failure, even for those: the kernel reports it only once, and the next fsync can succeed although the
+        // directory's entries are lost.
         match disk.sync_dir(parent(dir)) {
             Err(error) if i < missing || !is_dir_sync_unsupported(&error) => return Err(error),
             _ => {}
@@ -92,7 +93,8 @@ pub fn rewrite_and_sync(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()
     file.sync()
 }
 
-/// Writes the bytes of `range` over themselves, up to the end of the file, so that the next flush includes them.
+/// Reads `range` (clipped to the end of the file) and writes the same bytes back. This marks the pages dirty, so that
+/// the next fsync writes them to disk.
 pub(crate) fn rewrite(file: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
     let end = range.end.min(file.len()?);
     let mut buffer = Vec::new();
@@ -143,8 +145,8 @@ pub(crate) fn replace_without_dir_sync(
     disk.rename(&temp_path, path)
 }
 
-/// Replaces a file without an fsync. After a power failure the file may contain anything, so it must have a checksum,
-/// and an older version must be acceptable too.
+/// Replaces a file without an fsync. After a power failure the file may hold garbage or its old contents, so use this
+/// only for files that have a checksum and whose readers tolerate an outdated version.
 pub(crate) fn write_unflushed(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(".unflushed.tmp");

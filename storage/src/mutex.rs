@@ -1,7 +1,7 @@
 //! Mutex locking that ignores poisoning.
 //!
-//! A panic must not leave guarded data inconsistent. A log writer publishes as its last step, and the other guarded
-//! data in this crate changes in single steps or has no invariant that a panic could break.
+//! This is safe only because a panic cannot leave this crate's guarded data inconsistent: a write to a log makes its
+//! changes visible as its last step, and all other guarded data changes in a single step or has no invariant to break.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

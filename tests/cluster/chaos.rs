@@ -28,7 +28,7 @@ const NUMBERS_TOPIC: &str = "numbers";
 const FIRST_SEED: u64 = 1;
 const FAULTS: u64 = 12;
 const FAULTS_PER_CLUSTER: u64 = 6;
-/// A run with default options starts no new cluster after this time.
+/// Unless environment variables say otherwise, the test starts no further cluster once it has run for this long.
 const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(35);
 /// Broker settings under which every broker is a transaction coordinator, and leadership returns to preferred leaders
 /// quickly.
@@ -182,7 +182,7 @@ async fn write_transactions_until_stopped(
             (false, _) => drop(txn_outcomes.aborted.insert(number)),
         }
         if !has_ended {
-            // The new producer instance ends any open transaction.
+            // The transaction may still be open. Start a new producer instance, whose InitProducerId ends it.
             writer = new_writer(&cluster).await;
             continue;
         }
@@ -216,7 +216,8 @@ async fn new_writer(cluster: &Cluster) -> TransactionalProducer {
     }
 }
 
-/// Consumes a partition's committed records as they arrive, up to the last number.
+/// Returns the transaction numbers that a `read_committed` consumer receives from a partition. Stops at `last`, which
+/// the writer sets to the number of its final transaction.
 async fn consume_committed(cluster: Cluster, partition: i32, last: Arc<AtomicU64>) -> Vec<u64> {
     let mut consumer = Consumer::new(&cluster).isolation(Isolation::ReadCommitted);
     let topic_partition = TopicPartition::new(NUMBERS_TOPIC, partition);

@@ -40,7 +40,8 @@ async fn failed_flush_rejects_writes_in_whole_log_directory() {
     assert_eq!(rejected.code(), Some(ErrorCode::KAFKA_STORAGE_ERROR), "{rejected}");
     fault.remove();
 
-    // The disk works again, but writes are still rejected for every acks level and partition state.
+    // The disk works again, but the whole log directory still rejects writes: at any acks level, and even in a topic
+    // whose flush never failed.
     for partition in 0..3 {
         for acks in [Acks::Leader, Acks::All] {
             let batch = single_record_batch(b"refused");

@@ -1,8 +1,9 @@
 //! A schema ID must never be assigned to two schemas, even across kills, because IDs are embedded in long-lived
 //! records.
 //!
-//! Concurrent clients register, look up and delete schemas while the broker is killed at seeded moments. Their
-//! responses go into a ledger that must hold after every restart. `OTTLA_SEED=n` replays one seed.
+//! Concurrent clients register, look up and delete schemas while the broker is killed at seeded moments. The test
+//! records their responses in a `Ledger`, and checks the registry against it after every restart. `OTTLA_SEED=n`
+//! replays one seed.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,7 +26,7 @@ const SEEDS: u64 = 4;
 const KILLS_PER_SEED: u64 = 5;
 const PARALLEL_SEEDS: usize = 4;
 const WRITERS: u32 = 4;
-/// The range of the number of responses to wait for before a kill. The kill follows within 3 ms.
+/// Before each kill, the test waits for a random number of responses in this range. The kill follows within 3 ms.
 const RESPONSES_BEFORE_KILL: Range<usize> = 5..40;
 /// Number of subjects that the clients share, in addition to their private ones.
 const SHARED_SUBJECTS: u32 = 3;
@@ -56,7 +57,8 @@ impl Ledger {
 struct SeedRun {
     random: fastrand::Rng,
     ledger: Mutex<Ledger>,
-    /// Counts broker restarts, to keep schemas unique.
+    /// The number of broker restarts so far. It is part of each generated schema's name, so that no schema is generated
+    /// twice.
     incarnation: u32,
 }
 
@@ -76,7 +78,7 @@ fn schema_id_is_never_reused_across_kills() {
 /// Runs one seed and returns the number of IDs assigned.
 fn run_seed(seed: u64) -> usize {
     let mut run = SeedRun { random: fastrand::Rng::with_seed(seed), ledger: Mutex::default(), incarnation: 0 };
-    // Compaction removes deleted schemas, but their IDs must not be reused.
+    // Compact aggressively, to test that an ID is not reused even after compaction has removed its deleted schema.
     let settings = [
         "log.cleaner.backoff.ms=10",
         "log.cleaner.min.cleanable.ratio=0",

@@ -39,7 +39,7 @@ impl Cluster {
         let count = ids.len();
         match self.propose(Command::RemoveDelegationTokens(ids)).await {
             Ok(_) => info!(count, "delegation tokens expired"),
-            // The next check retries.
+            // Only log the failure: the next periodic check tries again.
             Err(error) => warn!(%error, count, "failed to remove expired delegation tokens"),
         }
     }

@@ -30,10 +30,10 @@ const TWO_THREADS_MIN_MEMORY_BYTES: u64 = 256 << 20;
 /// The first Produce and Fetch versions that carry only record batches.
 const FIRST_BATCH_PRODUCE_VERSION: i16 = 3;
 const FIRST_BATCH_FETCH_VERSION: i16 = 4;
-/// The first version of Fetch whose messages have timestamps.
+/// The first Fetch version that uses message format v1, which added timestamps.
 const FIRST_V1_FETCH_VERSION: i16 = 2;
 
-/// Whether a producer of this version may send message sets.
+/// Whether a Produce request of this version may carry message sets, the format that preceded record batches.
 pub(crate) fn may_produce_message_sets(version: i16) -> bool {
     version < FIRST_BATCH_PRODUCE_VERSION
 }
@@ -91,14 +91,15 @@ impl Conversions {
     }
 }
 
-/// A reservation from the conversion budget.
+/// Memory reserved for the down-converted messages of one fetch response.
 struct ConversionReservation {
     bytes: usize,
     permit: OwnedSemaphorePermit,
 }
 
 impl ConversionReservation {
-    /// Wraps a message set in `Bytes` that hold their part of the reservation until the last reference is dropped.
+    /// Converts a message set to `Bytes` and moves enough of this reservation into them to cover their size. That
+    /// memory is released when the last clone of the `Bytes` is dropped.
     fn attach(&mut self, set: Vec<u8>) -> Bytes {
         let units = set.capacity().div_ceil(UNIT_BYTES).min(self.permit.num_permits());
         match self.permit.split(units) {

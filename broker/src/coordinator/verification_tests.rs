@@ -167,7 +167,7 @@ impl Fixture {
     }
 }
 
-/// Labels each verification result for comparison.
+/// Replaces each successful result with the name of its kind, so that tests can compare results with literals.
 fn labels(results: &[VerificationResult]) -> Vec<Result<&'static str, ErrorCode>> {
     let kind = |check: TransactionCheck| match check {
         TransactionCheck::Ongoing => "ongoing",
@@ -243,7 +243,8 @@ async fn fenced_or_unknown_producer_fails_verification() {
     assert_eq!(fixture.partitions_in_txn().await, Vec::<i32>::new());
 }
 
-/// The retry backoff is so long that only the previous transaction's completion can wake the request.
+/// Sets the retry backoff to a minute, so the verification finishes in time only if the completion of the previous
+/// transaction wakes it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn verification_resumes_as_soon_as_the_previous_transaction_completes() {
     let long_backoff =

@@ -22,7 +22,8 @@ pub(crate) fn is_for_registry(envelope: &EnvelopeRequest) -> bool {
 pub(crate) fn original_client(envelope: &EnvelopeRequest) -> Option<(Principal, IpAddr)> {
     let principal = match envelope.request_principal.as_deref() {
         Some(name) => Principal::user(std::str::from_utf8(name).ok()?),
-        // Without a principal, the request is the forwarding broker's own. That broker has already been authorized.
+        // An envelope without a principal holds a request that the sending broker makes for itself, not for a client.
+        // That broker has already been authorized.
         None => Principal::broker(),
     };
     let host = &envelope.client_host_address[..];

@@ -17,7 +17,7 @@ use crate::coordinator::{CoordinatorResponseFuture, expect_response};
 
 const FIRST_BATCHED_VERSION: i16 = 8;
 const FIRST_ID_VERSION: i16 = 10;
-/// Older versions have no top-level error and report it on each partition.
+/// The first OffsetFetch version with a top-level error code. Older versions repeat a group's error on each partition.
 const FIRST_TOP_LEVEL_ERROR_VERSION: i16 = 2;
 
 /// Topics rejected before reaching the coordinator, with their errors.

@@ -21,7 +21,8 @@ const fn forbidden(reason: &'static str) -> HttpRejection {
 pub(super) struct GuardContext<'a> {
     /// Returns whether a host name is configured as one of this broker's names.
     pub(super) is_known_host: &'a dyn Fn(&str) -> bool,
-    /// The request comes directly from this machine and needs no credentials: the usual target of DNS rebinding.
+    /// Whether the request comes directly from this machine and needs no credentials. DNS rebinding attacks usually
+    /// target such requests.
     pub(super) is_local_and_open: bool,
     /// Whether the CORS settings allow the request's origin and method.
     pub(super) is_cors_allowed: bool,
@@ -87,12 +88,12 @@ fn is_private(name: &str) -> bool {
     !name.contains('.') || PRIVATE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
 }
 
-/// Whether the headers show that a browser sent the request. A page's script can suppress `Referer` and replace
-/// `User-Agent` or `Accept-Language`, but cannot remove `Accept-Language`.
+/// Whether the headers show that a browser sent the request. A malicious script can suppress `Referer` and replace
+/// `User-Agent`, so `Accept-Language` is checked too: a script can change that header but not remove it.
 fn is_from_browser(head: &RequestHead) -> bool {
     let has = |name: &str| head.header(name).is_some();
-    // Node.js's fetch sends Accept-Language too, along with Sec-Fetch-Mode. A browser sends Sec-Fetch-Mode only
-    // together with Sec-Fetch-Site, which is checked below.
+    // Node.js's fetch also sends Accept-Language, but with Sec-Fetch-Mode, so that combination does not count as a
+    // browser. A real browser that sends Sec-Fetch-Mode also sends Sec-Fetch-Site, which is detected below.
     let has_language = has("accept-language") && !has("sec-fetch-mode");
     let has_agent = head.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
     has("origin") || has("referer") || has("sec-fetch-site") || has_language || has_agent

@@ -19,19 +19,21 @@ pub(super) struct HttpRejection {
 /// Scans one connection's input for `Content-Length` headers that make a request's length ambiguous.
 #[derive(Default)]
 pub(super) struct FramingCheck {
-    /// The bytes left of a body of known length, which are not scanned. A chunked body is scanned, but ends with an
-    /// empty line, which resets `content_length_count`.
+    /// How many bytes of the current request's body are still to be passed on without scanning, if its length is known.
+    ///
+    /// A chunked body has no known length, so it is scanned like headers. That is harmless: it ends with an empty line,
+    /// which resets `content_length_count` before the next request.
     body_left_bytes: u64,
     line: Line,
-    /// `Content-Length` lines since the last empty line; `None` before the first line with text.
+    /// The number of `Content-Length` lines since the last empty line; `None` until a non-empty line has been seen.
     content_length_count: Option<usize>,
-    /// `Content-Length` lines in the block of lines that ended at the last empty line.
+    /// The number of `Content-Length` lines in the most recently completed request head.
     head_content_length_count: usize,
 }
 
 #[derive(Default)]
 struct Line {
-    /// The bytes of the current line so far, not counting carriage returns.
+    /// The length of the current line so far in bytes, not counting carriage returns.
     length: usize,
     /// How many of the line's leading bytes match [`CONTENT_LENGTH`].
     matched: usize,

@@ -50,8 +50,8 @@ impl hyper::rt::Read for Transport {
         if this.unread.is_empty() && !this.is_at_end {
             let mut bytes = [std::mem::MaybeUninit::uninit(); READ_BYTES];
             let mut buffer = ReadBuf::uninit(&mut bytes);
-            // A connection reset is treated like a close: the next write fails, after the current request has been
-            // handled.
+            // Treat a read error, such as a connection reset, like EOF. The current request is still handled, and the
+            // error then surfaces when its response is written.
             let result = ready!(Pin::new(&mut this.stream).poll_read(context, &mut buffer));
             this.is_at_end = result.is_err() || buffer.filled().is_empty();
             if !this.is_at_end {
@@ -60,7 +60,8 @@ impl hyper::rt::Read for Transport {
             }
         }
         if this.is_at_end {
-            // Returning `Pending` is safe: `slot` wakes this task when the connection's phase changes.
+            // hyper drops the current request on EOF, so hide the EOF while a request is in progress. This cannot hang:
+            // `slot` wakes this task when the connection moves on to its next phase.
             return if this.slot.on_end_of_input() { Poll::Ready(Ok(())) } else { Poll::Pending };
         }
         let count = lock(&this.framing).scan(&this.unread[..this.unread.len().min(cursor.remaining())]);
@@ -84,7 +85,7 @@ impl hyper::rt::Write for Transport {
         written
     }
 
-    /// Returns true, or else hyper would copy each response into a buffer that it keeps for the life of the
+    /// Always true. Otherwise hyper would copy each response into a buffer that it keeps for the life of the
     /// connection.
     fn is_write_vectored(&self) -> bool {
         true

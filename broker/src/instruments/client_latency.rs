@@ -67,7 +67,8 @@ impl ClientLatency {
 /// Advances every client's sliding metrics window and removes idle clients that have no connection.
 pub(crate) fn rotate_client_windows() {
     CLIENTS.iter().for_each(|client| client.rotate_window());
-    // One reference is the map's; connections hold the others.
+    // Remove idle clients that no connection refers to. A reference count of 1 means that only this map holds the
+    // entry.
     CLIENTS.retain(|_, client| Arc::strong_count(client) > 1 || !client.is_idle());
 }
 

@@ -31,28 +31,30 @@ pub use resident::set_allocator_purge;
 pub(crate) use spill_buffer::SpillBuffer;
 pub(crate) use state_budget::{StateAccount, StateBudget, StateKind};
 
-/// Only charges up to this size may use the last quarter of a budget, so that large charges cannot starve small ones.
+/// Only allocations up to this size may use the last quarter of a memory budget, so that large allocations cannot
+/// starve small ones.
 const SMALL_BYTES: usize = 64 << 10;
 /// How many times a request tries to get memory before it is spilled to disk. Under load, other requests release their
 /// memory within milliseconds.
 const REQUEST_RETRIES: usize = 12;
 const REQUEST_RETRY_BACKOFF: Duration = Duration::from_millis(2);
-/// Threads that may write spill files at the same time. A stalled disk blocks them all.
+/// The maximum number of threads that write spill files at once, for requests and for responses. It is limited because
+/// a stalled disk blocks every one of them.
 const REQUEST_SPILL_THREADS: usize = 4;
 const RESPONSE_SPILL_THREADS: usize = 16;
 
 /// The size of each budget.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BudgetSizes {
-    /// Requests that are being received or whose handling is starting.
+    /// The budget for requests that are still being received, or that are just starting to be handled.
     pub(crate) request_bytes: usize,
-    /// Records in fetch responses that have not been sent.
+    /// The budget for the records in fetch responses that are waiting to be sent.
     pub(crate) fetch_bytes: usize,
-    /// Other responses that have not been sent.
+    /// The budget for all other response data that is waiting to be sent.
     pub(crate) response_bytes: usize,
-    /// Requests that have started and wait for something, such as a long poll.
+    /// The budget for requests that are parked in their handler, such as a long poll.
     pub(crate) pending_bytes: usize,
-    /// Large requests while they are handled.
+    /// The budget for the working memory of large requests while they are being handled.
     pub(crate) work_bytes: usize,
     pub(crate) state_bytes: usize,
     /// The memory limit of the whole process, from the configuration or the cgroup.
@@ -61,7 +63,7 @@ pub(crate) struct BudgetSizes {
     pub(crate) decompress_bytes: usize,
 }
 
-/// The budgets of one broker.
+/// The memory budgets of one broker. `BudgetSizes` says what each is for.
 pub(crate) struct Memory {
     pub(crate) requests: Arc<ByteBudget>,
     pub(crate) fetches: Arc<ByteBudget>,
@@ -71,8 +73,8 @@ pub(crate) struct Memory {
     pub(crate) state: Arc<StateBudget>,
     pub(crate) request_spills: Semaphore,
     response_spills: Semaphore,
-    /// Whether the last wait for the request budget timed out. If so, stalled connections hold the budget and waiting
-    /// is pointless.
+    /// Whether the last request that waited for memory from `requests` timed out. If so, stalled connections are
+    /// holding that memory, and it is pointless for later requests to wait.
     is_request_budget_stuck: AtomicBool,
     resident: Option<ResidentMemory>,
     sizes: BudgetSizes,
@@ -97,7 +99,8 @@ impl Memory {
         })
     }
 
-    /// Announces a large allocation, so that unused pages are purged first if the process is near its limit.
+    /// Call this before allocating `bytes`. If the process is near its memory limit, unused pages are first returned to
+    /// the operating system.
     pub(crate) fn will_allocate(&self, bytes: usize) {
         if let Some(resident) = &self.resident {
             resident.will_allocate(bytes);
@@ -115,15 +118,15 @@ impl Memory {
         self.sizes.limit_bytes.is_some()
     }
 
-    /// Waits for a permit of the work budget.
+    /// Waits until `bytes` can be reserved from `work`, the memory budget for handling large requests.
     pub(crate) async fn acquire_work(&self, bytes: usize) -> BytePermit {
         let permit = self.work.acquire(bytes).await;
         self.will_allocate(bytes);
         permit
     }
 
-    /// Whether allocating `bytes` more would bring the process too near its memory limit. This can happen within a
-    /// budget: the budgets add up to more than the limit, because they are seldom all in use.
+    /// Whether allocating `bytes` more would bring the process too near its memory limit. This can be true even if no
+    /// single budget is full: the budgets add up to more than the limit, because they are seldom all in use.
     pub(crate) fn is_near_limit(&self, bytes: usize) -> bool {
         let Some((limit_bytes, resident)) = self.sizes.limit_bytes.zip(self.resident.as_ref()) else { return false };
         resident.will_allocate(bytes);
@@ -199,7 +202,7 @@ impl Memory {
         })
     }
 
-    /// [`Memory::charge_or_spill`] for one buffer.
+    /// Like [`Memory::charge_or_spill`], for a response that is a single buffer.
     ///
     /// # Errors
     /// As [`Memory::charge_or_spill`].
@@ -228,7 +231,7 @@ impl Memory {
         self.sizes.limit_bytes.map_or(usize::MAX, |_| self.sizes.work_bytes)
     }
 
-    /// Decompresses a batch's records, into a spill file if they are large. Blocks.
+    /// Decompresses a batch's records, into a temporary file if they are large. Blocks the calling thread.
     pub(crate) fn decompress<'a>(&self, batch: &Batch<'a>) -> Result<RecordSet<'a>, DecompressError> {
         self.will_allocate(batch.size_bytes());
         spill::decompress(batch, self.sizes.decompress_bytes, &self.spill_dir)
@@ -254,12 +257,12 @@ pub(crate) async fn run_blocking_if<F: Future>(is_heavy: bool, future: F) -> F::
     .await
 }
 
-/// A request frame without its length prefix, and its budget permit.
+/// A request frame without its length prefix, and the memory reserved for it.
 pub(crate) struct Frame {
     pub(crate) bytes: Bytes,
     /// The size of the underlying heap buffer, which any slice keeps alive. Zero if the frame is in a spill file.
     pub(crate) buffer_bytes: usize,
-    /// Released when the request has been handled.
+    /// The frame's memory reservation, which is released when the request has been handled.
     pub(crate) permit: Option<BytePermit>,
 }
 

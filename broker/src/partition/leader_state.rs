@@ -14,7 +14,7 @@ use super::DurabilityResult;
 pub(super) struct CommitWaiter {
     /// The epoch in which the records were appended.
     pub(super) leader_epoch: i32,
-    /// The offset after the last record.
+    /// The offset after the last record that the request is waiting for.
     pub(super) end_offset: i64,
     /// Whether the records must also be flushed locally, regardless of the topic's durability setting.
     pub(super) needs_flush: bool,
@@ -30,13 +30,13 @@ impl CommitWaiter {
     }
 }
 
-/// How to notify consumers when the high watermark advances.
+/// How much data a high watermark advance made readable, which determines the waiting fetches to wake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NewlyReadable {
     Nothing,
-    /// Roughly this many more bytes are readable.
+    /// Roughly this many bytes became readable for consumers.
     Bytes(usize),
-    /// An unknown amount became readable, so all consumers must read again.
+    /// An unknown number of bytes became readable, so all waiting fetches must be woken to read again.
     Unknown,
 }
 
@@ -69,7 +69,8 @@ impl LeaderState {
             is_isr_check_due: false,
             waiters: Vec::new(),
             unnotified_bytes: 0,
-            // The size of the uncommitted records from earlier leaders is unknown.
+            // Uncommitted records from earlier leaders are not counted in `unnotified_bytes`, so wake all waiting
+            // consumers on each high watermark advance until those records are committed.
             wake_all_below: log.end,
             follower_log_starts: BTreeMap::new(),
             log_start_changed: Arc::default(),
@@ -83,7 +84,7 @@ impl LeaderState {
         self.log_start_changed.notify_waiters();
     }
 
-    /// Updates the leader's view of its log range.
+    /// Passes the log's current offset range to the replication state machine, if the range has changed.
     pub(super) fn update_log_range(&mut self, now_ms: u64, log: LogRange) {
         if log != self.log {
             self.log = log;
@@ -102,13 +103,14 @@ impl LeaderState {
         if is_due { self.leader.next_isr_change(now_ms) } else { None }
     }
 
-    /// Whether an ISR member may be behind, so that a later lag check is needed.
+    /// Whether the log has records above the high watermark. If so, an ISR member may be behind, and a later check for
+    /// lagging replicas is needed.
     pub(super) fn has_uncommitted_records(&self) -> bool {
         self.leader.high_watermark() < self.log.end
     }
 
-    /// Records an append. `wakes_all` means that committing the append also makes other records readable, so all
-    /// consumers must be woken.
+    /// Counts appended bytes that consumers have yet to be notified of. Set `wakes_all` if the append ends a
+    /// transaction: that also makes earlier records readable, so all waiting consumers must be woken.
     pub(super) fn on_append(&mut self, bytes: usize, wakes_all: bool) {
         self.unnotified_bytes = self.unnotified_bytes.saturating_add(bytes);
         if wakes_all {

@@ -167,7 +167,7 @@ async fn append_at_a_stale_offset_is_rejected() {
     let fixture = Fixture::new(0);
     let durable = fixture.partition.append_internal_at(0, record(), 0).await.unwrap();
     assert_eq!(timeout(DEADLINE, durable).await.unwrap(), Ok(Ok(())));
-    // A writer that expects the log to end at 0 has missed a record.
+    // The log now ends at 1, so a second append that expects it to end at 0 is rejected.
     let rejected = fixture.partition.append_internal_at(0, record(), 0).await;
     assert!(matches!(rejected, Err(AppendError::ConcurrentWrite)), "{rejected:?}");
     assert_eq!(fixture.partition.log_end_offset(), 1);

@@ -35,8 +35,8 @@ impl ConnectionLimiter {
         }
         let limit = config.max_connections_per_ip.limit_for(ip);
         if limit == 0 {
-            // Return before inserting a per-IP count. Only a dropped `ConnectionSlot` removes such an entry, and a
-            // rejected connection has no slot.
+            // Reject before creating this IP's entry in `by_ip`, which would leak: entries are removed only when a
+            // `ConnectionSlot` is dropped, and a rejected connection gets none.
             return None;
         }
         let mut count = self.by_ip.entry(ip).or_insert(0);

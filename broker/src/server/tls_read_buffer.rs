@@ -13,23 +13,25 @@ use tokio_rustls::rustls::Error;
 
 use super::scratch_buffer::{SCRATCH_BYTES, return_scratch, take_scratch};
 
-/// TLS overhead is estimated as the data length divided by this.
+/// To receive `n` bytes of plaintext, a socket read asks for `n / OVERHEAD_DIVISOR` extra bytes, as an estimate of the
+/// TLS record overhead.
 const OVERHEAD_DIVISOR: usize = 512;
 
 /// Bytes that were received but not yet consumed. Between reads a connection keeps only these bytes, usually one or two
 /// TLS records.
 #[derive(Default)]
 pub(super) struct TlsReadBuffer {
-    /// The thread's scratch buffer during a read; otherwise an exact-size copy of the remaining bytes.
+    /// Holds the plaintext and ciphertext. During a read, this is the large per-thread scratch buffer. Between reads,
+    /// it is an exact-size copy of the unconsumed bytes.
     buffer: Box<[u8]>,
-    /// The range of decrypted data.
+    /// The part of `buffer` that holds decrypted data.
     plaintext: Range<usize>,
-    /// The range of records that are still encrypted.
+    /// The part of `buffer` that holds TLS records that are still encrypted.
     ciphertext: Range<usize>,
 }
 
 impl TlsReadBuffer {
-    /// Starts with the records that arrived with the end of the handshake.
+    /// Creates a buffer holding `ciphertext`, the TLS records that were read together with the end of the handshake.
     pub(super) fn new(ciphertext: Vec<u8>) -> TlsReadBuffer {
         TlsReadBuffer { plaintext: 0..0, ciphertext: 0..ciphertext.len(), buffer: ciphertext.into() }
     }

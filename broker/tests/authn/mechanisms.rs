@@ -132,7 +132,8 @@ async fn signed_tokens_are_valid_until_they_expire() {
     assert!(!response.error_code.is_error() && response.auth_bytes.is_empty(), "{response:?}");
     assert!((1..=LIFETIME_S as i64 * 1000).contains(&response.session_lifetime_ms), "{response:?}");
     assert!(raw.call(&MetadataRequest::default(), 1).is_some());
-    // The broker sends an error challenge, and fails the authentication once the client acknowledges it.
+    // For a token from the wrong issuer, the broker first sends an error challenge, and fails the authentication once
+    // the client acknowledges it.
     let (mut raw, response) = authenticate("them");
     assert_eq!(
         (response.error_code, &response.auth_bytes[..]),

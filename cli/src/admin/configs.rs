@@ -122,8 +122,9 @@ pub(crate) async fn alter(
     Ok(())
 }
 
-/// Requests for a broker's configs must go to that broker. A single-broker cluster falls back to the bootstrap
-/// connection, which is the only way to correct a wrong advertised address.
+/// Returns the connection for a config request. A broker's own configs must be requested from that broker. If the only
+/// broker is unreachable at its advertised address, uses the bootstrap connection, since otherwise a wrong advertised
+/// address could never be corrected.
 async fn connection_for(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<Arc<Connection>, ClientError> {
     match (kind, name.parse()) {
         (ResourceType::Broker | ResourceType::BrokerLogger, Ok(id)) => match cluster.broker(id).await {

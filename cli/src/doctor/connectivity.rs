@@ -150,7 +150,7 @@ impl ConnectivityError {
         }
     }
 
-    /// Returns the remedy for a bootstrap address given by the user.
+    /// Returns advice on fixing this error, for the case that the failed address is the user's bootstrap address.
     pub(super) fn remedy(&self) -> String {
         match self {
             ConnectivityError::Address { remedy, .. } => remedy.clone(),

@@ -95,7 +95,7 @@ pub(crate) enum Runner {
     Broker,
     /// Prints why there is nothing to do, and succeeds.
     NoOp(&'static str),
-    /// Not implemented. The text names the alternative.
+    /// Ottla does not implement this tool. The string tells the user what to use instead.
     Unimplemented(&'static str),
 }
 

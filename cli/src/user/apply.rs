@@ -100,7 +100,7 @@ fn print_result(result: &ApplyResult, dry_run: bool) -> Outcome {
 }
 
 async fn apply(cluster: &Cluster, declared: &DeclaredUser, dry_run: bool) -> ApplyResult {
-    // The principal of a TLS client is its certificate's full subject.
+    // A client that authenticates by certificate has the certificate's full subject as its principal, so add `CN=`.
     let name = match declared.authentication {
         DeclaredAuthentication::Certificate => format!("CN={}", declared.name),
         _ => declared.name.clone(),

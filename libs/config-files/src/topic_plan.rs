@@ -11,7 +11,7 @@ use crate::topics::DeclaredTopic;
 /// The current state of a topic.
 #[derive(Debug)]
 pub struct ExistingTopic {
-    /// At least 1.
+    /// The number of partitions, at least 1.
     pub partitions: i32,
     /// The replica count of the first partition.
     pub replicas: i16,
@@ -38,9 +38,9 @@ pub struct Change {
     /// `partitions`, or the name of a setting.
     #[serde(rename = "what")]
     pub name: String,
-    /// `None` if the setting was not set.
+    /// The current value, or `None` if the topic does not override this setting.
     pub from: Option<String>,
-    /// `None` resets the setting to the broker's default.
+    /// The new value, or `None` to reset the setting to the broker's default.
     pub to: Option<String>,
 }
 

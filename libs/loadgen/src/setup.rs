@@ -29,7 +29,7 @@ use crate::workload::{ConsumerSettings, ProducerSettings, RunLength, StartPositi
 
 /// The last Produce and Fetch version that identifies topics by name instead of ID (KIP-516).
 const LAST_NAME_VERSION: i16 = 12;
-/// The bytes in a batch other than keys and values: the batch header and the overhead per record.
+/// The size of a batch header, and below it the size of each record's fields other than its key and value.
 const BATCH_OVERHEAD: usize = 61;
 const RECORD_OVERHEAD: usize = 12;
 /// The size of every key.
@@ -279,7 +279,8 @@ pub(crate) fn schedules(
     senders.iter().map(schedule).collect()
 }
 
-/// Returns `share` of `count`, rounded so that the shares cover the whole count even if they do not sum to exactly 1.
+/// Returns the fraction `share` of `count`. Rounds to the nearest integer, so that no record is lost when
+/// floating-point shares add up to slightly less than 1.
 fn share_of(count: u64, share: f64) -> u64 {
     (count as f64 * share).round() as u64
 }

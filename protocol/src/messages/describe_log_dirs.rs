@@ -28,9 +28,9 @@ api! {
         error_code: ErrorCode,
         log_dir: String,
         topics: Vec<DescribeLogDirsTopic>,
-        /// −1 when unknown.
+        /// The total size of the directory's volume, or −1 if unknown.
         total_bytes: i64 [since 4] = -1,
-        /// −1 when unknown.
+        /// The usable space of the directory's volume, or −1 if unknown.
         usable_bytes: i64 [since 4] = -1,
         is_cordoned: bool [since 5],
     }
@@ -42,7 +42,7 @@ api! {
 
     struct DescribeLogDirsPartition {
         partition_index: i32,
-        /// In bytes.
+        /// The size of the partition's log in bytes.
         partition_size: i64,
         /// The lag behind the high watermark or, for a future log, behind the current log.
         offset_lag: i64,

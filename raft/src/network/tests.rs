@@ -1,4 +1,5 @@
-//! Three nodes on an in-memory transport: replication works, and both sides reject a batch with a gap.
+//! Tests three Raft nodes on an in-memory transport: replication works, and both sender and receiver reject an
+//! AppendEntries request whose entries do not directly follow its previous log index.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -15,7 +15,7 @@ use crate::runtime;
 
 /// A handshake message that identifies the sender.
 pub(super) const HELLO: u8 = 32;
-/// A proof of the shared secret.
+/// A handshake message that proves that the sender knows the cluster secret.
 pub(super) const PROOF: u8 = 33;
 /// A handshake rejection and its reason.
 pub(super) const HANDSHAKE_REJECTED: u8 = 34;
@@ -23,8 +23,8 @@ pub(crate) const REQUEST: u8 = 35;
 pub(crate) const REPLY: u8 = 36;
 /// A chunk of a file.
 pub(crate) const FILE_CHUNK: u8 = 37;
-/// Sent instead of a handshake, to ask whether the receiver has started an outbound handshake with the nonce in the
-/// payload. The reply is also a `CONFIRM` frame.
+/// A frame sent instead of a handshake, to verify who is connecting. It asks the receiver: "Did you start the outbound
+/// handshake that uses the nonce in this payload?" The reply is also a `CONFIRM` frame.
 pub(super) const CONFIRM: u8 = 38;
 
 const READ_BUFFER_BYTES: usize = 8 * 1024;
@@ -38,7 +38,6 @@ pub(crate) struct FramedStream {
     stream: BufReader<Stream>,
 }
 
-/// A received frame.
 pub(crate) struct ReceivedFrame {
     /// The kind byte followed by the payload.
     body: Vec<u8>,
@@ -71,7 +70,8 @@ impl FramedStream {
         self.receive_within(bytes_max, None).await
     }
 
-    /// Like [`FramedStream::receive`]. A large frame holds one permit of `budget` for each of its bytes while it arrives.
+    /// Like [`FramedStream::receive`], but limits memory use: a large frame first acquires one permit per byte from the
+    /// semaphore `budget`, and holds them until it has arrived.
     pub(crate) async fn receive_within(
         &mut self,
         bytes_max: usize,
@@ -87,7 +87,8 @@ impl FramedStream {
         if size == 0 || size > bytes_max {
             return Err(Error::new(ErrorKind::InvalidData, "the peer does not speak the Ottla controller protocol"));
         }
-        // Without a budget, the buffer grows with the bytes received, because the length is untrusted.
+        // The length is untrusted, so allocate it up front only after reserving it from `budget`. Otherwise let the
+        // buffer grow as bytes arrive.
         let mut body = Vec::new();
         let mut rest = (&mut self.stream).take(u64::from(length));
         match budget.filter(|_| length > UNBUDGETED_BYTES_MAX) {

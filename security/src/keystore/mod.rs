@@ -38,7 +38,8 @@ pub(crate) struct Keystore {
 
 /// A private key, which may have its own password.
 pub(crate) struct StoredKey {
-    /// The key in PKCS#8 (encrypted or not), PKCS#1 or SEC1.
+    /// The DER-encoded key in PKCS#8 (encrypted or not), PKCS#1 or SEC1 format, or the reason why it could not be read
+    /// from the store.
     pub(crate) der: Result<Vec<u8>, KeystoreError>,
     /// The index of the certificate that the store associates with this key.
     pub(crate) certificate: Option<usize>,

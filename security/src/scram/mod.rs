@@ -21,7 +21,8 @@ fn nonce() -> Result<String, String> {
     Ok(crate::base64::encode(&random))
 }
 
-/// Computes the proof from the client key and signature, or recovers the key from the proof.
+/// XORs two byte strings. In SCRAM, `ClientProof = ClientKey XOR ClientSignature`, so this both computes the proof and
+/// recovers the key from it.
 fn xor(one: &[u8], other: &[u8]) -> Vec<u8> {
     one.iter().zip(other).map(|(one, other)| one ^ other).collect()
 }

@@ -38,7 +38,7 @@ struct ServerTlsInner {
 }
 
 impl ServerTls {
-    /// Reads all files once.
+    /// Loads the configuration, reading each key and certificate file once.
     ///
     /// # Errors
     /// A message that names the setting, the file, the problem and the remedy.
@@ -78,7 +78,8 @@ impl ServerTls {
                 None => builder.with_no_client_auth(),
             };
             let mut config = builder.with_cert_resolver(keys.clone());
-            // `record_layer.rs` encrypts records with the extracted secrets.
+            // After the handshake, `record_layer.rs` encrypts TLS records instead of rustls, so it needs the session
+            // keys.
             config.enable_secret_extraction = true;
             if requests_certificate {
                 // Disable resumption: a resumed session skips certificate verification, even if the certificate has
@@ -112,7 +113,7 @@ impl ServerTls {
         if hello.named_groups().is_none_or(has_common) { self.config() } else { self.0.all_groups_config.clone() }
     }
 
-    /// The certificate of each key.
+    /// The certificates that this listener can present, one for each of its private keys.
     pub fn certificates(&self) -> &[CertificateInfo] {
         &self.0.certificates
     }
@@ -216,12 +217,12 @@ impl ResolvesServerCert for SniResolver {
     }
 }
 
-/// The client certificate verifier.
 #[derive(Debug)]
 struct ClientVerifier {
     trust: TrustStore,
     is_required: bool,
-    /// If not empty, the certificate must match one of these hosts.
+    /// The hosts of the cluster's nodes. A client certificate must be valid for one of them. An empty list disables
+    /// this check.
     hosts: Vec<String>,
 }
 

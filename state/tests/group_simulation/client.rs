@@ -40,9 +40,9 @@ pub(crate) struct Client {
     pub(crate) member_id: String,
     pub(crate) generation_id: i32,
     pub(crate) owned: Vec<String>,
-    /// The assignment to send as the leader.
+    /// Each member's assignment, which this client sends in SyncGroup if it is the group leader.
     assignments: Vec<(String, Bytes)>,
-    /// The request in flight and its timeout.
+    /// The ID of the request in flight, and the time in ms at which it times out.
     pub(crate) in_flight: Option<(u64, u64)>,
     pub(crate) next_heartbeat_ms: u64,
     pub(crate) next_try_ms: u64,

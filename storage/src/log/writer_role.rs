@@ -13,7 +13,7 @@ use crate::mutex::lock;
 pub(crate) enum WriterRole {
     /// No role has been set, so all appends are accepted.
     Unassigned,
-    /// The leader of this epoch.
+    /// This broker is the leader, in the given leader epoch.
     Leader(i32),
     Follower,
 }
@@ -77,7 +77,8 @@ impl PartitionLog {
         self.high_watermark.store(offset, Ordering::Release);
     }
 
-    /// Returns the value last passed to [`PartitionLog::set_high_watermark`], capped at the log end offset.
+    /// Returns the value last passed to [`PartitionLog::set_high_watermark`], capped at the log end offset, or `None`
+    /// if it was never set.
     pub(crate) fn high_watermark(&self) -> Option<i64> {
         let offset = self.high_watermark.load(Ordering::Acquire);
         (offset != ALL_COMMITTED).then(|| offset.min(self.log_end_offset()))

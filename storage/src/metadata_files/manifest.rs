@@ -24,7 +24,7 @@ struct ManifestEntry {
     base_offset: i64,
     /// The minimum size of the segment's data file; 0 for a segment that is still being written.
     size_bytes: u64,
-    /// The segment's [`index_checksum`] when its data file had `size_bytes`.
+    /// The [`index_checksum`] of the segment, computed when its data file was `size_bytes` long.
     index_checksum: u32,
 }
 
@@ -97,7 +97,8 @@ impl Manifest {
         }
     }
 
-    /// Rewrites the file if a recovered log has closed segments that it does not list.
+    /// Rewrites the manifest file if log recovery found more `segments` than the manifest lists. A log with a single
+    /// segment has no closed segment, so it is skipped.
     pub(crate) fn rewrite_if_incomplete(&self, disk: &dyn Disk, dir: &Path, segments: &[Arc<Segment>]) {
         if segments.len() > self.0.len().max(1) {
             write(disk, dir, segments, LastSegment::Active);

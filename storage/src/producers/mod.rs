@@ -37,7 +37,7 @@ pub fn producer_count() -> usize {
     PRODUCER_COUNT.load(Ordering::Relaxed)
 }
 
-/// One log's part of [`producer_count`].
+/// The number of producers that one log has added to the process-wide [`producer_count`].
 #[derive(Debug, Default)]
 struct CountContribution(usize);
 
@@ -111,7 +111,8 @@ pub(crate) struct ProducerStates {
     count_contribution: CountContribution,
 }
 
-/// A transaction that a marker ended.
+/// A transaction that a commit or abort marker has ended. Despite its type, `txn` describes a committed transaction
+/// too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CompletedTxn {
     pub(crate) txn: AbortedTxn,
@@ -121,7 +122,6 @@ pub(crate) struct CompletedTxn {
 /// A producer's state, as returned by DescribeProducers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerState {
-    /// The producer ID.
     pub producer_id: i64,
     /// The epoch of the last batch or marker.
     pub producer_epoch: i16,
@@ -140,7 +140,8 @@ pub struct ProducerState {
 pub(crate) enum LastRecord {
     /// The data batch with this last offset, which holds the producer's last sequence.
     Data(i64),
-    /// The marker with this epoch, when the producer has written no data in the epoch.
+    /// The producer has written no data in its current epoch (the value), so the transaction marker with that epoch
+    /// must be kept.
     Marker(i16),
 }
 
@@ -401,7 +402,8 @@ mod tests {
         let txn = AbortedTxn { producer_id: 7, first_offset: 5, last_offset: 7, last_stable_offset: 8 };
         assert_eq!(ended, CompletedTxn { txn, committed: false });
         assert_eq!(producers.first_open_txn_offset(), None);
-        // Sequences continue within the same epoch.
+        // The marker kept the epoch, so the next sequence number is still 2. Only a non-transactional batch is
+        // accepted, because no transaction is open.
         assert!(matches!(check(&producers, &transactional(0, 2, 8)), Err(AppendError::InvalidTxnState { .. })));
         assert_eq!(check(&producers, &batch(0, 2, 1, 8)).unwrap(), SequenceCheck::New);
         assert!(
@@ -429,8 +431,8 @@ mod tests {
         apply(&mut producers, &marker(1, true, 5));
         producers.save(&OsDisk, &path, None).unwrap();
         let file = std::fs::read(&path).unwrap();
-        // The entry's fields are: last sequence, last offset, offset delta, timestamp, coordinator epoch, and first
-        // offset of the transaction.
+        // Check the producer's entry in the snapshot file. Its fields are, in order: last sequence, last offset, offset
+        // delta, timestamp, coordinator epoch, and first offset of the open transaction.
         let no_batch =
             [&(-1i32).to_be_bytes()[..], &(-1i64).to_be_bytes(), &0i32.to_be_bytes(), &2000i64.to_be_bytes()];
         assert_eq!(file[20..44], no_batch.concat());

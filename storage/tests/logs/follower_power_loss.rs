@@ -1,7 +1,9 @@
 //! Randomized tests of a follower's log, which appends, truncates and resets while the power fails at arbitrary
-//! moments. Recovery must find a prefix of one history, never followed by part of another.
+//! moments. The recovered log must be a prefix of what the log held at one time. It must never mix batches from before
+//! and after a truncation or reset.
 //!
-//! The disk does not expose stale data in unwritten space, because a log's own old batches would look valid there.
+//! The simulated disk is set not to expose stale data in unwritten space, because the log's own old batches would look
+//! valid there.
 //!
 //! `OTTLA_SEED=<seed>` runs only that seed, and `OTTLA_SEEDS=<count>` runs more seeds.
 
@@ -31,15 +33,16 @@ struct Scenario {
     disk: SimDisk,
     config: LogConfig,
     value_bytes: usize,
-    /// The batches of the log's history, as they were appended.
+    /// The model of the log: the batches that it is expected to hold, as they were appended.
     history: Vec<Vec<u8>>,
     /// The log's start offset when `history` is empty.
     empty_start_offset: i64,
     /// The log is known to be durable up to this offset.
     durable_offset: i64,
-    /// The highest requested log start offset.
+    /// The highest offset below which the test has asked the log to delete records.
     deleted_up_to: i64,
-    /// The offset of a reset that the power failure may have interrupted.
+    /// The new start offset of a log reset that was in progress when the power failed, and so may or may not have taken
+    /// effect.
     pending_reset: Option<i64>,
     epoch: i32,
     now_ms: i64,
@@ -142,8 +145,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Checks the log's last leader epoch, unless the last batch was deleted: deleted records that reappear after a
-    /// power failure may have lost their epochs.
+    /// Checks the log's last leader epoch. Skips the check if the last batch had been deleted: a power failure can
+    /// bring such a batch back without its entry in the leader epoch history.
     fn check_last_epoch(&self, log: &PartitionLog) {
         let base = self.history.last().map_or(self.deleted_up_to, |bytes| Batch::parse(bytes).unwrap().base_offset());
         if base >= self.deleted_up_to {
@@ -159,7 +162,8 @@ impl Scenario {
     /// Appends several batches at once, occasionally with a gap.
     fn append(&mut self, log: &PartitionLog) -> Result<(), Box<dyn Error>> {
         let (mut end, mut sent) = (self.end(), Vec::new());
-        // The leader may send batches from any earlier epoch.
+        // A leader also replicates batches of earlier leaders, so pick any epoch from the log's last to the current
+        // one.
         let epoch = self.rng.i32(self.last_epoch(0).max(0)..=self.epoch);
         for _ in 0..self.rng.usize(1..5) {
             let base = end + if self.rng.u32(..12) == 0 { self.rng.i64(1..9) } else { 0 };
@@ -254,7 +258,8 @@ impl Scenario {
         let found = read_all(&log, start);
         assert!(found == expected, "from {start} to {end} the log differs from its history");
         if self.end() != end {
-            // Either no batch survived, or the log is empty after a gap.
+            // The recovered log does not end where the expected history does. That is valid only for an empty log:
+            // either no batch survived, or the log starts after a gap in the offsets.
             assert!(found.is_empty(), "the log ends at {end}, but its last batch at {}", self.end());
             self.history.clear();
             self.empty_start_offset = end;

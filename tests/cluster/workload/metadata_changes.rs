@@ -48,19 +48,20 @@ pub(super) enum MetadataItem {
     Group(String),
 }
 
-/// The effects of the acknowledged changes.
+/// The metadata that must and must not exist, given the changes that the cluster has acknowledged.
 #[derive(Default)]
 pub(super) struct Ledger {
     pub(super) present: BTreeSet<MetadataItem>,
     pub(super) absent: BTreeSet<MetadataItem>,
-    /// Acknowledged changes of the metadata log.
+    /// The number of acknowledged changes that were written to the metadata log.
     pub(super) acknowledged: u64,
     pub(super) is_paused: bool,
     /// Topics and ACLs that exist, oldest first.
     deletable: VecDeque<MetadataItem>,
 }
 
-/// Sends changes to random nodes until the task is aborted. Holds the lock during each change.
+/// Sends metadata changes to random nodes until the task is aborted. Keeps `ledger` locked during each change, so no
+/// change is in flight while another task holds the lock.
 pub(super) async fn run(addresses: Vec<String>, ledger: Arc<Mutex<Ledger>>, mut rng: Rng) {
     for number in 0u64.. {
         tokio::time::sleep(INTERVAL).await;

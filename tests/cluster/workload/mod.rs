@@ -27,7 +27,7 @@ use crate::test_cluster::create_topic;
 pub(crate) const BUSY_TOPIC: &str = "busy";
 pub(crate) const IDLE_TOPIC: &str = "idle";
 pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
-/// Partition count of each of the three topics.
+/// The partition count of the busy, idle and offsets topics.
 pub(crate) const PARTITIONS: i32 = 3;
 /// Broker settings for this workload: segments roll often, and a restarted node soon regains leadership.
 pub(crate) const SETTINGS: [&str; 6] = [
@@ -89,7 +89,8 @@ impl Workload {
         self.ledger.lock().await.is_paused = true;
     }
 
-    /// Resumes all clients and waits until each has had new writes acknowledged. The idle topic is then idle again.
+    /// Resumes all clients and waits until each has had new writes acknowledged. Then pauses the producers of the idle
+    /// topic again.
     pub(crate) async fn await_progress(&mut self, nodes: &mut Supervisor) {
         self.busy.set_paused(false);
         self.idle.set_paused(false);

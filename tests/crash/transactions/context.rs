@@ -21,7 +21,7 @@ pub(crate) enum Phase {
     AddingPartitions,
     /// Some records are written and others are in flight.
     Appending,
-    /// The offsets partition was added, or an offset commit is in flight.
+    /// TxnOffsetCommit is in flight.
     CommittingOffsets,
     /// EndTxn is in flight.
     Ending,
@@ -98,7 +98,7 @@ impl ClientContext {
         self.phases[phase as usize].notified().await;
     }
 
-    /// Sends a request once to the current broker.
+    /// Sends a request without retrying.
     pub(crate) async fn send_once<R: Request>(&self, request: &R, version: i16) -> Result<R::Response, ClientError> {
         self.cluster.any().await?.send_version(request, version).await
     }
@@ -115,8 +115,8 @@ impl ClientContext {
     }
 }
 
-/// Polls for the next record for up to `wait`, retrying on connection loss. The consumer's own ten attempts are not
-/// enough, because each may coincide with a kill.
+/// Polls for the next record for up to `wait`, retrying on connection loss. The consumer's ten built-in attempts are
+/// not enough, because the test may kill the broker during each of them.
 pub(crate) async fn poll_with_retries(consumer: &mut Consumer, wait: Duration) -> Option<FetchedRecord> {
     /// The maximum time to retry. No restart takes this long, so a longer outage means that the broker itself is
     /// closing connections.

@@ -43,7 +43,7 @@ pub(crate) struct Write {
     pub(crate) partition: PartitionKey,
     pub(crate) requested_at: Time,
     pub(crate) responded_at: Option<Time>,
-    /// The offset, if the response had one.
+    /// The record's offset, if the produce response reported one.
     pub(crate) offset: Option<i64>,
 }
 
@@ -72,7 +72,7 @@ pub(crate) struct Read {
     pub(crate) reader: u32,
     pub(crate) partition: PartitionKey,
     pub(crate) offset: i64,
-    /// `None` if the value was not written by any producer.
+    /// The ID in the record's value, or `None` if the value is not in the format that the test's producers write.
     pub(crate) value: Option<RecordId>,
     pub(crate) at: Time,
 }

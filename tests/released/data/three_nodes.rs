@@ -1,6 +1,8 @@
-//! Samples of a three-node cluster: replicated topics, groups, transactions, users, ACLs and schemas.
+//! Tests samples (saved data directories) of a three-node cluster that earlier releases wrote: replicated topics,
+//! groups, transactions, users, ACLs and schemas.
 //!
-//! A sample is opened on other addresses than it was written on, like a cluster that is restored on new machines.
+//! The nodes start on other addresses than they had when the sample was written, like a cluster that is restored on new
+//! machines.
 
 use std::fs;
 use std::path::Path;
@@ -94,7 +96,8 @@ fn configure(nodes: &mut Supervisor) {
     }
 }
 
-/// Writes the stopped and the killed sample of `program` into `release`.
+/// Runs the broker binary `program` to create two samples of cluster data in the directory `release`: one from a
+/// cluster that was stopped cleanly, and one from a cluster that was killed.
 pub(super) async fn create_samples(program: &Path, release: &Path) {
     for name in [STOPPED, KILLED] {
         let sample = release.join(name);
@@ -124,13 +127,13 @@ pub(super) async fn create_samples(program: &Path, release: &Path) {
         sample::pack(&nodes.root().join("data"), &sample);
         fs::write(sample.with_extension("txt"), stored.join("\n") + "\n").unwrap();
 
-        // The release must be able to read its own sample.
+        // Check that the binary that wrote the sample can restart on this data and returns the same contents.
         nodes.start_all();
         assert_same_state(&stored, &read_all(&mut nodes).await, &sample);
     }
 }
 
-/// Fills the cluster with data, and returns the acknowledged records as listing lines.
+/// Fills the cluster with data. Returns the acknowledged records as text lines, in the format of `read_all`.
 async fn fill(nodes: &mut Supervisor) -> Vec<String> {
     nodes.wait_until_healthy().await;
     let acknowledged = populate::fill_cluster(nodes).await.0;

@@ -1,4 +1,4 @@
-//! The values of the Helm chart, with their defaults.
+//! Lists every value in the Helm chart's `values.yaml`, with its default.
 
 use saphyr_parser::{Event, Parser};
 
@@ -14,7 +14,7 @@ struct OpenContainer {
 }
 
 impl OpenContainer {
-    /// Returns the path of the next value.
+    /// Returns the path of this container's next child, such as `a.b` in a map or `a[0]` in a list.
     fn next_path(&mut self) -> String {
         self.count += 1;
         match self.next_key.take() {

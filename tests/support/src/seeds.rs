@@ -11,10 +11,11 @@ pub fn env_number(name: &str) -> Option<u64> {
 
 /// Names a simulation's environment variables and test target.
 pub struct Simulation {
-    /// `{env_prefix}_SEED` selects one schedule and `{env_prefix}_RUNS` sets the number of schedules.
+    /// The prefix of the simulation's environment variables: `{env_prefix}_SEED` runs only that seed, and
+    /// `{env_prefix}_RUNS` sets the number of seeds.
     pub env_prefix: &'static str,
     pub test: &'static str,
-    /// The default number of schedules.
+    /// The number of seeds to run by default.
     pub runs: u64,
 }
 

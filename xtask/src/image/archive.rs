@@ -10,7 +10,6 @@ const LAYER_TYPE: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
 const CONFIG_TYPE: &str = "application/vnd.oci.image.config.v1+json";
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 
-/// Image metadata.
 pub(crate) struct ImageMetadata {
     /// The Go and OCI architecture name: `amd64` or `arm64`.
     pub(crate) architecture: &'static str,
@@ -102,8 +101,8 @@ fn config(metadata: &ImageMetadata, diff_id: &str) -> String {
     )
 }
 
-/// Renders the OCI `index.json`. containerd reads the image name from its own annotation; other engines read the tag
-/// from the standard OCI annotation.
+/// Renders the OCI `index.json`. Each entry has two annotations, because containerd reads the image name from a
+/// containerd-specific one, and other engines read the tag from the standard OCI one.
 fn index(metadata: &ImageMetadata, manifest_digest: &str, manifest_bytes: usize) -> String {
     let entry = |tag: &str| {
         format!(

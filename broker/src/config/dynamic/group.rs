@@ -62,7 +62,7 @@ fn key(name: &str) -> Option<&'static Key> {
     KEYS.iter().find(|key| key.name == name)
 }
 
-/// Returns why this key has no effect, if it has none.
+/// If Ottla accepts the group config `name` but ignores it, returns the reason.
 pub(super) fn no_effect_reason(name: &str) -> Option<&'static str> {
     key(name)?.no_effect
 }
@@ -119,7 +119,7 @@ pub(crate) fn validate_group_configs(
     Ok(())
 }
 
-/// Describes all keys of a group with these settings.
+/// Describes every group config key for a group whose overrides are `configs`.
 pub(crate) fn describe_group(broker: &BrokerConfig, configs: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
     let describe = |key: &'static Key| {
         let override_value = configs.get(key.name).and_then(|text| key.parse(text).ok());

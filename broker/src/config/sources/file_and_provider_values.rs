@@ -19,7 +19,8 @@ const MAX_VALUE_FILE_BYTES: u64 = 64 << 10;
 /// because it cannot open a store that has a password.
 const STORE_PASSWORDS: [&str; 4] =
     ["ssl.key.password", "ssl.keystore.password", "ssl.truststore.password", "certificate.password"];
-/// Substrings that identify settings which restrict access and which an empty value switches off.
+/// A setting whose name contains one of these strings restricts access, and an empty value would turn that restriction
+/// off.
 const ACCESS_KEY_PARTS: [&str; 8] =
     ["users", "password", "secret", "authorizer.", "client.auth", "sasl.", "ssl.truststore.", "authentication"];
 
@@ -48,7 +49,8 @@ pub(super) fn read_value(key: &str, path: &str) -> Result<String, String> {
 /// The result of [`resolve`].
 #[derive(Default)]
 pub(in crate::config) struct Resolution {
-    /// Settings in which any remaining `${...}` is part of a provided value, not an unresolved placeholder.
+    /// The settings whose references were all replaced. If such a value still contains `${...}`, that text came from
+    /// the provider (in a password, for example) and is not an unresolved placeholder.
     pub(in crate::config) fully_resolved: Vec<Setting>,
     pub(in crate::config) problems: Vec<String>,
 }
@@ -63,8 +65,8 @@ pub(in crate::config) fn resolve(
     let providers = match Providers::new(&values, environment) {
         Ok(providers) => providers,
         Err(problem) => {
-            // Drop the settings with `${...}` references. Otherwise each would be reported too, although the provider's
-            // problem is the only cause.
+            // The provider configuration is invalid. Report only that, and drop the settings with `${...}` references,
+            // each of which would otherwise cause a follow-up error.
             settings.retain(|key, setting| {
                 !key.starts_with(declared::providers::PROVIDERS) && !setting.value.contains("${")
             });
@@ -98,8 +100,8 @@ pub(in crate::config) fn resolve(
         resolution.problems.push(format!("{key} ({}) {problem}", setting.origin));
         false
     });
-    // A variable that a reference reads may look like a setting: `${env:KAFKA_SSL_SECRET}` reads one with the `KAFKA_`
-    // prefix. Drop the unknown settings that such variables produced.
+    // Environment variables that start with `KAFKA_` are loaded as settings, even one that exists only to be
+    // referenced, as in `${env:KAFKA_SSL_SECRET}`. Drop the unknown settings that came from referenced variables.
     settings.retain(|key, setting| {
         is_known_key(key) || !matches!(&setting.origin, Origin::Environment(name) if variables.contains(name))
     });

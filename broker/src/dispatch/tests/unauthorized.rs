@@ -39,7 +39,8 @@ async fn assert_reveals_nothing(fixture: &Fixture, case: &ApiCase, version: i16,
     assert_eq!(case.error_codes(version, existing_response.clone()), expected, "{name}");
     assert!(has_name || !contains(&existing_response, EXISTING.as_bytes()), "{name} reveals a resource name");
     if version >= case.ids_since {
-        // The existence of a topic id is not secret, but its name is.
+        // This version identifies topics by id. A client may learn that an id is unknown; only the topic's name is
+        // secret.
         let unknown = BTreeSet::from([ErrorCode::UNKNOWN_TOPIC_ID]);
         assert_eq!(case.error_codes(version, missing_response), unknown, "{name}");
     } else if has_name || has_topic_id {

@@ -31,7 +31,7 @@ pub(super) struct QuorumView {
     pub(super) controller: Option<i32>,
     /// The time since the controller last heard from each node, in milliseconds.
     pub(super) ms_since_heartbeat: BTreeMap<i32, i64>,
-    /// Whether there is no controller to confirm the metadata that this node has.
+    /// Whether this node's metadata may be out of date, because no controller is available to confirm it.
     pub(super) is_stale: bool,
     quorum: Option<PartitionData>,
 }
@@ -44,7 +44,8 @@ impl QuorumView {
         let response = timeout(DESCRIBE_QUORUM_TIMEOUT, session.send(&request)).await.ok().and_then(Result::ok);
         let quorum =
             response.and_then(|response| response.topics.into_iter().flat_map(|topic| topic.partitions).next());
-        // A node that has lost contact with the quorum does not know its leader.
+        // Discard a response that has an error or names no leader, as happens when the node has lost contact with the
+        // quorum.
         let quorum = quorum.filter(|quorum: &PartitionData| !quorum.error_code.is_error() && quorum.leader_id >= 0);
         let ms_since_heartbeat = quorum.as_ref().map(health::time_since_contact).unwrap_or_default();
         let is_stale = quorum.is_none() || session.is_stale();
@@ -155,7 +156,8 @@ fn partition_problems(
     health::problem_groups(&metadata(image, &unhealthy), &min_isrs, ms_since_heartbeat)
 }
 
-/// Builds a Metadata response for the unhealthy topics, under their display names.
+/// Builds a Metadata response for the unhealthy topics. Each topic gets the name paired with it, which is a placeholder
+/// if the user may not describe the topic.
 fn metadata(image: &Image, unhealthy: &[(String, &Topic)]) -> MetadataResponse {
     let partition = |(partition_index, state): (i32, &PartitionState)| MetadataResponsePartition {
         partition_index,

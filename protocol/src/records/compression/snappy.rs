@@ -14,8 +14,8 @@ const VERSION: u32 = 1;
 /// The Java library's block size.
 const BLOCK_BYTES: usize = 32 * 1024;
 
-/// A length of at least this value in a literal's tag is not the length itself: it gives the size of a length field
-/// that follows the tag.
+/// Snappy stores the length of a short literal in its tag byte. A value of 60 or more there means that the length
+/// follows the tag instead, in 1 (for 60) to 4 (for 63) bytes.
 const LONG_LITERALS: usize = 60;
 
 /// The maximum compression ratio: a three-byte copy element yields 64 bytes, or 21.4 per input byte.
@@ -27,7 +27,7 @@ pub(super) fn compress(data: &[u8]) -> Vec<u8> {
     encoder.finish()
 }
 
-/// Writes the framing, block by block.
+/// Compresses data block by block into the framed Snappy format that JVM clients use.
 pub(in super::super) struct Encoder {
     out: Vec<u8>,
     /// Buffered input, less than one block.
@@ -36,7 +36,7 @@ pub(in super::super) struct Encoder {
 }
 
 impl Encoder {
-    /// Compresses into `out`.
+    /// Creates an encoder that appends to `out`, starting with the stream header.
     pub(super) fn new(mut out: Vec<u8>) -> Encoder {
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&VERSION.to_be_bytes());
@@ -102,7 +102,8 @@ impl<'a> SnappyDecoder<'a> {
         SnappyDecoder { rest: data, is_framed: data.starts_with(&MAGIC), header_count: 0 }
     }
 
-    /// Whether the input is a single stream. Some clients mistake a second header for a block.
+    /// Whether the input is a single stream rather than several concatenated ones. Some clients cannot read
+    /// concatenated streams, because they mistake the second header for a block.
     pub(super) fn is_single_stream(&self) -> bool {
         self.header_count <= 1
     }

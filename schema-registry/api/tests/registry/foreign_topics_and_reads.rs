@@ -39,8 +39,8 @@ fn karapace_topic_is_read_and_all_key_encodings_are_tombstoned() {
     // The same schema in Java's formatting does not create a new version.
     let (status, body) = node.send("POST", "/subjects/s/versions", r#"{"schema":"\"string\""}"#);
     assert_eq!((status, body.starts_with(r#"{"id":1,"version":1,"#)), (200, true), "{body}");
-    // Deletion must write a tombstone for every serialization of the key, or the version would reappear after
-    // compaction.
+    // Karapace orders the JSON fields of a record key differently, so compaction sees two distinct keys. Deletion must
+    // write a tombstone for both, or the version would reappear after compaction.
     node.send("DELETE", "/subjects/s", "");
     node.send("DELETE", "/subjects/s?permanent=true", "");
     let tombstones: Vec<String> =

@@ -1,5 +1,5 @@
-//! Recognizes logical types. They do not affect compatibility, but Java may print a recognized one before the other
-//! properties.
+//! Recognizes Avro logical types. They do not affect schema compatibility, but they do affect how a schema is printed:
+//! Avro's Java library may put a recognized `logicalType` before the other properties.
 
 use super::numbers;
 use super::types::{Primitive, Type, TypeId, TypeKind, Types};
@@ -7,10 +7,11 @@ use crate::json_parser::Value;
 
 pub(super) const PROPERTY: &str = "logicalType";
 
-/// Java ignores the logical type if one of these properties is present.
+/// Avro's Java library ignores `logicalType` if one of these properties is present, so this module does too.
 const OVERRIDING_PROPERTIES: [&str; 4] = ["avro.java.string", "java-class", "java-key-class", "java-element-class"];
 
-/// Returns the logical type's name if it is valid for the type. `map` and `variant` are Confluent extensions.
+/// Returns the `logicalType` property of the type `id`, if that logical type may annotate it (`date` needs an `int`,
+/// for example). The logical types `map` and `variant` are Confluent extensions.
 pub(super) fn logical_type_name(types: &Types, id: TypeId) -> Option<&str> {
     let ty = &types[id];
     let name = ty.text_property(PROPERTY)?;

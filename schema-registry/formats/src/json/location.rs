@@ -107,7 +107,7 @@ impl<'a> Location<'a> {
         self.texts(value)
     }
 
-    /// `exclusiveMinimum` or `exclusiveMaximum` of draft 4.
+    /// Reads `exclusiveMinimum` or `exclusiveMaximum` as a boolean, which is its type in JSON Schema draft 4.
     pub(super) fn draft4_exclusive_flag(&self, value: &Value) -> Result<bool, SchemaError> {
         if let Value::Number(_) = value {
             return Err(self.error(
@@ -117,7 +117,7 @@ impl<'a> Location<'a> {
         self.boolean(value)
     }
 
-    /// `exclusiveMinimum` or `exclusiveMaximum` of draft 6 and later.
+    /// Reads `exclusiveMinimum` or `exclusiveMaximum` as a number, which is its type since JSON Schema draft 6.
     pub(super) fn exclusive_bound<'v>(&self, value: &'v Value) -> Result<&'v str, SchemaError> {
         if let Value::Bool(_) = value {
             return Err(self

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The limits on a compiled pattern's size, in bytes, which compilation tries in turn. The first limit that suffices
 /// serves as the estimate of the pattern's memory and matching time.
 const SIZE_LIMITS: [usize; 6] = [1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20];
-/// Matching one byte of input takes at most 1 µs for each this many bytes of compiled pattern.
+/// Estimates the worst-case matching time: each byte of input takes `compiled size / BYTES_PER_MICROSECOND`
+/// microseconds.
 const BYTES_PER_MICROSECOND: usize = 16 << 10;
 /// Compiling a pattern takes about as long as matching it against this many bytes of text.
 const COMPILE_COST_TEXT_BYTES: usize = 16;
@@ -16,7 +17,8 @@ const CACHE_MAX_BYTES: usize = 4 << 20;
 struct CompiledPattern {
     /// `None` if the pattern needs backtracking or is too large.
     regex: Option<re2::Pattern>,
-    /// The last of `SIZE_LIMITS` that compilation tried.
+    /// An estimate of the compiled size: the smallest of `SIZE_LIMITS` that was not exceeded, or the largest if all
+    /// were.
     size_bytes: usize,
 }
 

@@ -81,7 +81,7 @@ impl<'a> MembershipView<'a> {
                 hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
             }
         }
-        // Kafka uses 0 when there are no topics.
+        // As in Kafka, the hash is 0 if none of the subscribed topics exists.
         if has_topics { hash.cast_signed() } else { 0 }
     }
 

@@ -14,7 +14,7 @@ const OFFSET_VALUE_VERSION_WITH_EXPIRY: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;
 
-/// A record that this version cannot read.
+/// The error for a `__consumer_offsets` record that this release of Ottla cannot decode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownRecord;
 

@@ -80,7 +80,8 @@ fn static_rejoin_with_a_changed_subscription_does_not_rebalance() {
         assert_eq!(fixture.join_response(request_id).generation_id, 1);
     }
     assert_eq!(fixture.heartbeat_as("a", 1, Some("A")), ErrorCode::NONE);
-    // The leader sees the new metadata when it starts the next generation.
+    // The changed subscription caused no rebalance. The leader first sees it when its own rejoin starts the next
+    // generation.
     let leader = fixture.join(JoinRequest { group_instance_id: Some("A".into()), ..rejoin("a") });
     let other =
         JoinRequest { group_instance_id: Some("B".into()), protocols: protocols_for(&["t", "u"]), ..rejoin("b3") };

@@ -12,23 +12,25 @@ use crate::error::StorageError;
 use crate::log::PartitionLog;
 use crate::segment::txn_index::AbortedTxn;
 
-/// Transaction state at the current position of a sequential scan. The scan starts at the beginning of the log, or at
-/// a point where only complete transactions matter.
+/// Tracks transactions while the log cleaner scans batches in offset order. Transactional batches before the start of
+/// the scan are unknown, so only a scan from the start of the log can tell whether a marker is still needed.
 #[derive(Debug, Default)]
 pub(super) struct CleanerTransactions {
     /// Aborted transactions that start after the current position, by first offset.
     upcoming_aborted: BTreeMap<i64, AbortedTxn>,
-    /// Aborted transactions that span the current position, by producer ID, and whether the scan has seen one of their
-    /// batches.
+    /// The aborted transactions that span the scan's current position, by producer ID. The flag is true once the scan
+    /// has seen a batch of that transaction.
     aborted: BTreeMap<i64, (AbortedTxn, bool)>,
-    /// Producers for which the scan has seen a batch that is not aborted.
+    /// The producers whose current transaction is not aborted and has a batch that the scan has seen. Their next commit
+    /// marker must be kept.
     seen_producers: BTreeSet<i64>,
 }
 
 /// Whether a transaction marker must be kept.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MarkerRetention {
-    /// Batches of the transaction remain. An aborted transaction also needs its transaction index entry.
+    /// Batches of the transaction remain, so the marker must be kept. For an aborted transaction, this holds the
+    /// transaction index entry, which must be kept too.
     Needed(Option<AbortedTxn>),
     /// No batch of the transaction remains, so the marker can be dropped after its delete horizon.
     Unneeded,
@@ -87,7 +89,8 @@ impl CleanerTransactions {
     fn activate_up_to(&mut self, offset: i64) {
         while let Some(entry) = self.upcoming_aborted.first_entry().filter(|entry| *entry.key() <= offset) {
             let txn = entry.remove();
-            // Keep an existing entry: a transaction that spans several segments is loaded once per segment.
+            // A transaction that spans several segments is loaded again for each. Do not overwrite its entry, which
+            // would reset the flag that says one of its batches was seen.
             self.aborted.entry(txn.producer_id).or_insert((txn, false));
         }
     }

@@ -10,8 +10,8 @@ use crate::broker_pair::BrokerPair;
 use crate::scenarios::{create_topic, offset_commits, transactions};
 
 const UNSUBSCRIBED_TOPIC: &str = "unconsumed";
-/// The topic for transactional commits. It is a separate topic, because `DIFFERENTIAL_ONLY` can select the transaction
-/// scenarios without the consumer scenarios.
+/// The topic for transactional commits. They cannot share the consumer scenarios' topic, because the
+/// `DIFFERENTIAL_ONLY` filter can run the transaction scenarios alone.
 const TRANSACTIONAL_TOPIC: &str = "consumed.in.transactions";
 
 pub(super) fn run(pair: &mut BrokerPair) {
@@ -25,8 +25,8 @@ fn test_member<'a>(group: &'a str, member: &'a str) -> SimulatedMember<'a> {
     SimulatedMember { group, member, topics: &[TOPIC] }
 }
 
-/// The senders of offset commits: a label, a member ID and an epoch relative to the member's. `i32::MIN` means no
-/// epoch.
+/// The identities to try offset commits with, as (label, member ID, epoch delta). The delta is added to the real
+/// member's current epoch; `i32::MIN` sends no epoch (-1) instead.
 const COMMITTERS: &[(&str, &str, i32)] = &[
     ("the member", "one", 0),
     ("the member, an epoch ahead", "one", 1),
@@ -153,8 +153,8 @@ fn offset_deletes(pair: &mut BrokerPair) {
     compare_offsets(pair, "deleted: the group is gone");
 }
 
-/// Transactional offset commits for a member. They run separately because the first transaction makes Apache Kafka
-/// create a topic.
+/// Compares transactional offset commits of a group member. This is a separate scenario because it has a side effect:
+/// the first transaction makes Apache Kafka create its transaction state topic.
 pub(crate) fn transactional_commits(pair: &mut BrokerPair) {
     const GROUP: &str = "consumer.offsets.transactional";
     const ID: &str = "moves.offsets";
