@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use crate::error::{Failure, Outcome};
 
-/// Checks the keys of `{"version": 1, LIST: [{ITEM_KEYS}]}`. The caller's parser validates the structure.
+/// Checks for unknown keys in a document of the form `{"version": 1, "<list>": [{<item_keys>}]}`. Invalid JSON and
+/// wrong value types are left for the caller's parser to report.
 ///
 /// # Errors
 /// Reports the first key that is misspelt or at the wrong level.

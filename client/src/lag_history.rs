@@ -39,7 +39,8 @@ impl CommitHistory {
         &self.sample_times_ms
     }
 
-    /// Applies a record of `__consumer_offsets`. Records must be in log order and start before the first sample time.
+    /// Applies a record of `__consumer_offsets`. The caller must pass records in log order, beginning with one from
+    /// before the first sample time.
     pub fn apply_record(&mut self, timestamp_ms: i64, key: &[u8], value: &[u8]) {
         // Most records belong to other groups, so check the key prefix before decoding.
         let has_group_prefix = key.get(4..).is_some_and(|rest| rest.starts_with(self.group_id.as_bytes()));

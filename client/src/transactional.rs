@@ -13,8 +13,8 @@ use crate::producer::{IdempotenceState, TransactionSettings};
 use crate::retry::Retries;
 use crate::{ClientError, Cluster, Connection, OutgoingRecord, ProduceAck, Producer, TopicPartition};
 
-/// The Produce and EndTxn versions from which Produce adds partitions implicitly and each transaction bumps the epoch
-/// (KIP-890).
+/// The first (Produce, EndTxn) versions of KIP-890, in which Produce adds partitions to the transaction implicitly and
+/// each transaction bumps the producer epoch.
 const IMPLICIT_ADD_VERSIONS: (i16, i16) = (12, 5);
 /// The last AddPartitionsToTxn version for clients; later versions are inter-broker only.
 const LAST_ADD_VERSION: i16 = 3;

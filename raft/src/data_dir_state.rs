@@ -17,7 +17,7 @@ use crate::{disk_frame, format_version};
 const FILE_NAME: &str = "node.state";
 const KIND: u8 = 25;
 
-/// The content of the file.
+/// The content of the `node.state` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeState {
     pub(crate) meta: MetaProperties,

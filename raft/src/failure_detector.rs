@@ -19,7 +19,8 @@ use crate::transport::handshake::Hello;
 use crate::transport::message::CallError;
 use crate::types::Member;
 
-/// The probe timeout. A live member on a working network responds sooner.
+/// The timeout for one connection attempt that checks whether a member is alive. A live member on a working network
+/// responds sooner.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 /// The maximum number of connection attempts to a member. Several may be needed, because an exiting process may still
 /// accept connections and then reset them.

@@ -460,7 +460,7 @@ async fn controller_fences_brokers_without_heartbeats_and_unfences_them_on_retur
     let response = cluster.nodes[&idle].heartbeat(heartbeat).await;
     assert_eq!(response, Err(ErrorCode::STALE_BROKER_EPOCH));
 
-    // The controller stops together with its broker, and the next controller detects that.
+    // Stop the active controller and its broker's heartbeats. The next controller must fence that broker, and no other.
     heartbeat_tasks[&leader].abort();
     let started = Instant::now();
     cluster.stop(leader).await;

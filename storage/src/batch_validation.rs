@@ -1,5 +1,5 @@
-//! Validation of produced batches before offsets are assigned, following Kafka's checks. The records are
-//! authoritative, not the batch header's claims about them.
+//! Validation of produced batches before offsets are assigned, following Kafka's checks. Where the batch header
+//! disagrees with the records, the records are trusted.
 
 use std::fmt;
 
@@ -32,8 +32,8 @@ impl AppendOrigin {
     }
 }
 
-/// The maximum uncompressed batch size that is validated on a non-blocking thread, about a millisecond of work. It is
-/// below the size at which a decompressor must wait for other decompressors, so this validation never blocks.
+/// The largest uncompressed batch that is validated on a thread that must not block; about a millisecond of work. Only
+/// larger batches have to wait for other decompressions to finish, so validation up to this size never blocks.
 const NON_BLOCKING_MAX_BYTES: usize = 1 << 20;
 
 /// The timestamp of a record without a timestamp.
@@ -127,7 +127,8 @@ fn check_header(batch: &Batch<'_>) -> Result<(), AppendError> {
     Ok(())
 }
 
-/// Validates every record. All invalid records are reported, because some producers resend the valid records.
+/// Validates every record. Continues after the first invalid one, because some producers drop the reported records and
+/// resend the rest.
 fn check_records(
     batch: &Batch<'_>,
     config: &LogConfig,
@@ -156,7 +157,7 @@ struct RecordRules {
     needs_key: bool,
     /// Whether the topic uses CreateTime.
     has_create_time: bool,
-    /// Whether the batch header sets the LogAppendTime flag, and the flag cannot be ignored.
+    /// Whether the producer set the batch's LogAppendTime flag in a case where that makes the records invalid.
     has_invalid_append_time: bool,
     now_ms: i64,
     before_max_ms: i64,
@@ -171,7 +172,8 @@ impl RecordRules {
         RecordRules {
             needs_key: config.compact,
             has_create_time,
-            // Like Kafka, ignore the batch's LogAppendTime flag on a CreateTime topic.
+            // A producer must not set the LogAppendTime flag. Like Kafka, tolerate it on a CreateTime topic, provided
+            // that the batch has a maximum timestamp.
             has_invalid_append_time: claims_append_time && (!has_create_time || batch.max_timestamp() == NO_TIMESTAMP),
             now_ms,
             before_max_ms: limit(config.timestamp_before_max_ms),

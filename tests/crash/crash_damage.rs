@@ -85,8 +85,8 @@ impl Damage {
             Damage::IndexRemoved => for_random_files(&dir, ".index", random, remove),
             Damage::TimeIndexRemoved => for_random_files(&dir, ".timeindex", random, remove),
             Damage::ProducerSnapshotsRemoved => for_random_files(&dir, ".snapshot", random, remove),
-            // Indexes below the recovery point are not fully read at startup; lookups through them are validated
-            // instead.
+            // Startup does not fully read indexes below the recovery point, so this garbage may survive it. The broker
+            // validates each index lookup instead.
             Damage::IndexGarbage => append_to_last_file(&dir, ".index", &garbage),
             Damage::TimeIndexGarbage => append_to_last_file(&dir, ".timeindex", &garbage),
             Damage::EpochsRemoved => remove_if_exists(&dir.join("leader-epoch-checkpoint")),

@@ -8,7 +8,7 @@ struct TestcontainersModule {
     environment: Vec<(&'static str, &'static str)>,
     options: &'static [&'static str],
     command: &'static [&'static str],
-    /// The script's path and content.
+    /// The path and content of the startup script that the module copies into the running container.
     script: Option<(&'static str, &'static str)>,
     ready_line: &'static str,
     /// The broker's address within the container's network.
@@ -46,7 +46,7 @@ fn with_one_replica(rest: &[(&'static str, &'static str)]) -> Vec<(&'static str,
     SINGLE_REPLICA_SETTINGS.iter().chain(rest).copied().collect()
 }
 
-/// The environment of modules that start a combined broker and controller.
+/// The environment that Testcontainers modules set when they start a combined broker and controller.
 fn kraft_environment(listeners: &'static str, cluster_id: &'static str) -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("CLUSTER_ID", cluster_id),
@@ -61,7 +61,7 @@ fn kraft_environment(listeners: &'static str, cluster_id: &'static str) -> Vec<(
     ])
 }
 
-/// The environment of modules that also start ZooKeeper.
+/// The environment that Testcontainers modules set when they also start ZooKeeper.
 fn zookeeper_environment() -> Vec<(&'static str, &'static str)> {
     with_one_replica(&[
         ("KAFKA_LISTENERS", "PLAINTEXT://0.0.0.0:9093,BROKER://0.0.0.0:9092"),

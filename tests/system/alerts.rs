@@ -115,7 +115,8 @@ async fn metrics_of_third_party_dashboards_are_exposed() {
     let exposed = exposed(&scrape(&broker));
     let wanted: BTreeSet<String> = THIRD_PARTY_DASHBOARD_METRICS.split_whitespace().flat_map(expand_braces).collect();
     assert!(wanted.len() > 90, "{}", wanted.len());
-    // A summary must be exposed under its bare name, which holds the quantiles that the dashboards use.
+    // For a Prometheus summary, `_sum` and `_count` are not enough: the dashboards query the quantiles, which are
+    // exposed under the name without a suffix.
     let missing: Vec<_> = wanted.difference(&exposed).collect();
     assert!(missing.is_empty(), "{missing:#?}");
 }

@@ -161,7 +161,8 @@ impl Loader {
             return built;
         }
         // The settings are invalid for a cluster member. Try standalone mode, because a node whose data directory was
-        // used standalone must still start. For any other data directory, startup reports the problems later.
+        // last used in standalone mode must still start. If the directory turns out not to be standalone, startup
+        // reports the problems later.
         self.config.mode = NodeMode::Standalone;
         BrokerConfig::build(Layers::static_config(&self.config)).or(built)
     }
@@ -187,7 +188,8 @@ impl Loader {
         }
         let has_users = ["ottla.users", "ottla.users.file"].iter().any(|key| raw_settings.contains_key(*key));
         for (key, mut setting) in self.read_properties(input.defaults.as_deref()) {
-            // If `advertised.listeners` is set, `listeners` is derived from it instead.
+            // Skip the defaults file's `listeners` if `advertised.listeners` is set, because the listeners are then
+            // derived from that setting.
             if key == "listeners" && raw_settings.contains_key("advertised.listeners") {
                 continue;
             }
@@ -249,8 +251,8 @@ impl Loader {
         }
     }
 
-    /// Warns about empty credential settings. They are not errors, because templates leave variables empty on purpose.
-    /// But a shell also substitutes an empty string for a variable that was never exported.
+    /// Warns about empty credential settings, which may come from a shell variable that was never exported. They are
+    /// not errors, because deployment templates also leave variables empty on purpose.
     fn warn_on_empty_credentials(&mut self) {
         for key in ["ottla.users", "ottla.users.file", "ottla.cluster.secret"] {
             if self.config.get(key).is_some_and(|setting| setting.value.is_empty()) {

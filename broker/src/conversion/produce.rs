@@ -37,7 +37,8 @@ impl Conversions {
             })
         };
         let converted = self.run(move || sets.into_iter().map(convert).collect()).await;
-        // A blocking task is cancelled only when the runtime shuts down.
+        // The conversion task is cancelled only when the runtime shuts down. In that case, make the producer retry on
+        // another leader.
         converted.unwrap_or_else(|_| {
             (0..count).map(|_| Err(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER))).collect()
         })

@@ -17,8 +17,8 @@ pub(super) enum Submission<M: Machine> {
     Marker(TxnMarker, oneshot::Sender<Result<(), ErrorCode>>),
 }
 
-/// A request whose records belong to a producer's transaction. The state machine gets the request only if the log will
-/// accept those records.
+/// A request whose records belong to a producer's transaction. The coordinator passes it to the state machine only if
+/// the log will accept writes for that transaction; otherwise `on_rejected` builds the response.
 pub(crate) struct TransactionalRequest<M: Machine> {
     pub(crate) request: M::Request,
     pub(crate) verification_request: VerificationRequest,

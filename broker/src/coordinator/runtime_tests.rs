@@ -6,7 +6,7 @@ use state::coordinator_trait::Now;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::time::timeout;
 
-/// A request with this value makes the state machine write this many records instead of one.
+/// A special request value: the state machine then writes `MANY` records instead of one.
 const MANY: u64 = 1_000;
 
 /// A state machine that adds each request to a sum and returns the sum. A request of zero changes nothing and gets an
@@ -95,7 +95,8 @@ async fn effect_starts_only_after_its_records_are_durable() {
     let coordinator = start_with(&fixture, move |effect| effect_tx.send(effect).unwrap());
     fixture.disk.set_flush_mode(FlushMode::Block);
     let pending = coordinator.submit(3).await;
-    // This request is handled second, so its effect also comes second, although it writes no record.
+    // A request of 0 writes no record and is answered immediately. Its effect must still wait behind that of the first
+    // request.
     assert_eq!(send_request(&coordinator, 0).await, Ok(3));
     tokio::task::block_in_place(|| fixture.disk.wait_for_blocked_flush());
     assert!(effects.try_recv().is_err(), "the effect started before the flush");

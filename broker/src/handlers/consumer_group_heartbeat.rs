@@ -16,7 +16,7 @@ const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 const LEAVE_STATIC_EPOCH: i32 = -2;
 
-/// Responds immediately, or once the heartbeat's changes are durable.
+/// Handles a heartbeat. If it changes the group, the response waits until the change is durable.
 pub(crate) async fn handle(
     context: Context,
     request: ConsumerGroupHeartbeatRequest,

@@ -9,8 +9,8 @@ use tokio::sync::Semaphore;
 const MAX_SCRAPES: usize = 2;
 const MAX_AUTHENTICATIONS: usize = 16;
 
-/// A kind of slow request, with its own concurrency limit. Together the limits leave connections free for health
-/// probes.
+/// A kind of slow request, with its own concurrency limit. Even when all limits are reached, connections remain free
+/// for health probes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pool {
     /// Password checks, including the delay after a failed one.
@@ -19,7 +19,7 @@ pub(crate) enum Pool {
     Console,
     /// Console streams that follow a topic's new records indefinitely.
     Tails,
-    /// Streams of existing records: pages, searches and downloads.
+    /// Console streams of existing records: browsing a page of records, searches and downloads.
     Searches,
     Scrapes,
     /// Registry requests other than reads, which parse schemas or wait for the leader.

@@ -43,7 +43,7 @@ pub(super) struct GroupCounts {
     pub(super) classic_states: BTreeMap<&'static str, usize>,
     /// Consumer protocol groups by state.
     pub(super) consumer_states: BTreeMap<&'static str, usize>,
-    /// Committed offsets.
+    /// The number of committed offsets.
     pub(super) offsets: usize,
     /// Offset commits, offset expirations, offset deletions, completed classic rebalances and consumer protocol
     /// rebalances, all since the coordinators were loaded.
@@ -86,7 +86,7 @@ async fn collect_into(broker: &Arc<Broker>, views: &mut GroupViews) -> AllRespon
 /// Group IDs with their types.
 type GroupListing = Vec<(String, &'static str)>;
 
-/// Returns the aggregates and the list of groups, or `None` if a coordinator is reloading.
+/// Returns the totals over all groups and the list of groups, or `None` if a coordinator is reloading.
 async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
     let (mut counts, mut ids) = (GroupCounts::default(), Vec::new());
     for receiver in broker.groups().submit_to_all(|| GroupRequest::List(ListRequest::default())).await {

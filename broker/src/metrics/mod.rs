@@ -6,8 +6,8 @@
 //! memory for the view and a few chunks, regardless of the output size.
 //!
 //! Nothing is reported twice in a cluster: a partition is reported by its leader, a group by its coordinator, and
-//! cluster-wide values by the active controller. A partitioned broker reports no leadership, even if its stale
-//! metadata says otherwise.
+//! cluster-wide values by the active controller. A broker isolated by a network partition reports no leadership,
+//! even if its stale metadata says otherwise.
 
 mod client_telemetry;
 mod elections;
@@ -55,9 +55,9 @@ static SCRAPE_PERMITS: Semaphore = Semaphore::const_new(2);
 /// The set of metric names to export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MetricSet {
-    /// The names of Kafka, kafka_exporter and Ottla.
+    /// The metric names of Kafka and kafka_exporter, plus Ottla's own.
     Kafka,
-    /// Redpanda's names, where the semantics match.
+    /// Redpanda's metric names, for those of its metrics that have the same meaning in Ottla.
     Redpanda,
 }
 

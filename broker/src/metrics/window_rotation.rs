@@ -13,7 +13,6 @@ use crate::partition::FLUSH_STATS;
 
 /// How often the sliding time windows of metrics advance. A window covers the last one to two intervals.
 const ROTATION_INTERVAL: Duration = Duration::from_secs(15);
-/// Rotations per minute.
 const ROTATIONS_PER_MINUTE: usize = 4;
 
 /// Idle ratio of the runtime's workers in parts per million, over the last interval and the last minute.

@@ -56,7 +56,7 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
         responses.iter_mut().for_each(FetchedPartition::apply);
         responses
     });
-    // A blocking task is cancelled only when the runtime shuts down.
+    // This fails if the blocking task was cancelled, which happens only when the runtime shuts down.
     applied.await.unwrap_or_default()
 }
 
@@ -97,7 +97,8 @@ impl Partition {
         Some(FetchPosition { fetch: follower.fetch(replica, log), log_start: log.start })
     }
 
-    /// Whether all local records meet the topic's durability setting, so that the leader may count them as replicated.
+    /// Whether the leader may count all local records as replicated: either the topic does not require fsync, or they
+    /// have been flushed.
     pub(crate) fn meets_durability(&self) -> bool {
         !self.fsync.load(Ordering::Acquire) || self.log.durable_offset() >= self.log_end_offset()
     }
@@ -170,8 +171,8 @@ impl Partition {
         self.advance_offsets(follower)
     }
 
-    /// Copies the committed records that an unclean election is about to truncate. A failure is only logged, because a
-    /// full disk must not keep the replica out of the ISR.
+    /// Saves the records from `offset` onward to a separate file, before committed records are truncated after an
+    /// unclean election. A failure is only logged, because a full disk must not keep the replica out of the ISR.
     fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
         match self.log.copy_tail(offset) {
@@ -185,7 +186,8 @@ impl Partition {
     }
 
     /// Summarizes the log for a leader election. Returns `None` until this replica is a follower in `leader_epoch`, and
-    /// so has stopped writing. Ignores the records from offset `implausible_from` onward, which cannot be trusted.
+    /// so has stopped writing. If the log's tail has an impossible offset or leader epoch, `implausible_from` is where
+    /// that tail starts, and the summary excludes it.
     pub(crate) fn log_summary(&self, leader_epoch: i32, implausible_from: Option<i64>) -> Option<LogSummary> {
         let role = lock(&self.role);
         let has_stopped_writing =
@@ -221,7 +223,7 @@ impl Partition {
         let (before, high_watermark) = (self.high_watermark(), follower.high_watermark(log));
         self.set_high_watermark(high_watermark);
         if high_watermark > before {
-            // Consumers can fetch from followers too.
+            // Wake the waiting fetches, because consumers can fetch from followers too.
             self.fetch_waiters.wake_all();
         }
         let log_start = follower.log_start(log);

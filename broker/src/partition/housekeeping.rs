@@ -11,9 +11,9 @@ use tracing::{error, warn};
 use super::Partitions;
 use crate::clock::ExpiryClock;
 
-/// How often log start offsets are written, whether or not anything was flushed.
+/// How often the checkpoints are written even if nothing was flushed, so that changed log start offsets are saved.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
-/// The minimum interval between checks of the total size limit, regardless of the append rate.
+/// The minimum interval between checks of `ottla.log.retention.total.bytes`, however often appends request one.
 const TOTAL_RETENTION_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs periodic log maintenance until `stop` changes.
@@ -71,14 +71,15 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
     }
 }
 
-/// When the next deleted files are due for removal.
+/// When the files of deleted logs or segments are next due to be removed from disk. `None` if there are none, or the
+/// log directory is offline.
 fn next_removal(partitions: &Partitions) -> Option<Instant> {
     let dir = partitions.log_dir();
     dir.next_removal().filter(|_| dir.state().offline().is_none()).map(Instant::from_std)
 }
 
-/// Waits until a check of the total size limit is due. Cancellation loses nothing, because every housekeeping run
-/// checks that limit.
+/// Waits until a check of `ottla.log.retention.total.bytes` is requested and `earliest` has passed. Cancelling this
+/// future can drop the request, which is harmless because every housekeeping run checks that limit.
 async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
     partitions.total_retention().check_requested().await;
     sleep_until(earliest).await;

@@ -130,8 +130,8 @@ impl Partitions {
         let (image, log_dir) = (self.image(), self.log_dir());
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
         let Some(name) = image.topic_by_id(key.0).map(|topic| topic_partition(topic, key.1)) else { return };
-        // Trim the log before `reopen` takes the lock that leadership changes need, because reading the last segment is
-        // slow.
+        // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
+        // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
         match self.reopen(key, stage) {
             Ok(true) => {
@@ -195,7 +195,8 @@ impl Partitions {
         self.try_open_log(topic, index).map(drop)
     }
 
-    /// Counts the repairs whose replicas have rejoined the ISR, and forgets partitions that this broker no longer has.
+    /// Finishes the repairs of replicas that have rejoined the ISR, and counts them in a metric. Also drops the repair
+    /// state of partitions that this broker no longer hosts.
     pub(crate) fn finish_repairs(&self) {
         let image = self.image();
         let local_replica_state = |key: &PartitionKey| {
@@ -215,8 +216,8 @@ impl Partitions {
         });
     }
 
-    /// Checks the next group of open logs and takes offline any whose files were removed or truncated. Blocks on the
-    /// disk.
+    /// Checks the next `FILE_CHECKS_MAX` open logs, continuing from the previous call, and takes offline any whose
+    /// files were removed or truncated. Blocks on the disk.
     pub(super) fn check_files(&self) {
         let all = self.all();
         let first = {

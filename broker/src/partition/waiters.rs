@@ -29,7 +29,7 @@ impl FetchWaiter {
         self.woken.notified().await;
     }
 
-    /// Counts `bytes` towards the minimum.
+    /// Counts newly readable `bytes` towards the fetch's `min_bytes`, and wakes the fetch once that is reached.
     pub(crate) fn add_bytes(&self, bytes: usize) {
         let before = self
             .missing_bytes
@@ -48,8 +48,8 @@ pub(crate) struct FetchWaiters {
 }
 
 impl FetchWaiters {
-    /// Adds a waiter; dropping it unregisters it. Dropped waiters are swept before the list grows, so its size tracks
-    /// the number of parked fetches.
+    /// Adds a waiter, which stays registered until it is dropped. Dropped waiters are removed whenever the list is
+    /// full, so that the list grows only with the number of fetches that are still waiting.
     pub(crate) fn register(&self, waiter: &Arc<FetchWaiter>) {
         let mut waiters = lock(&self.waiters);
         if waiters.len() == waiters.capacity() {
@@ -109,7 +109,7 @@ impl DurabilityWaiters {
     pub(crate) fn resolve(&self, durable_offset: i64) {
         let resolved: Vec<_> = lock(&self.waiters).extract_if(.., |(end, _)| *end <= durable_offset).collect();
         for (_, sender) in resolved {
-            // A dropped receiver means that the connection has closed.
+            // Ignore a send error: the receiver is dropped when the client's connection closes.
             let _ = sender.send(Ok(()));
         }
     }

@@ -20,7 +20,7 @@ pub(crate) enum QuotaType {
     Produce,
     /// Fetched bytes per second.
     Fetch,
-    /// Percentage of one CPU's time.
+    /// Request handling time, as a percentage of one CPU.
     Request,
     /// Partitions created or deleted per second (KIP-599).
     ControllerMutation,

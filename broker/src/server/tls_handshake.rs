@@ -13,7 +13,7 @@ use super::protocol_mismatch::{ProtocolMismatch, sniff_tls};
 use super::tls_stream::TlsStream;
 use crate::authn::run_limited;
 
-/// The read size during a handshake. Most messages fit.
+/// The size of each socket read during a handshake. Most handshake messages fit in one read.
 const READ_BYTES: usize = 2 << 10;
 
 /// Why a handshake did not complete.

@@ -8,7 +8,7 @@ use protocol::messages::delete_acls::{DeleteAclsFilter, DeleteAclsRequest};
 use protocol::messages::describe_acls::DescribeAclsRequest;
 use security::escape;
 
-/// Names indexed by protocol code.
+/// The names of an ACL enum's values, indexed by their numeric codes in the Kafka protocol.
 type Names = &'static [&'static str];
 
 const RESOURCE_TYPE_NAMES: Names =
@@ -167,7 +167,7 @@ impl AclBinding {
 /// An ACL filter. A `None` field matches anything.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct AclFilter {
-    /// The pattern type may also be ANY or MATCH.
+    /// The resources to match. Unlike in an ACL, the pattern type may also be ANY or MATCH.
     pub(crate) pattern: Option<ResourcePattern>,
     pub(crate) entry: Option<AccessControlEntry>,
 }

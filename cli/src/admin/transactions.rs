@@ -108,7 +108,8 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<(i32, Transa
     }
 }
 
-/// Returns the active producers or the error of each partition, as reported by `broker`, or by the leaders if `None`.
+/// Returns, for each partition, its active producers or an error. Asks `broker`, or each partition's leader if `broker`
+/// is `None`.
 ///
 /// # Errors
 /// Fails if a request to a broker fails.
@@ -158,7 +159,7 @@ pub(crate) async fn producers(
     Ok(found)
 }
 
-/// Like [`producers`], but for one partition, whose error fails the call.
+/// Like [`producers`], but for one partition. An error for that partition is returned as the call's error.
 pub(crate) async fn partition_producers(
     cluster: &Cluster,
     topic_partition: &TopicPartition,

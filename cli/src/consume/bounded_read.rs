@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// A partition that makes no progress for this long before its end offset is treated as unavailable.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Output lines by timestamp, offset, partition and topic.
+/// Output lines, sorted by their key: (timestamp, offset, partition, topic).
 type Lines = BTreeMap<(i64, i64, i32, Arc<str>), Vec<u8>>;
 
 struct RangeReader {
@@ -102,7 +102,8 @@ enum Direction {
 }
 
 impl Direction {
-    /// Splits the next `width` offsets off `range`.
+    /// Removes up to `width` offsets from the start of `range`, or from its end when reading backward, and returns
+    /// them.
     fn window(self, range: &mut Range<i64>, width: i64) -> Range<i64> {
         let Range { start, end } = *range;
         match self {
@@ -138,7 +139,7 @@ impl RangeReader {
 
     async fn read_in_rounds(&mut self, mut remaining: usize, direction: Direction, write: WriteRecord<'_>) -> Outcome {
         let mut ranges = std::mem::take(&mut self.ranges);
-        // The records of a single partition are sorted by offset, not by timestamp.
+        // When only one partition is read, print its records in offset order instead of timestamp order.
         let is_single_partition = ranges.len() == 1;
         let mut width = INITIAL_WINDOW.min(i64::try_from(remaining).unwrap_or(INITIAL_WINDOW));
         let mut out = crate::terminal_output::data_writer();

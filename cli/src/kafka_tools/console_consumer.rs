@@ -86,7 +86,7 @@ async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
     outcome
 }
 
-/// Fails if the file, the properties and `--group` specify different group IDs.
+/// Fails if the config file, the command-line properties and `--group` specify different group IDs.
 fn check_single_group(group_ids: [Option<&str>; 3]) -> Outcome {
     let groups: BTreeSet<&str> = group_ids.into_iter().flatten().collect();
     if groups.len() < 2 {

@@ -25,7 +25,7 @@ pub(super) struct Feature {
     /// The first `metadata.version` at which a new cluster defaults to this feature's highest level. Earlier versions
     /// default to level 0.
     default_from: i16,
-    /// The `metadata.version` that the highest level requires.
+    /// The minimum `metadata.version` level that this feature's highest level requires, if any.
     required_metadata_level: Option<i16>,
 }
 

@@ -29,7 +29,7 @@ pub(super) fn check_errors(summary: &Summary) -> Outcome {
 fn text(summary: &Summary) -> String {
     let mut text = String::new();
     let unit = "ms";
-    // Writing to a string cannot fail.
+    // The results of `writeln!` below are ignored, because writing to a string cannot fail.
     for (name, label, client) in [
         ("produced", "from scheduled send to acknowledgement", &summary.produced),
         ("consumed", "per fetch", &summary.consumed),

@@ -22,7 +22,7 @@ pub(crate) const STAMP_BYTES: usize = 16;
 /// The maximum size of a value, batch or response.
 const BYTES_MAX: usize = 100 << 20;
 
-/// The limits of the default value pool: its total size and its number of values.
+/// Limits on the distinct values that `Values::random` generates: their total size, and (`POOL_MAX`) their number.
 const POOL_BYTES: usize = 256 << 10;
 const POOL_MAX: usize = 64;
 
@@ -86,7 +86,8 @@ pub struct ProducerSettings {
     pub keys: u32,
     /// The maximum batch size before compression. A batch always has at least one record.
     pub batch_bytes: usize,
-    /// How long the first record of a batch may wait for more records. Without a rate, batches are always full.
+    /// How long the first record of a batch may wait for more records. Has no effect if `rate` is `None`, because
+    /// batches are then always full.
     pub linger: Duration,
     /// The required acknowledgements.
     pub acks: Acks,
@@ -138,8 +139,8 @@ pub struct ConsumerSettings {
     pub joins_group: bool,
     /// The Fetch request settings.
     pub fetch_settings: FetchSettings,
-    /// The consumers start once the bytes produced, multiplied by the number of groups, reach this backlog. Requires a
-    /// producer.
+    /// Delays the consumers until their total backlog (the bytes produced times the number of groups) reaches this
+    /// size. Requires a producer.
     pub backlog_bytes: u64,
     /// Whether to read a partition again from the start position on reaching its initial end offset, until the run
     /// ends. Valid only without a producer and without `joins_group`.
@@ -282,7 +283,7 @@ impl ProducerSettings {
 }
 
 impl Values {
-    /// Returns random values with a pool size that keeps memory usage low.
+    /// Returns `Values::Random`, with `pool` (the number of distinct values) small enough to keep memory usage low.
     pub fn random(bytes: usize, random_share: f64) -> Values {
         let pool = (POOL_BYTES / bytes.max(1)).clamp(1, POOL_MAX);
         Values::Random { bytes, random_share, pool }

@@ -80,7 +80,8 @@ impl RecordCopier {
         Ok(())
     }
 
-    /// Copies a record up to its offset delta, which it sets to `index`. Returns the length of the rest of the record.
+    /// Copies a record's leading fields, up to and including the offset delta, which is replaced with `index`. Returns
+    /// the length of the rest of the record.
     fn copy_prefix(&mut self, source: &mut impl RecordSource, index: u32) -> Result<usize, ReadError> {
         let length = varint(source)? as usize;
         let start = source.position();

@@ -54,7 +54,8 @@ pub(crate) async fn run(node: &Arc<Node>, handles: &RaftHandles) {
             }
             continue;
         }
-        // Waits until openraft is responsive, so that a node with a hung disk does not collect votes.
+        // Use an empty `with_raft_state` call to wait until openraft is responsive, so that a node with a hung disk
+        // does not collect votes.
         if handles.raft.with_raft_state(|_| ()).await.is_err() {
             return;
         }
@@ -75,7 +76,8 @@ pub(crate) async fn run(node: &Arc<Node>, handles: &RaftHandles) {
     }
 }
 
-/// Returns whether this node was elected.
+/// Collects a majority of votes for the next term, then starts openraft's election. Returns whether this node was
+/// elected.
 async fn campaign(node: &Node, handles: &RaftHandles, membership: &Membership, vote_timeout: Duration) -> bool {
     let vote = Vote::new(handles.wal.vote().leader_id.term + 1, handles.id);
     let request = VoteRequest::new(vote, handles.wal.last_log_id());
@@ -83,7 +85,7 @@ async fn campaign(node: &Node, handles: &RaftHandles, membership: &Membership, v
     let has_majority = collect_votes(node, handles, membership, &request, vote_timeout).await;
     let is_started = has_majority && handles.wal.vote() < vote && handles.raft.trigger().elect().await.is_ok();
     node.elections.set_candidacy(None);
-    // `with_raft_state` returns once this node's own vote is durable.
+    // The empty `with_raft_state` call is a barrier: it returns only once this node's own vote is durable.
     if !is_started || handles.raft.with_raft_state(|_| ()).await.is_err() {
         return false;
     }
@@ -122,8 +124,9 @@ async fn collect_votes(
                 let _ = handles.raft.vote(adopted).await;
                 return false;
             }
-            // This voter rejected the request. Stop waiting soon, because a voter that has not replied may be the
-            // unresponsive leader. A retry is cheap, and by then the leader's lease may have expired on this voter.
+            // This voter rejected the request. Shorten the wait for the others, because one of them may be the
+            // unresponsive leader and never reply. Another campaign is cheap, and by then this voter may agree, if the
+            // leader's lease has expired on it.
             Ok(_) => deadline = deadline.min(Instant::now() + FIRST_BACKOFF + node.election_flush_allowance()),
             Err(_) => {}
         }

@@ -197,7 +197,7 @@ impl Node {
         if self.leader().is_none_or(|(id, _)| id != handles.id) {
             return self.not_leader(handles);
         }
-        // Confirms leadership with a majority.
+        // `get_read_log_id` first confirms with a majority that this node is still the leader.
         match handles.raft.get_read_log_id().await {
             Ok((log_id, _)) => Reply::CommitIndex(log_id.map_or(0, |log_id| log_id.index)),
             Err(error) => Reply::Rejected(error.to_string()),

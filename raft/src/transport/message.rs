@@ -15,10 +15,10 @@ use crate::quorum_description::QuorumDescription;
 use crate::types::{Address, LogId, Member, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::WalPosition;
 
-/// The wrapper of every request and reply from protocol 2 on.
+/// Wraps every request and reply since version 2 of the protocol between nodes.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Envelope<T> {
-    /// The durable end of the sender's log, once it has been admitted to the quorum.
+    /// The durable end of the sender's metadata log. `None` until the sender has been admitted to the quorum.
     pub(crate) position: Option<WalPosition>,
     pub(crate) message: T,
 }
@@ -51,11 +51,12 @@ pub(crate) enum Request {
     CommitIndex,
     Propose(Command),
     Heartbeat(Heartbeat),
-    /// Renews the leader's lease. From protocol 2 on; the reply is `Ack`.
+    /// Renews the leader's lease; the reply is `Ack`. Added in version 2 of the protocol between nodes.
     Keepalive(Vote),
     /// Requests the replication progress of all members from the leader.
     Describe,
-    /// Requests the hash of the node's image at this log index. Only sent to nodes that report a [`NodeStatus`].
+    /// Requests the hash of the node's metadata image at this log index. Not sent to nodes that speak protocol version
+    /// 1, which report no [`NodeStatus`].
     ImageHash {
         index: u64,
     },
@@ -114,7 +115,7 @@ pub(crate) struct NodeStatus {
     pub(crate) term: u64,
     pub(crate) last_log_id: Option<LogId>,
     pub(crate) committed: Option<LogId>,
-    /// 0 until the node has started openraft.
+    /// The index of the last applied log entry; 0 until the node has started openraft.
     pub(crate) applied_index: u64,
     pub(crate) voters: Vec<BTreeSet<RaftId>>,
     #[serde(rename = "witnessed")]
@@ -128,7 +129,7 @@ pub(crate) struct NodeStatus {
 pub(crate) enum LogHealth {
     #[default]
     Intact,
-    /// The log is a copy, was rolled back, or is damaged.
+    /// The log may lack acknowledged entries, because it is a copy, was rolled back, or is damaged.
     Stale,
     /// The log is gone, together with any record of its length.
     Lost,
@@ -160,7 +161,8 @@ pub(crate) enum HandshakeRejected {
     /// The calling node is a copy of a node that is running.
     #[error("{0}")]
     Duplicate(String),
-    /// The other node has been through an `ottla cluster recover` that excluded this node. Never sent to a peer.
+    /// `ottla cluster recover` was run on the other node and excluded this node from the cluster. This variant is only
+    /// used locally and is never sent to a peer.
     #[error("{0}")]
     Fenced(String),
 }

@@ -28,7 +28,7 @@ pub(crate) struct PeerPositions {
     /// that would overwrite the higher position by which peers detect a rollback.
     wal: OnceLock<WalStore>,
     positions: Mutex<Positions>,
-    /// The content of the file. Locked while the file is written.
+    /// The positions last written to the `peer-positions` file. Locked while the file is written.
     saved: tokio::sync::Mutex<Positions>,
 }
 

@@ -88,7 +88,7 @@ pub(super) struct WalFiles {
 pub(super) struct Writer {
     tasks: mpsc::Sender<Task>,
     state: Arc<Mutex<FlushState>>,
-    /// Entries before this index can be read from their files.
+    /// The log index below which entries have been written and so can be read from the log files.
     pub(super) written_end: Arc<AtomicU64>,
 }
 
@@ -107,7 +107,7 @@ impl Writer {
         )
     }
 
-    /// Queues a job. The job and its callback are dropped only if the thread has ended.
+    /// Queues a job. Fails only if the writer thread has ended, in which case the job and its callback are dropped.
     pub(super) async fn send(&self, job: Job) -> io::Result<()> {
         self.tasks.send(Task::Write(job)).await.map_err(|_| io::Error::other("the metadata log is closed"))
     }
@@ -231,7 +231,8 @@ impl WriterThread {
             if let Some((number, prologue)) = &job.plan.roll {
                 self.write(&group)?;
                 group.clear();
-                // Flush the old file before creating the new one, because only the last file may be torn.
+                // Flush the old file before creating the new one, because recovery tolerates a torn write only in the
+                // last file.
                 self.active.file.sync()?;
                 let file = file_io::create_file(&*self.disk, &path(&self.dir, *number))?;
                 self.active = ActiveFile { file, number: *number, bytes: 0 };

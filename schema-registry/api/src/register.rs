@@ -86,8 +86,8 @@ impl Registry {
         if version.number == found.version {
             return Ok(Some(found));
         }
-        // The requested version may match too, because an import may have registered the same schema under two
-        // versions.
+        // The lookup found another version than the requested one. Check the requested one too, because an import may
+        // have registered the same schema under two versions.
         let is_match = version.is_live() && version.id == found.id && version.definition.guid == found.definition.guid;
         Ok(is_match.then(|| VersionView::stored(subject, version)))
     }
@@ -178,8 +178,9 @@ impl Registry {
         if messages.is_empty() { Ok(()) } else { Err(Error::incompatible(subject, &messages)) }
     }
 
-    /// Updates the context's ID record if `id` is below the recorded highest ID, or is the first ID recorded for a
-    /// Protobuf schema.
+    /// Adds a write of the context's `IdRecord` to `plan` if needed. That `_schemas` record keeps ID state that
+    /// compaction could otherwise lose. It changes if `id` is below the highest ID so far, or is the first ID recorded
+    /// for a Protobuf schema.
     fn plan_id_record(&self, subject: &str, id: u32, definition: &Definition, plan: &mut WritePlan) {
         let before = self.store.context(subject).map(Context::id_record).unwrap_or_default();
         let is_protobuf = definition.schema_type == SchemaType::Supported(SchemaKind::Protobuf);

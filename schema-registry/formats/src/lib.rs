@@ -98,8 +98,8 @@ pub struct Difference {
     pub advice: Option<String>,
 }
 
-/// Checks a schema and its imports against the size limit. A canonical text may be longer than the original, so it
-/// needs its own check.
+/// Checks a schema and its imports against the size limit. Parsing checks only the original text, so callers must check
+/// the canonical text too, which may be longer.
 pub fn check_size(text: &str, imports: &[Import]) -> Result<(), SchemaError> {
     let bytes = input_bytes(text, imports);
     if bytes > TEXT_MAX_BYTES {

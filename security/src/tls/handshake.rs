@@ -137,7 +137,8 @@ impl TlsHandshake {
                     self.fed_bytes += match record_bytes(unfed) {
                         Ok(Some(bytes)) if bytes <= unfed.len() => bytes,
                         Ok(_) => return Ok(false),
-                        // Pass the invalid record to rustls, which produces the right alert.
+                        // The record header is invalid. Pass all remaining bytes to rustls, so that it produces the
+                        // right alert.
                         Err(_) => unfed.len(),
                     };
                 }

@@ -15,7 +15,8 @@ pub(crate) const TIMEOUT_MS: i32 = 20_000;
 /// A producer's current operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
-    /// InitProducerId, as a new instance or with its current ID and epoch.
+    /// InitProducerId. With `is_resuming`, the producer sends its current ID and epoch; otherwise it starts as a new
+    /// instance.
     Init {
         is_resuming: bool,
     },
@@ -51,7 +52,7 @@ pub(crate) struct Client {
     added: Vec<i32>,
     pub(crate) written: u32,
     pub(crate) operation: Option<Operation>,
-    /// The number of the message in flight and its timeout.
+    /// The message number of the request in flight, and the time in milliseconds at which it times out.
     pub(crate) in_flight: Option<(u64, u64)>,
     pub(crate) next_try_ms: u64,
     pub(crate) commits_acknowledged: u32,
@@ -127,7 +128,7 @@ impl Client {
         }
     }
 
-    /// Handles a response. `next_transaction` is the number for the next transaction.
+    /// Handles a response. If that starts a new transaction, the transaction gets the number `next_transaction`.
     pub(crate) fn on_response(&mut self, result: ClientResponse, now_ms: u64, next_transaction: u64) {
         self.in_flight = None;
         let Some(operation) = self.operation else { return };

@@ -74,8 +74,8 @@ impl Scenario {
         let mut rng = Rng::with_seed(seed);
         let keys = [3, 40, 3_000][rng.usize(..3)];
         let config = LogConfig {
-            // With many keys, leave room for large batches, which fill the smallest key-to-offset map that the cleaner
-            // can have.
+            // With many keys, use segments that can hold large batches. Such a batch fills the cleaner's key-to-offset
+            // map when the map has its minimum size.
             segment_bytes: if keys > 1_000 { 20_000 } else { [1_500, 4_000][rng.usize(..2)] },
             index_interval_bytes: [0, 300, 4096][rng.usize(..3)],
             segment_index_bytes: [64, 10 << 20][rng.usize(..2)],
@@ -165,7 +165,7 @@ impl Scenario {
         }
     }
 
-    /// Toggles compaction, so that some records have no key.
+    /// Toggles compaction. Records without a key can be appended only while it is off.
     fn toggle_compaction(&mut self) {
         self.config.compact = !self.config.compact;
         self.log().set_config(self.config.clone());
@@ -188,7 +188,7 @@ impl Scenario {
     /// Simulates a crash that also loses indexes and snapshots, so that recovery must use the batches.
     fn crash(&mut self) {
         let (dir, log) = self.open.take().unwrap();
-        // A DeleteRecords start offset survives only once it is checkpointed.
+        // Checkpoint first, because a log start offset set by DeleteRecords would otherwise be lost in the crash.
         dir.checkpoint(std::iter::once(&log)).unwrap();
         drop((dir, log));
         if self.path.path().join("orders-0").exists() {
@@ -408,11 +408,12 @@ fn compaction_survives_power_loss_at_every_operation() {
     });
 }
 
+/// Runs two compaction passes with a power failure at the point that `operations` selects, then recovers the log.
 /// Returns whether both passes finished before the power failed.
 fn crash(seed: u64, operations: u64) -> bool {
     let (disk, mut rng, mut model) = (SimDisk::default(), Rng::with_seed(seed), CompactionModel::default());
     let (dir, log) = open_on_sim_disk(&disk).unwrap();
-    // With few keys almost nothing survives. With many, enough survives that segments are merged.
+    // With few keys, compaction removes almost every record. With many, enough records remain that segments are merged.
     let keys = [6, 40][(seed % 2) as usize];
     let mut done = true;
     for (pass, now_ms) in [1_000, 6_000].into_iter().enumerate() {
@@ -421,8 +422,8 @@ fn crash(seed: u64, operations: u64) -> bool {
         dir.checkpoint(std::iter::once(&log)).unwrap();
         model.record_pass_start(i64::MAX, now_ms, RETENTION_MS);
         if pass == 1 || operations.is_multiple_of(2) {
-            // The power failure is set up before the first pass if `operations` is even, and before the second pass in
-            // every run.
+            // Fail the power after `operations / 2` disk operations of this pass. Odd values of `operations` spare the
+            // first pass, so that every point of the second pass is reached too.
             disk.fail_power_after(operations / 2);
         }
         done = log.compact(now_ms, MAP_BYTES, &NoThrottle).is_ok();

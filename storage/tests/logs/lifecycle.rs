@@ -69,7 +69,8 @@ fn jitter_above_segment_ms_does_not_roll_on_every_append() {
         let jittery = LogConfig { segment_ms: 10_000, segment_jitter_ms: jitter_ms, ..config() };
         let log = dir.open_log(&partition(index as i32), topic_id(1), jittery).unwrap();
         (0..1_000).for_each(|step| append_at(&log, plain_batch(1, step * 100, b"v"), 0));
-        // With jitter, each segment lasts a fraction of its ten seconds, five on average.
+        // Jitter shortens each segment from ten seconds to five on average, so these 100 seconds give about 20
+        // segments.
         assert!((12..40).contains(&bases(&log).len()), "{jitter_ms}: {:?}", bases(&log));
     }
 }
@@ -122,7 +123,8 @@ fn full_offset_or_time_index_rolls_the_segment() {
         (0..20).for_each(|i| append_at(&log, plain_batch(1, timestamp(i), b"v"), 0));
         for suffix in [".index", ".timeindex"] {
             for file in files(path.path(), suffix).iter().rev().skip(1) {
-                // Closing the segment adds a final time index entry.
+                // An index may exceed its 48-byte limit by one entry: closing a segment adds a final 12-byte time index
+                // entry.
                 assert!(fs::metadata(file).unwrap().len() <= 48 + 12, "{}", file.display());
             }
         }
@@ -183,8 +185,8 @@ fn producers_expire_and_are_evicted_over_the_limit() {
     assert_eq!([retry(4).unwrap(), retry(3).unwrap(), retry(2).unwrap()], [true; 3]);
     assert!(!retry(0).unwrap(), "the producer was evicted");
 
-    // Duplicates do not count as activity, so producer 0 evicted producer 2 at time 1100. Of the remaining producers 3,
-    // 4 and 0, only producer 3 has expired by now.
+    // Producer 0's append at time 1100 evicted producer 2, because the duplicate retries did not count as activity.
+    // That leaves producers 3, 4 and 0, last active at 1003, 1004 and 1100. Only producer 3 has expired at 6003.
     log.apply_retention(6_003).unwrap();
     assert_eq!(log.producer_count(), 2);
     log.set_config(LogConfig { producer_id_expiration_ms: 4_000, ..config });
@@ -213,7 +215,7 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     let left: Vec<_> = batches(&bytes).map(Result::unwrap).map(|b| (b.base_offset(), b.record_count())).collect();
     assert_eq!(left, [(1, 0), (2, 1), (3, 1)], "an empty batch keeps the producer's sequence");
 
-    // After this crash, producer state must be recovered from the batches alone.
+    // Simulate a crash that loses the producer snapshots, so that producer state must be recovered from the batches.
     dir.checkpoint(std::iter::once(&log)).unwrap();
     drop((dir, log));
     files(path.path(), ".snapshot").iter().for_each(|file| fs::remove_file(file).unwrap());
@@ -223,7 +225,7 @@ fn compaction_keeps_the_emptied_last_batch_of_an_active_producer() {
     let gap = append(&log, producer_batch(3));
     assert!(matches!(gap, Err(AppendError::OutOfOrderSequence { expected: 2, .. })), "{gap:?}");
     assert_eq!(append(&log, producer_batch(2)).unwrap().base_offset, 4);
-    // The producer has a later batch now, so the empty batch can be dropped.
+    // The producer's newer batch now holds its sequence, so compaction can drop the empty batch at offset 1.
     roll(&log);
     log.compact(1_000, MAP_BYTES, &NoThrottle).unwrap().unwrap();
     assert_eq!(read(&log).keys().copied().collect::<Vec<_>>(), [3, 4, 5]);

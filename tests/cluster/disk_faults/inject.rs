@@ -143,8 +143,9 @@ impl FaultInjector<'_> {
         node.annotate_log(&description);
     }
 
-    /// Restores the directory's format version if the damage raised it beyond the newest known version. The node would
-    /// assume that it was downgraded and refuse to start, which is the only startup failure that needs an operator.
+    /// Restores the directory's format version if the damage raised it beyond the newest known version. The node takes
+    /// such a version for a downgrade and refuses to start. This is the only startup failure that needs an operator, so
+    /// the test acts as one.
     async fn undo_newer_format(&mut self, id: i32, original: Option<u32>) {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;
@@ -212,7 +213,8 @@ impl FaultInjector<'_> {
             }
             files::lose_power(data_dir, durable, self.rng.fork());
         }
-        // Two nodes with all their flushed data must serve without the third.
+        // Keep the victim down at first: the other two nodes still have all their flushed data, so they must serve
+        // without it.
         ids.iter().filter(|id| **id != victim).for_each(|id| self.nodes.node(*id).start());
         self.workload.await_progress(self.nodes).await;
         self.nodes.node(victim).start();

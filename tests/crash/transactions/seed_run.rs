@@ -208,8 +208,8 @@ impl Drop for SeedRun {
     }
 }
 
-/// Waits until the last stable offset equals the end offset and returns both. On timeout, returns them for the checker
-/// to report.
+/// Waits until the last stable offset equals the end offset, and returns both. On timeout, returns the unequal offsets,
+/// which the checker then reports as a failure.
 async fn await_stable_end(context: &ClientContext, key: PartitionKey) -> (i64, i64) {
     let started = Instant::now();
     loop {

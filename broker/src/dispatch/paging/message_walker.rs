@@ -7,7 +7,8 @@ use protocol::field::{Kind, StructInfo};
 /// The memory cost of a struct or string in a list. It covers the decoded item, its conversion for a state machine, and
 /// an error message.
 const ITEM_BYTES: usize = 512;
-/// The cost of a number in a list, which is usually a partition that gets a result.
+/// The memory cost of a number in a list. Such a number is usually a partition index, for which the response holds a
+/// result.
 const NUMBER_BYTES: usize = 256;
 /// The memory cost of a string, as a multiple of its length. It allows for copies, and for invalid UTF-8, which triples
 /// in size when it is decoded.
@@ -95,7 +96,7 @@ pub(in crate::dispatch) struct ResponseCosts {
     pub(in crate::dispatch) item_bytes: usize,
     /// Added for each splittable list that is null, because a null list selects everything.
     pub(in crate::dispatch) null_bytes: usize,
-    /// How many more times the handler copies the whole request.
+    /// The number of additional copies of the whole request that the handler makes.
     pub(in crate::dispatch) extra_copies: usize,
 }
 
@@ -104,7 +105,8 @@ pub(in crate::dispatch) struct ResponseCosts {
 pub(in crate::dispatch) struct Cost {
     /// The part of the cost that depends on the request, which a client can lower by sending less.
     pub(in crate::dispatch) request_bytes: usize,
-    /// The part of the cost that depends on the broker's state. It never causes a rejection.
+    /// The part of the cost that depends on the broker's state, such as the size of the results. A request is never
+    /// rejected because of this part.
     pub(in crate::dispatch) state_bytes: usize,
 }
 
@@ -181,7 +183,8 @@ pub(super) struct SplitStruct<'a> {
     pub(super) items: Range<usize>,
     /// The fields after the list.
     pub(super) tail: Range<usize>,
-    /// The total length of the strings that precede the list, in this struct and the enclosing ones.
+    /// The total length of the strings that precede the list, in this struct and the enclosing ones. It adds to the
+    /// cost of every list item, because each item may copy those strings.
     pub(super) inherited_bytes: usize,
     /// The memory cost of the `head` and `tail` fields.
     pub(super) cost: Cost,

@@ -14,7 +14,7 @@ use super::message_walker::{Cost, Layout, ResponseCosts, Shape, SplitStruct, Wal
 pub(in crate::dispatch) struct PagePosition {
     /// The nesting depth of the page's items; 1 for the outermost list.
     pub(super) depth: usize,
-    /// The number of enclosing lists shared with the previous page.
+    /// How many of the enclosing lists, counted from the outermost, this page continues from the previous page.
     pub(super) shared_depth: usize,
 }
 
@@ -50,7 +50,8 @@ pub(in crate::dispatch) struct Pages<'a> {
     request: &'a [u8],
     response_costs: ResponseCosts,
     page_bytes: usize,
-    /// The enclosing structs. Their `count` and `items` describe the remainder of each list.
+    /// The stack of structs being split, outermost first. In each, `count` and `items` describe the list items that are
+    /// not in a page yet.
     enclosing: Vec<SplitStruct<'a>>,
     shared_depth: usize,
 }
@@ -77,7 +78,8 @@ impl<'a> Pages<'a> {
         split.ok().flatten().filter(|split| split.count > 0 && !split.has_other_items)
     }
 
-    /// Takes as many items of the innermost list as fit, and at least one.
+    /// Takes as many items of the innermost list as fit in a page, and at least one. Returns their number, their byte
+    /// range, and `cost` plus their cost.
     fn take_items(&mut self, mut cost: Cost) -> Option<(usize, Range<usize>, Cost)> {
         let list = self.enclosing.last_mut()?;
         let (start, mut count) = (list.items.start, 0);

@@ -8,7 +8,7 @@ const DECIMALS_MAX: usize = 3;
 /// Numbers with a larger exponent are left as written.
 const DIGITS_MAX: u64 = 5000;
 
-/// Returns the normalized number, or the original text if Java cannot parse it.
+/// Normalizes a numeric literal as Confluent's Java code does. Returns the text unchanged if that code cannot parse it.
 pub(super) fn normalized(text: &str) -> String {
     let (sign, digits) = text.strip_prefix('-').map_or(("", text), |digits| ("-", digits));
     let unmarked = digits.strip_suffix(['l', 'L']).unwrap_or(digits);
@@ -21,8 +21,8 @@ pub(super) fn normalized(text: &str) -> String {
     }
 }
 
-/// Returns the result of [`normalized`] if that is a valid literal with the same value, and otherwise the shortest form
-/// of the same double.
+/// Like [`normalized`], but never changes the number's value. If Confluent's form has another value or is not a valid
+/// literal, returns the shortest text that parses to the same double.
 pub(super) fn normalized_exactly(text: &str) -> String {
     let java = normalized(text);
     let digits = text.trim_start_matches('-');
@@ -53,8 +53,8 @@ fn normalize_integer(digits: &str) -> Option<String> {
     Some(number.ok()?.to_string())
 }
 
-/// Follows Java's choice of type: a float if that has the same digits, a double if that is exact, and otherwise a
-/// `BigDecimal`.
+/// Normalizes a non-integer literal. The digits depend on the type that Java parses it into, so this makes the same
+/// choice: a float if that prints like the double, else a double if that is exact, else a `BigDecimal`.
 fn normalize_fraction(text: &str) -> Option<String> {
     let (text, suffix) = match text.as_bytes().last()? {
         b'f' | b'F' | b'd' | b'D' => text.split_at(text.len() - 1),

@@ -82,8 +82,8 @@ fn upgrade_records(
     let (mut members, mut targets, mut currents) = (Vec::new(), Vec::new(), Vec::new());
     for (id, member, subscription, mut assigned) in decoded {
         targets.push(ConsumerRecord::Target { member_id: id.clone(), value: Some(without_epochs(&assigned)) });
-        // A cooperative member keeps consuming the partitions it owned when it joined until it receives its new
-        // assignment.
+        // Add the partitions that a cooperative member owned when it joined, unless another member has them, because it
+        // keeps consuming them until it receives its new assignment.
         for (topic, partitions) in resolve_topic_ids(&subscription.owned, topics) {
             for partition in partitions.into_iter().filter(|partition| taken.insert((topic, *partition))) {
                 assigned.entry(topic).or_default().insert(partition, epoch);
@@ -129,7 +129,7 @@ fn topic_partitions(owned: &OwnedPartitions) -> impl Iterator<Item = (Uuid, i32)
     owned.iter().flat_map(|(topic, partitions)| partitions.keys().map(|partition| (*topic, *partition)))
 }
 
-/// Whether `records` fit in one batch together with the records already logged by this call.
+/// Whether `records` fit in one batch together with the records that the current coordinator call has already produced.
 fn fits_in_one_batch(records: &[GroupRecord], ctx: &CallContext<'_>) -> bool {
     let all = ctx.out.records.iter().chain(records);
     all.map(GroupRecord::size_bytes).sum::<usize>() <= ctx.config.max_record_bytes

@@ -99,7 +99,8 @@ impl Fixture {
         self.init_with_producer(-1, -1)
     }
 
-    /// Sends InitProducerId with an existing ID and epoch, supplying an unused producer ID if requested.
+    /// Sends InitProducerId with an existing ID and epoch. If the coordinator asks for a fresh producer ID, resends the
+    /// request with one.
     fn init_with_producer(&mut self, producer_id: i64, producer_epoch: i16) -> ProducerResponse {
         let mut request = InitProducerIdRequest { producer_id, producer_epoch, ..init_request() };
         for _ in 0..2 {

@@ -92,7 +92,8 @@ impl Scenario {
 
     fn run_workload(&mut self) -> Result<(), Box<dyn Error>> {
         let (dir, log) = self.open()?;
-        // Use a new producer after each failure, because earlier acknowledgments are not tracked here.
+        // Use a new producer ID after each power failure, because the test does not track which of the previous
+        // producer's sequence numbers survived.
         let (producer, mut sequence) = (self.now_ms, 0);
         for _ in 0..STEPS {
             self.now_ms += self.rng.i64(0..100);
@@ -111,7 +112,7 @@ impl Scenario {
         Ok(())
     }
 
-    /// Returns how far the producer's sequence advanced.
+    /// Appends a random batch. Returns how far the producer's sequence advanced.
     fn append(&mut self, log: &PartitionLog, producer: i64, sequence: i32) -> Result<i32, Box<dyn Error>> {
         let mut builder = BatchBuilder::new(0).codec(Codec::ALL[self.rng.usize(..Codec::ALL.len())], None);
         let (is_idempotent, count) = (self.rng.bool(), self.rng.i32(1..8));

@@ -82,8 +82,8 @@ pub(super) fn compare_numbers(old: &NumberRule, new: &NumberRule, findings: &mut
         IncompatibilityKind::MinimumAdded,
         IncompatibilityKind::MinimumIncreased,
     );
-    // Reproduces a bug in Confluent's library, which also consults the new `maximum` when comparing
-    // `exclusiveMaximum`.
+    // Reproduces a bug in Confluent's library: changes to `exclusiveMaximum` are not reported if its old value is at
+    // most the new `maximum`.
     let is_below_maximum =
         double(&old.exclusive_maximum).zip(double(&new.maximum)).is_some_and(|(old, new)| old <= new);
     let kinds = (IncompatibilityKind::ExclusiveMaximumAdded, IncompatibilityKind::ExclusiveMaximumDecreased);

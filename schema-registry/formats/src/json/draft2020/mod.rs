@@ -22,7 +22,7 @@ use resolver::{RefResolver, Target};
 /// for an outer call to resolve.
 const RESOLVE_DEPTH_MAX: usize = 3;
 
-/// Where schemas are nested more deeply than this, a `$dynamicRef` is read as a `$ref`.
+/// The maximum nesting depth at which the target of a `$dynamicRef` is inlined. A deeper one is treated as a `$ref`.
 const INLINED_DEPTH_MAX: usize = 64;
 
 /// Once the parsed schema takes this much memory, all references to one target share a node. Until then each reference
@@ -38,7 +38,7 @@ struct Scope {
     base: Rc<str>,
 }
 
-/// An unresolved reference.
+/// A `$ref` whose target has not been looked up yet: its placeholder node and the target's URI.
 struct UnresolvedRef {
     reference: NodeId,
     uri: Rc<str>,
@@ -52,9 +52,11 @@ struct Parser<'a> {
     /// The URIs of the schemas whose parsing has started.
     started: HashSet<Rc<str>>,
     unresolved: VecDeque<UnresolvedRef>,
-    /// Maps the placeholder of each reference to its target, which is created later.
+    /// Maps each reference's placeholder node to the node of its target. A reference starts with a placeholder because
+    /// its target's node is created later.
     resolved_targets: HashMap<NodeId, NodeId>,
-    /// The latest copy of each schema in `parsed`.
+    /// The most recent model node copied from each entry of `parsed`. It is reused once the model exceeds
+    /// `COPIES_MAX_BYTES`.
     copies: HashMap<Rc<str>, NodeId>,
     resolve_depth: usize,
     /// The current nesting depth of the parser.
@@ -66,7 +68,8 @@ struct Parser<'a> {
 struct ResolveFrame {
     /// The node of each URI. While this schema's references are resolved, all references to a URI share that node.
     shared: HashMap<Rc<str>, NodeId>,
-    /// The reference that led to this schema, and the schema.
+    /// The placeholder of the reference that led to this frame, and its parsed target. The target is added to the model
+    /// when the frame is popped.
     pending_target: Option<(NodeId, Node)>,
 }
 
@@ -135,8 +138,8 @@ impl<'a> Parser<'a> {
         Ok(node)
     }
 
-    /// Inlines the target of a `$dynamicRef`, as Confluent's library does. A recursive one, on which the library
-    /// fails, stays a reference.
+    /// Inlines the target of a `$dynamicRef`, as Confluent's library does. A recursive `$dynamicRef`, on which that
+    /// library fails, is kept as a reference.
     fn inline_dynamic_ref(&mut self, text: &str, scope: &Scope, location: &Location<'_>) -> Result<Node, SchemaError> {
         let uri = self.resolver.resolve(text, scope, location)?;
         if let Some(node) = self.parsed.get(&uri) {
@@ -165,8 +168,8 @@ impl<'a> Parser<'a> {
 
     /// Resolves the pending references, parsing their targets if necessary.
     fn resolve_references(&mut self) -> Result<(), SchemaError> {
-        // Parsing a reference's target deepens the call stack, so deeply nested definitions leave their references to
-        // an outer call.
+        // Parsing a reference's target recurses. To bound the stack depth, leave the references queued for an outer
+        // call of this function if the parser is already deeply nested.
         if self.resolve_depth == RESOLVE_DEPTH_MAX || self.depth > INLINED_DEPTH_MAX {
             return Ok(());
         }
