@@ -71,7 +71,8 @@ enum ExitReason {
 /// Re-executes the same command under the same process id. Unlike a restart within the process,
 /// this leaves no task, lock or mapping of the standalone broker behind. Returns only on failure.
 fn restart() -> std::io::Error {
-    // `/proc/self/exe` still works after an upgrade has replaced the binary, but it would change the process name.
+    // Prefer the binary's real path, because executing `/proc/self/exe` changes the process name. Fall back to
+    // `/proc/self/exe` if that path is gone, as it is after an upgrade has replaced the binary.
     let program = std::env::current_exe().ok().filter(|path| path.exists()).unwrap_or_else(|| "/proc/self/exe".into());
     let mut arguments = std::env::args_os();
     Command::new(program).arg0(arguments.next().unwrap_or_default()).args(arguments).exec()

@@ -51,7 +51,7 @@ struct SaslSession {
     /// The first request after this time triggers re-authentication. Once the session has expired, the broker accepts
     /// only re-authentication requests.
     reauth_at: Instant,
-    /// The latest time until which the broker may hold a pending request, delaying all later responses.
+    /// The time until which the broker may hold a long poll that is already sent. Later responses wait behind it.
     long_poll_until: Instant,
 }
 
@@ -325,7 +325,7 @@ impl PendingRequests {
     fn complete(&self, id: i32, frame: Bytes) {
         let sender = self.with(|pending| pending.as_mut().and_then(|pending| pending.remove(&id)));
         if let Some(sender) = sender {
-            // The caller may have been cancelled.
+            // Ignore a failed send: the task that waited for this response may have been cancelled.
             let _ = sender.send(frame);
         }
     }

@@ -53,7 +53,8 @@ pub(crate) struct LoadedSnapshot {
     pub(crate) image: Image,
 }
 
-/// Returns the id of the snapshot that ends at `last`. The end position determines a snapshot's content.
+/// Returns the id of the snapshot that ends at the log entry `last`. That entry is enough to identify a snapshot,
+/// because it determines the snapshot's content.
 pub(crate) fn snapshot_id(last: Option<&crate::types::LogId>) -> String {
     match last {
         Some(last) => format!("{:020}-{:020}-{}", last.index, last.leader_id.term, last.leader_id.node_id),

@@ -93,19 +93,19 @@ pub enum AppendError {
     TooLarge {
         /// The batch size in bytes.
         size: usize,
-        /// The limit.
+        /// The topic's `max.message.bytes`.
         limit: usize,
     },
     /// Larger than `max.message.bytes` after recompression to the topic's codec.
     #[error("after recompression to the topic's compression.type, the batch exceeds the max.message.bytes of {limit}")]
     RecompressedTooLarge {
-        /// The limit.
+        /// The topic's `max.message.bytes`.
         limit: usize,
     },
     /// The batch's records exceed the size limit for validation once they are decompressed.
     #[error("the batch exceeds {limit} bytes uncompressed; send smaller batches")]
     UncompressedTooLarge {
-        /// The limit.
+        /// The maximum uncompressed size in bytes.
         limit: usize,
     },
     /// Validating the batch would take too long for the calling thread. The caller must retry with the returned batch
@@ -117,7 +117,7 @@ pub enum AppendError {
     LargerThanSegment {
         /// The batch size in bytes.
         size: usize,
-        /// The limit.
+        /// The topic's `segment.bytes`.
         limit: usize,
     },
     /// A timestamp is outside `message.timestamp.before.max.ms` or `message.timestamp.after.max.ms`, or has the wrong
@@ -177,7 +177,7 @@ pub enum AppendError {
     /// The number of open transactions has reached the log's limit of tracked producers.
     #[error("the partition has reached its limit of {limit} open transactions")]
     TooManyTransactions {
-        /// The limit.
+        /// The maximum number of open transactions in the partition.
         limit: usize,
     },
     /// The leader epoch has changed, or this broker is no longer the leader.

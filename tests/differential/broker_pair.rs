@@ -177,7 +177,8 @@ impl BrokerPair {
         self.compare_outcomes::<R>(label, version, kafka, ottla, None::<&fn(&BrokerClient) -> R>);
     }
 
-    /// The send half of [`BrokerPair::compare`], on the given connection.
+    /// Sends a request to both brokers on the given connection, without reading the responses. `receive` reads and
+    /// compares them.
     pub(crate) fn send<R: Request>(&mut self, connection: u8, version: i16, build: impl Fn(&BrokerClient) -> R) {
         let (kafka, ottla) = (build(&self.kafka), build(&self.ottla));
         self.kafka.send(connection, version, &kafka);

@@ -26,9 +26,10 @@ pub(crate) struct RunInfo {
     pub(crate) taken_at_seconds: u64,
     /// Whether Ottla was built with symbols and frame pointers and was profiled in the first round.
     pub(crate) has_symbols: bool,
-    /// Whether the contenders were restarted for each round.
+    /// Whether the systems under test were restarted for each round.
     pub(crate) is_cold: bool,
-    /// Whether only Kafka was warmed up until steady. Has no meaning if `is_cold` is set.
+    /// Whether Kafka was the only system that was warmed up to steady performance before measuring. Ignored if
+    /// `is_cold` is set.
     pub(crate) warms_only_kafka: bool,
 }
 

@@ -64,7 +64,7 @@ pub(crate) const IN_CGROUP: &str = "cgroup with 64 MiB and 0.1 CPU, produce 16 K
 pub(crate) const MOST_MEMORY_INTENSIVE: &str = MILLION_RECORDS_PER_SECOND;
 
 const MB: usize = 1_000_000;
-/// Bytes that third-party consumers read.
+/// How many bytes a third-party client reads in its consume workload.
 const BACKLOG_BYTES: u64 = 1 << 30;
 
 /// A named workload.
@@ -75,7 +75,7 @@ pub(crate) struct Benchmark {
     pub(crate) kind: Kind,
     /// Whether the workload runs by default.
     pub(crate) is_core: bool,
-    /// Whether the workload needs a newly started contender.
+    /// Whether the system under test must be restarted before this workload.
     pub(crate) needs_restart: bool,
 }
 
@@ -84,7 +84,7 @@ pub(crate) struct Benchmark {
 pub(crate) enum Group {
     /// Produce and consume.
     Records,
-    /// Non-streaming scenarios.
+    /// Workloads other than plain produce and consume, such as startup, transactions and rebalances.
     Scenarios,
     /// A single broker with TLS.
     Tls,
@@ -94,9 +94,10 @@ pub(crate) enum Group {
     Scaling,
     /// Third-party clients.
     Drivers,
-    /// Workload files.
+    /// Workloads read from OpenMessaging Benchmark files.
     Files,
-    /// Common clients with their default settings. It also includes some workloads of other groups.
+    /// Workloads that run common clients with their default settings. The workloads in `defaults::SHARED` belong to
+    /// this group in addition to their own.
     Defaults,
 }
 
@@ -119,7 +120,7 @@ pub(crate) enum Kind {
         read: Box<Workload>,
         cold: bool,
     },
-    /// A third-party client.
+    /// A task that is run by a third-party client.
     Driver(DriverJob),
     ThousandPartitions,
     TopicChurn,
@@ -187,7 +188,7 @@ impl Benchmark {
         match (contender, &self.kind) {
             // This benchmark writes Ottla's data files directly.
             (_, Kind::Restart { .. }) => contender == Contender::Ottla,
-            // Kafka's heap alone exceeds the memory limit.
+            // Only Ottla runs in the cgroup, because Kafka's heap alone exceeds the cgroup's memory limit.
             (_, Kind::InCgroup(_)) => contender == Contender::Ottla,
             (Contender::OttlaKafkaMode, _) => self.waits_for_disk(),
             (Contender::Nisshi, Kind::Start) => true,
@@ -197,7 +198,8 @@ impl Benchmark {
         }
     }
 
-    /// Whether flushing can delay responses. If not, Ottla's two durability modes behave identically.
+    /// Whether this workload's responses can wait for a flush to disk. If not, running Ottla again with
+    /// `ottla.durability=kafka` would measure the same thing.
     fn waits_for_disk(&self) -> bool {
         match &self.kind {
             Kind::Load(workload) => workload.produce.as_ref().is_some_and(|produce| produce.acks == Acks::All),
@@ -239,7 +241,7 @@ impl Benchmark {
             Kind::Load(workload) => {
                 let partitions = workload.topics.create.as_ref().map_or(1, |create| create.partitions.unsigned_abs());
                 let writers = workload.produce.as_ref().map_or(0, |produce| produce.connections);
-                // Some brokers keep a separate file open for a log and for each index.
+                // Allow one descriptor per partition and one per producer connection for each topic.
                 let topics = workload.topics.names.len() as u64;
                 BASE_FDS + topics * (u64::from(partitions) + writers as u64)
             }

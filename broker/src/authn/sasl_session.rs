@@ -82,7 +82,7 @@ pub(crate) enum SessionValidity {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum HandshakeOutcome {
     Accepted,
-    /// Re-authentication is not allowed now.
+    /// The client has already authenticated, and may not re-authenticate now.
     IllegalState,
     /// The mechanism is not enabled. The response is sent after this delay, and the connection is closed.
     Unsupported(Duration),
@@ -102,7 +102,7 @@ pub(crate) enum SaslReply {
         client_message: String,
         delay: Duration,
     },
-    /// No mechanism has been selected.
+    /// The client has not selected a mechanism with a SaslHandshake request.
     IllegalState,
 }
 
@@ -290,7 +290,8 @@ impl SaslSession {
             let _ = self.identity.set(Identity { principal: principal.clone(), mechanism, is_stored });
         }
         let now = self.authenticator.clock.now();
-        // A credential that has just expired, perhaps because of clock skew, still gets a session of 1 ms.
+        // The session must not outlive the credential. One that has just expired, perhaps because of clock skew, still
+        // gets 1 ms, because a lifetime of 0 would tell the client that the session never expires.
         let credential_ttl_ms =
             expires_unix_ms.map(|expiry_ms| u64::try_from(expiry_ms.saturating_sub(now.wall_ms)).unwrap_or(0).max(1));
         let lifetime_ms = credential_ttl_ms.into_iter().chain(self.accounts.session_max_ms(mechanism)).min();

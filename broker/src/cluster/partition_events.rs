@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use state::cluster::{Change, Image, NO_LEADER, PartitionState, changes};
 use tracing::info;
 
-/// How many partitions one line names.
+/// The maximum number of partitions that one log line lists by name.
 const MAX_PARTITIONS_PER_LINE: usize = 10;
 
 /// A change to a partition. Broker lists are sorted, so that partitions that differ only in replica order share one log

@@ -14,18 +14,20 @@ const PAUSE_AFTER_MS: u64 = 1_000;
 pub(super) struct PausableClock {
     /// The total time for which the clock was paused during flushes that have since completed.
     paused_ms: u64,
-    /// The broker time at which the wait for the oldest pending append began.
+    /// When the oldest pending append began to wait for its flush, on the broker's clock (which never pauses). `None`
+    /// if no append is pending.
     waiting_since_ms: Option<u64>,
 }
 
 impl PausableClock {
-    /// Converts broker time to the state machine's time.
+    /// Converts a time on the broker's clock to the pausable clock that the coordinator's state machine sees.
     pub(super) fn machine_time(&self, now: Now) -> Now {
         let behind_ms = self.paused_ms + self.current_pause_ms(now.monotonic_ms);
         Now { monotonic_ms: now.monotonic_ms.saturating_sub(behind_ms), ..now }
     }
 
-    /// Converts the state machine's time to broker time. Returns `None` while the clock is paused.
+    /// Converts a time on the coordinator's pausable clock to the broker's clock. Returns `None` while the
+    /// coordinator's clock is paused.
     pub(super) fn broker_time_ms(&self, monotonic_ms: u64, now: Now) -> Option<u64> {
         (self.current_pause_ms(now.monotonic_ms) == 0).then(|| monotonic_ms.saturating_add(self.paused_ms))
     }

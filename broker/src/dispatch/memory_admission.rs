@@ -25,10 +25,11 @@ const NO_WAIT_MAX_BYTES: usize = 64 << 10;
 /// A request with a higher estimated memory cost than this takes milliseconds to handle, so it runs off the async
 /// workers.
 const HEAVY_THRESHOLD_BYTES: usize = 256 << 10;
-/// While a request waits for its response, it is assumed to keep the memory that it needed to start divided by this.
+/// Estimates the memory that a request keeps while it waits for its response, as `Cost::request_bytes` divided by this
+/// constant.
 const RETAINED_DIVISOR: usize = 4;
 
-/// How a request runs.
+/// Whether and how memory is reserved for a request before it is handled, depending on its estimated memory cost.
 pub(super) enum Admission {
     Free,
     Charged(Cost),
@@ -95,8 +96,8 @@ async fn run_charged(route: &Route, mut context: Context, body: Bytes, cost: Cos
                 run_blocking_if(retained_bytes > HEAVY_THRESHOLD_BYTES, response).await
             })
         }
-        // Await the response here. In the connection's response queue, it would keep its reserved memory for as long as
-        // the client does not read.
+        // The request got no memory from the budget for pending requests, so finish it here instead of deferring it. In
+        // the connection's response queue, it would keep its reserved memory for as long as the client does not read.
         (EncodedOutcome::Deferred(response), None) => {
             EncodedOutcome::Respond(run_blocking_if(is_heavy, response).await)
         }

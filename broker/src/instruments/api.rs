@@ -13,7 +13,8 @@ use super::{Counter, Gauge, Histogram};
 pub(crate) struct ApiStats {
     first_version: i16,
     by_version: Box<[Counter]>,
-    /// Indexed like [`ErrorCode::ALL`], so that recording a response never creates a counter.
+    /// One response counter per error code, in the order of [`ErrorCode::ALL`]. All exist from the start, so recording
+    /// a response never creates one.
     by_error: Box<[Counter]>,
     /// Time from the arrival of the complete request until its response is complete.
     pub(crate) total: Histogram,

@@ -72,7 +72,8 @@ impl ListenerTraffic {
 #[derive(Debug)]
 pub(crate) struct OpenConnectionGuard {
     listener: Arc<ListenerTraffic>,
-    /// The software entry under which this connection is counted.
+    /// The client's software name and version, as counted in the listener's statistics. Kept to decrement that count on
+    /// drop.
     software: OnceLock<Software>,
 }
 

@@ -7,7 +7,8 @@ use storage::spill::SpillFile;
 
 use super::Memory;
 
-/// Holds up to [`Memory::decompress_bytes`] in memory. Writing may block.
+/// A buffer that holds up to [`Memory::decompress_bytes`] in memory, and moves its contents to a temporary file beyond
+/// that. Writing may therefore block.
 pub(crate) struct SpillBuffer<'a> {
     memory: &'a Memory,
     buffer: Vec<u8>,

@@ -8,13 +8,13 @@ use crate::instruments::{Histogram, HistogramSnapshot};
 
 /// A chunk is sent once it reaches this size.
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Extra capacity for the line that completes a chunk.
+/// Buffer capacity beyond `CHUNK_BYTES`, because the last line of a chunk may run past that size.
 const LINE_BYTES: usize = 1024;
-/// Latency bucket bounds as powers of two of microseconds: 64 us to 67 s.
+/// The bucket bounds of latency histograms. An entry `n` stands for 2^n microseconds, so they range from 64 us to 67 s.
 const TIME_POWERS: [usize; 11] = [6, 8, 10, 12, 14, 16, 18, 20, 22, 24, 26];
 /// Bucket bounds of unitless histograms, as powers of two.
 const NUMBER_POWERS: [usize; 10] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
-/// Kafka's percentiles.
+/// The quantiles that summaries report, as label text and fraction. They match the percentiles of Kafka's metrics.
 const QUANTILES: [(&str, f64); 6] =
     [("0.50", 0.5), ("0.75", 0.75), ("0.95", 0.95), ("0.98", 0.98), ("0.99", 0.99), ("0.999", 0.999)];
 
@@ -71,7 +71,8 @@ impl<'a> Exposition<'a> {
         self.line(name, "", labels, None, value);
     }
 
-    /// Writes a sample with preformatted labels. Either part of `labels` may be empty.
+    /// Writes a sample that a client pushed (KIP-714). `labels` holds two preformatted label lists, which are joined;
+    /// either may be empty.
     pub(super) fn pushed_sample(&mut self, name: &str, labels: [&str; 2], value: f64) {
         if !self.is_connected {
             return;
@@ -123,8 +124,8 @@ impl<'a> Exposition<'a> {
 
     fn histogram(&mut self, name: &str, labels: Labels<'_>, counts: &HistogramSnapshot, powers: &[usize], unit: f64) {
         for power in powers {
-            // Prometheus's `le` is inclusive, but a `Histogram` bucket's bound is exclusive. The difference of one is
-            // negligible for microseconds, so subtract it only for unitless values.
+            // Prometheus's `le` bound is inclusive, but a `Histogram` bucket's bound is exclusive, so subtract one from
+            // the bound. Skip that for latencies, where one microsecond is negligible.
             let end = if unit == 1.0 { (1u64 << power) - 1 } else { 1 << power };
             let le = (end as f64 / unit).to_string();
             self.line(name, "_bucket", labels, Some(("le", Label::Text(&le))), counts.below_power(*power));

@@ -52,7 +52,8 @@ fn write_count(name: &str, help: &str, count: u64, out: &mut Exposition<'_>) {
     out.single(&format!("{name}persec"), Untyped, help, count);
 }
 
-/// There is one fetcher per source broker, so the fetcher number in Kafka's thread names is always 0.
+/// Writes the replica fetchers' metrics. Kafka labels them with thread names, `ReplicaFetcherThread-<number>-<source
+/// broker>`. Ottla has one fetcher per source broker, so the number is always 0.
 fn write_fetchers(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let now_ms = view.broker.clock().now().monotonic_ms;
     let fetchers = FetcherTraffic::all();

@@ -11,7 +11,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// Writes the metrics read from `/proc`, or nothing on systems without it.
 pub(super) fn write(out: &mut Exposition<'_>) {
     if let Ok(stat) = fs::read_to_string("/proc/self/stat") {
-        // The parenthesized command name may contain any character, including spaces.
+        // Start after the last `)`, at field 3. Field 2 is the parenthesized command name, which may contain any
+        // character, including spaces.
         let fields: Vec<f64> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().map(number).collect();
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or_default();
         let cpu_seconds = (field(14) + field(15)) / TICKS_PER_SECOND;

@@ -21,7 +21,8 @@ const REDIRECT_PERIOD_MS: u64 = 2_000;
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(1);
 
 impl Partitions {
-    /// Ends this broker's lease, its time-limited right to act as a partition leader, now.
+    /// Ends this broker's leadership lease immediately. The lease is its time-limited right to act as a partition
+    /// leader.
     pub(crate) fn revoke_lease(&self) {
         self.lease_until_ms.fetch_min(self.clock().monotonic_ms(), Ordering::AcqRel);
     }
@@ -33,12 +34,14 @@ impl Partitions {
         self.disk.is_image_stale.store(is_stale, Ordering::Release);
     }
 
-    /// See [`Partitions::set_image_stale`].
+    /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. See
+    /// [`Partitions::set_image_stale`].
     pub(crate) fn is_image_stale(&self) -> bool {
         self.disk.is_image_stale.load(Ordering::Acquire)
     }
 
-    /// Whether a completed write may be acknowledged. A partition with a single replica cannot have another leader.
+    /// Whether a completed write may be acknowledged: this broker must still be the leader and hold its leadership
+    /// lease. A partition with a single replica is exempt, because it cannot have another leader.
     pub(crate) fn may_acknowledge(&self, partition: &Partition) -> bool {
         !partition.is_replicated() || (partition.is_leader() && self.has_lease())
     }

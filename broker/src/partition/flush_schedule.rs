@@ -1,7 +1,7 @@
 //! Spreads background flushes over the flush interval, by dividing it into time slots.
 //!
 //! Flushing all partitions at once would hand the disk a whole interval's writes in one burst. That delays other I/O,
-//! and stalls a virtual machine whose host charges disk work to it.
+//! and can stall a virtual machine if its host counts the disk work against the machine's resources.
 
 use std::time::{Duration, Instant};
 

@@ -66,12 +66,12 @@ pub(super) enum FlushReason {
     Periodic,
 }
 
-/// The reasons for which a partition is queued.
+/// Tracks for which reasons (`FlushReason`) a partition is currently queued for a flush.
 #[derive(Debug, Default)]
 pub(super) struct QueuedFlushes {
     is_queued: [AtomicBool; 3],
-    /// Held while the partition is flushed for a waiting request. Its next such flush stays queued meanwhile, so a
-    /// partition occupies at most two threads.
+    /// Held during a flush that a request waits for. The partition's next such flush blocks on this lock while still
+    /// marked as queued, so no third is queued and the partition occupies at most two threads.
     awaited_flush: Mutex<()>,
 }
 
@@ -125,7 +125,7 @@ impl Default for Queue {
 type Task = (Arc<Partition>, FlushReason);
 
 impl Flusher {
-    /// Starts the flush threads. The returned thread exits last.
+    /// Starts the flush threads. Joining the returned thread waits for all of them to exit.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned.
@@ -160,7 +160,8 @@ impl Flusher {
             should_wake = queue.immediate.is_empty();
             queue.immediate.extend(tasks);
         }
-        // If tasks were already queued, the flush thread has been woken or takes them after its current group commit.
+        // Wake the flush thread only if the queue was empty. Otherwise it has already been woken, or takes the tasks
+        // after its current group commit.
         if should_wake {
             lane.changed.notify_one();
         }
@@ -240,9 +241,10 @@ struct LanePools {
 }
 
 impl LanePools {
-    /// With `priority_lane`, a large backlog is written in pieces, and yields to that lane after each piece.
+    /// Creates the flush thread pools of one lane (a flush queue). If `priority_lane` is given, a partition with much
+    /// unflushed data is written in pieces, with a pause after each piece while that lane is busy.
     fn new(priority_lane: Option<Arc<Lane>>) -> LanePools {
-        // Serializes the writing of backlogs, to keep the disk queue short.
+        // Only one partition at a time writes a large amount of unflushed data, to keep the disk queue short.
         let backlog_lock = Mutex::new(());
         let small = FlushPool::new(move |task: Task| {
             let log = &task.0.log;
@@ -250,7 +252,7 @@ impl LanePools {
                 && log.unflushed_bytes() > INCREMENTAL_WRITE_BYTES
             {
                 let _guard = lock(&backlog_lock);
-                // The flush below reports any disk error.
+                // Ignore a disk error here, because the flush in `run_task` reports it.
                 let _ = log.write_back(|| priority_lane.wait_until_idle());
             }
             run_task(task);
@@ -258,7 +260,8 @@ impl LanePools {
         LanePools { small, large: FlushPool::new(run_task) }
     }
 
-    /// Flushes all tasks, except that large awaited flushes may still be running when this returns.
+    /// Runs one group commit. Large flushes that a request waits for are only started; all other tasks are complete
+    /// when this returns.
     fn run_round(&mut self, tasks: Vec<Task>) {
         let (large, small): (Vec<_>, Vec<_>) = tasks.into_iter().partition(is_large_and_awaited);
         self.large.start(large);
@@ -324,10 +327,10 @@ fn flush(partition: &Arc<Partition>) {
         FLUSH_STATS.failures.add(1);
     }
     match flushed {
-        // The first failed flush was already logged, and failed flushes are not retried.
+        // A log or partition that has already failed is not flushed again, and its first failure was already logged.
         Ok(()) | Err(StorageError::Offline { .. } | StorageError::Poisoned) => {}
         Err(_) if partition.is_offline() => {}
-        // The file could not be opened, so no data is lost yet.
+        // Any other error means that a file could not be opened. No data is lost yet, so retry.
         Err(error) => {
             error!(%partition, %error, "log flush failed; retrying within a second");
             partition.request_periodic_flush();

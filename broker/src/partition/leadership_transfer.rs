@@ -49,7 +49,7 @@ impl Partitions {
 }
 
 impl Partition {
-    /// Whether a leadership transfer is in progress, so only acks=all is accepted.
+    /// Whether leadership is about to move to another broker. Meanwhile, the partition accepts only acks=all writes.
     pub(super) fn is_in_leadership_transfer(&self) -> bool {
         self.is_transferring_leadership.load(Ordering::Acquire) || self.disk.replication_queues.is_shutting_down()
     }
@@ -65,7 +65,7 @@ async fn wait_for_followers(led: &[Arc<Partition>]) -> bool {
     let waits: Vec<_> = led.iter().filter_map(commit_receiver).collect();
     let all = async {
         for wait in waits {
-            // An error means that leadership has already moved.
+            // Ignore an error: it means that leadership has already moved, so there is nothing to wait for.
             let _ = wait.await;
         }
     };

@@ -28,10 +28,11 @@ const PAUSE_FACTOR: u32 = 50;
 const PAUSE_MIN: Duration = Duration::from_secs(10);
 /// A smaller read counts as this many bytes against the scrubber's rate limit, because it costs the disk a seek.
 const READ_MIN_BYTES: u64 = 32 << 10;
-/// The longest that the rate limit delays a shutdown.
+/// The scrubber sleeps for its rate limit in steps of at most this long, so that it notices a shutdown quickly.
 const SLEEP_MAX: Duration = Duration::from_millis(50);
-/// The same offset is not verified again for this long. A follower's repeated fetch suggests a corrupt batch and
-/// triggers verification, but a follower that cannot write repeats its fetch too.
+/// A suspect offset is verified at most once in this interval. When a follower fetches the same offset again, the batch
+/// there may be corrupt, so it is verified. But a follower that cannot write also repeats its fetch, and must not cause
+/// constant verification.
 const SUSPECT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Scrubber metrics.
@@ -112,7 +113,7 @@ async fn run_passes(partitions: &Arc<Partitions>, stop: watch::Receiver<bool>) {
     loop {
         let (started, worker, stop) = (Instant::now(), Arc::clone(partitions), stop.clone());
         let pass = move || run_pass(&worker, &ScrubThrottle { bytes_per_second, stop, due: Cell::new(started) });
-        // The panic hook has reported a panic already.
+        // A panic counts as an incomplete pass. The panic hook has already reported it.
         if spawn_blocking(pass).await.unwrap_or(false) {
             SCRUB_STATS.completed_ms.store(wall_ms(), Ordering::Relaxed);
             SCRUB_STATS.passes.add(1);
@@ -159,7 +160,7 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
                     warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
                 }
             };
-            // The panic hook has reported a panic already.
+            // Ignore a panic in `verify`; the panic hook has already reported it.
             let _ = spawn_blocking(verify).await;
         }
     }
@@ -169,7 +170,8 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
 struct ScrubThrottle {
     bytes_per_second: u64,
     stop: watch::Receiver<bool>,
-    /// When the rate allowed the latest read to start.
+    /// The earliest time at which the rate limit allowed the latest read to start. The next read's time is computed
+    /// from it.
     due: Cell<Instant>,
 }
 

@@ -18,7 +18,7 @@ const DELAY_WINDOWS: SampleWindows = SampleWindows { samples: 2, window_ms: 30_0
 pub(super) struct Sensor {
     pub(super) rate: Rate,
     pub(super) bucket: Option<TokenBucket>,
-    /// The quota that was last applied.
+    /// The quota limit that this entity's usage was last checked against.
     pub(super) limit: f64,
     delays: Rate,
     last_used_ms: u64,

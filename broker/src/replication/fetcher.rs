@@ -30,7 +30,7 @@ use crate::disk_pool::{self, WriterClass};
 use crate::instruments::FetcherTraffic;
 use crate::partition::{FetchPosition, FetchedPartition, Partition, PartitionKey, apply_responses, flush_all};
 
-/// Later versions add nothing that the fetcher uses.
+/// The highest Fetch version that the fetcher sends. Later versions add nothing that it uses.
 const MAX_FETCH_VERSION: i16 = 17;
 /// The initial backoff after a fetch error. It is short because an error usually means only that the follower and the
 /// leader learned of a leader change at slightly different times.
@@ -155,7 +155,7 @@ impl ReplicaFetcher {
         BrokerIncarnation { broker_id: self.cluster.node_id(), broker_epoch: self.cluster.partitions().broker_epoch() }
     }
 
-    /// Adds partitions that have started following this source and drops those that have stopped.
+    /// Adds the partitions that now follow this fetcher's source broker, and drops those that no longer do.
     fn refresh_partitions(&mut self) {
         for partition in self.cluster.partitions().replication_queues().take_new_followers(self.source) {
             self.to_send.insert(partition.key());
@@ -176,7 +176,8 @@ impl ReplicaFetcher {
         let (cluster, image) = (Arc::clone(&self.cluster), self.cluster.image());
         let connection = tokio::select! {
             connection = cluster.peers().connect(&image, self.source) => connection?,
-            // The new image may have another address for the leader, or no partitions to fetch.
+            // Abandon the connection attempt if leaders change. The new metadata may have another address for the
+            // leader, or leave no partitions to fetch.
             _ = leader_changes.changed() => return Ok(()),
         };
         let version = connection.version_up_to::<FetchRequest>(MAX_FETCH_VERSION)?;
@@ -283,8 +284,8 @@ impl ReplicaFetcher {
         }
     }
 
-    /// Flushes logs where the topic requires it, because the next fetch offset tells the leader that the records are
-    /// replicated.
+    /// Flushes the logs of topics that require fsync, because the leader treats all records below the next fetch offset
+    /// as safely replicated.
     async fn flush_before_fetch(&mut self) {
         let followed = self.to_send.iter().filter_map(|key| self.followed.get(key));
         let unflushed = followed.filter(|followed| !followed.partition.meets_durability());
@@ -370,8 +371,9 @@ impl ReplicaFetcher {
             }
             match result {
                 Some(Ok(())) => self.on_applied(&partition, position, response),
-                // The leader sent a corrupt batch, so this replica stays in the ISR and can take over. Fetching the
-                // same offset again makes the leader verify its log.
+                // The leader sent a corrupt batch. That is not this replica's fault, so it does not ask to leave the
+                // ISR and can still take over as leader. Fetching the same offset again makes the leader verify its
+                // log.
                 Some(Err(error)) if is_corrupt => {
                     if self.followed.get(&partition.key()).is_some_and(|followed| followed.errors.failures == 0) {
                         let offset = position.fetch.offset;
@@ -480,7 +482,8 @@ fn to_fetched_partition(
     } else {
         LeaderResponse::Records { log_start: data.log_start_offset, high_watermark: data.high_watermark }
     };
-    // The log caches these bytes for a while. Copy them unless they make up most of the response buffer.
+    // Copy the batches unless they make up most of the response. The log caches them for a while, and a slice would
+    // keep the whole response buffer in memory.
     let batches = if batches.len() > total_bytes / 2 { batches } else { Bytes::copy_from_slice(&batches) };
     FetchedPartition { partition, position, response, batches, result: None }
 }

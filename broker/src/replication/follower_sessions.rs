@@ -26,7 +26,7 @@ pub(crate) struct FollowerSessionRequest {
     pub(crate) epoch: i32,
     /// Partitions with a valid fetch position.
     pub(crate) targets: Vec<FetchTarget>,
-    /// Partitions that the follower removed or that were rejected.
+    /// Partitions to drop from the session, because the follower removed them or this broker rejected their fetch.
     pub(crate) forgotten: Vec<PartitionKey>,
 }
 
@@ -50,7 +50,8 @@ struct SessionPartition {
     target: FetchTarget,
     /// The high watermark and log start offset last sent to the follower.
     last_sent: Option<(i64, i64)>,
-    /// The read order. A partition that returned records moves to the end.
+    /// The partition's rank in the order in which a fetch reads the session's partitions. A partition that returned
+    /// records moves to the end.
     order: u64,
     /// The sequence number of the fetch request that set this position. Earlier requests skip the partition, because
     /// the follower would ignore their result.
@@ -159,7 +160,8 @@ impl FollowerSession {
         request
     }
 
-    /// Applies a request's session changes. `set_by_request` is the request's number.
+    /// Adds or updates `targets` in the session and removes `forgotten`. `set_by_request` is the sequence number of the
+    /// request that made these changes.
     fn apply_changes(&self, targets: Vec<FetchTarget>, forgotten: Vec<PartitionKey>, set_by_request: u64) {
         let mut state = lock(&self.state);
         for key in forgotten {
@@ -197,7 +199,7 @@ impl FollowerSessions {
         let FollowerSessionRequest { broker_id, session_id, epoch, targets, forgotten } = request;
         if let INITIAL_EPOCH | FINAL_EPOCH = epoch {
             let id = match epoch {
-                // A sessionless fetch also closes any existing session.
+                // A sessionless fetch gets no session id. It also closes the follower's existing session, below.
                 FINAL_EPOCH => NO_SESSION,
                 // Ids are odd, so they never equal `NO_SESSION`.
                 _ => self.next_id.fetch_add(2, Ordering::Relaxed) & i32::MAX,

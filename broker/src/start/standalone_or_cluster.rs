@@ -72,7 +72,8 @@ async fn reconcile(
         Err(RaftError::Corrupt { .. }) => None,
         stored => stored?,
     };
-    // A sole voter keeps its standalone metadata log when it becomes a cluster member.
+    // The only voter of a quorum keeps its standalone metadata log when it becomes a cluster member. Ignore that log
+    // here, so that it does not decide the node's mode.
     let stored = stored.filter(|stored| !(stored.is_standalone && layout == ClusterLayout::OnlyVoter));
     let (source, warning) = source.reconcile(node_id, stored.as_ref()).map_err(BrokerError::Config)?;
     if let Some(warning) = warning {

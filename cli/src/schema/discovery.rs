@@ -39,8 +39,8 @@ pub(crate) fn locate(
 ) -> Result<Option<RegistryClient>, Failure> {
     match RegistryClient::find(option, properties, &target.bootstrap)? {
         Some(default_registry) if !default_registry.is_explicit => match discover(properties, target) {
-            // The bootstrap address is the default and no broker is reachable there. Use the default registry, because
-            // there is no cluster for it to mismatch.
+            // No broker is reachable at the default bootstrap address, so fall back to the default registry URL. With
+            // no cluster in use, there is no risk of picking another cluster's registry.
             Err(Failure::Client(_)) if target.bootstrap == DEFAULT_BOOTSTRAP => Ok(Some(default_registry)),
             discovered => discovered.map(Some),
         },

@@ -164,7 +164,8 @@ fn register(registry: &RegistryClient, args: &SchemaRegisterArgs) -> Outcome {
     let target = format!("/subjects/{}/versions?normalize={}", percent_encoded(subject), args.normalize);
     let registered: RegisterResponse = match registry.send("POST", &target, Some(&request_body)) {
         Err(error) if error.is_incompatible() => {
-            // Run a verbose check to get a readable explanation.
+            // The registry rejected the schema as incompatible. Run a verbose compatibility check to get a readable
+            // explanation.
             let report = check::check_compatibility(registry, subject, &request_body)?;
             return Err(if report.compatible { error.into() } else { Failure::Input(report.to_string()) });
         }

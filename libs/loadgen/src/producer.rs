@@ -54,8 +54,8 @@ struct SendLoop {
     retries: VecDeque<InFlightRequest>,
     /// When to refresh the leaders; `u64::MAX` if no refresh is pending.
     refresh_at: u64,
-    /// The bytes of the current frame written so far, and its connection index. The next frame is encoded only after
-    /// this one is fully written.
+    /// How many bytes of the current frame have been written to the connection with index `writing_to`. The next frame
+    /// is encoded only after this one is fully written.
     written: usize,
     writing_to: usize,
     next_partition: usize,
@@ -134,7 +134,8 @@ impl SendLoop {
                 WriteStep::WaitUntil(time) => time,
                 WriteStep::Write | WriteStep::WaitForResponse | WriteStep::Done => u64::MAX,
             };
-            // Do not recover while a metadata refresh is pending after a leader change; the refresh must run first.
+            // Interrupt the loop to get a new producer ID or SASL session, but only once nothing is in flight and any
+            // metadata refresh after a leader change has run.
             if self.needs_recovery() && in_flight == 0 && self.refresh_at == u64::MAX {
                 self.sender.routes.close_expiring();
                 return Err(Interruption::NeedsReinit);

@@ -12,7 +12,7 @@ api! {
         transactional_id: String,
         producer_id: i64,
         producer_epoch: i16,
-        /// False aborts.
+        /// True commits the transaction; false aborts it.
         committed: bool,
     }
 

@@ -19,8 +19,8 @@ const RELEASES: [&str; 2] = ["3.9.1", NEWEST];
 /// Inter-broker and controller APIs, which this crate does not declare.
 const INTER_BROKER_APIS: &[i16] = &[4, 5, 6, 7, 52, 53, 54, 56, 59, 62, 63, 67, 70, 73, 82, 83, 84, 85, 86, 87];
 
-/// The names that renamed APIs had before Kafka 4.1. The old API's only version is the first version of the renamed
-/// API.
+/// The former names of APIs that Kafka 4.1 renamed. Each had only one version under its former name, which is the first
+/// version under the new name.
 const FORMER_NAMES: &[&str] = &["ListClientMetricsResourcesRequest"];
 
 /// A message as this crate declares it.
@@ -29,7 +29,8 @@ struct DeclaredMessage {
     versions: RangeInclusive<i16>,
     flexible_from: Option<i16>,
     key: Option<i16>,
-    /// The name of the schema that lists the released versions.
+    /// The name of the Kafka schema from which to read this message's released versions. For a response, that is the
+    /// request's schema.
     versions_schema: &'static str,
 }
 

@@ -55,7 +55,7 @@ struct CrashTest {
     rng: Rng,
     disk: SimDisk,
     history: History,
-    /// Set by the first successful start.
+    /// The cluster id, once a start has succeeded.
     cluster_id: Option<String>,
 }
 

@@ -22,7 +22,7 @@ pub enum Value {
     Bool(bool),
     /// A valid JSON number, exactly as written.
     Number(String),
-    /// An unescaped string.
+    /// A string, with its escape sequences decoded.
     String(String),
     /// An array.
     Array(Vec<Value>),

@@ -43,7 +43,7 @@ enum SaltShape {
     Binary {
         bytes: usize,
     },
-    /// Kafka's Java tools: a random number of 130 bits in base 36, without leading zeros.
+    /// The salt format of Kafka's Java tools: a random number of 130 bits in base 36, without leading zeros.
     Java,
     /// Characters of one of [`ALPHABETS`], followed by `=` signs.
     Encoded {

@@ -11,7 +11,7 @@ use crate::{Mechanism, base64};
 
 pub(crate) struct Server {
     mechanism: Mechanism,
-    /// The state after the first round trip.
+    /// What the server needs to verify the client's proof; set once it has responded to the client's first message.
     pending: Option<PendingProof>,
 }
 

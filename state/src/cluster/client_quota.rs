@@ -47,7 +47,7 @@ pub type Quotas = Arc<BTreeMap<String, QuotaValue>>;
 /// A change to one entity's quotas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaAlteration {
-    /// The entity.
+    /// The user, client ID or IP address whose quotas change.
     pub entity: QuotaEntity,
     /// The new value of each key; `None` removes the quota.
     pub changes: BTreeMap<String, Option<QuotaValue>>,

@@ -49,7 +49,8 @@ impl Image {
         Ok(())
     }
 
-    /// Adopts the active controller's static election settings as the cluster defaults, as Kafka does.
+    /// Makes `min.insync.replicas` and `unclean.leader.election.enable` from the active controller's static config the
+    /// cluster defaults, as Kafka does.
     pub(super) fn adopt_static_election_config(
         &mut self,
         min_insync_replicas: Option<i32>,

@@ -17,6 +17,7 @@ pub struct LivenessConfig {
     pub heartbeat_interval_ms: u64,
     /// `broker.session.timeout.ms`: a broker that sends no heartbeat for this long is fenced.
     pub session_timeout_ms: u64,
-    /// How long after its connection to the controller breaks a broker is fenced, unless a heartbeat arrives.
+    /// When a broker's connection to the controller breaks, the broker is fenced after this long, unless a heartbeat
+    /// arrives first.
     pub suspicion_timeout_ms: u64,
 }

@@ -15,8 +15,8 @@ const METADATA_WAIT_MS: u64 = 2_000;
 #[derive(Clone, Debug, Default)]
 pub(super) struct IsrRequest {
     change: Option<IsrChange>,
-    /// The proposed ISR: the brokers that are in the ISR if the controller has accepted, or will accept, any attempt to
-    /// send the proposal.
+    /// The brokers in the proposed ISR. The controller may already have accepted the proposal, or may still accept it,
+    /// so any of them may be in the ISR.
     maximal_isr: Vec<i32>,
     is_in_flight: bool,
     /// Whether an earlier attempt to send the proposal has an unknown outcome. That attempt may still reach the
@@ -75,8 +75,9 @@ impl IsrRequest {
                 | ErrorCode::UNKNOWN_TOPIC_ID
                 | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
             ) => self.next_try_ms = now_ms + METADATA_WAIT_MS,
-            // An earlier, delayed attempt could still be accepted once the replica is eligible again. Fence that
-            // attempt by proposing the current ISR, which only bumps the partition epoch.
+            // This attempt was rejected, but an earlier one may be delayed, and the controller could accept it once the
+            // replica is eligible again. Prevent that by proposing the unchanged ISR: this bumps the partition epoch,
+            // which makes the earlier attempt stale.
             Err(ErrorCode::INELIGIBLE_REPLICA) if self.has_unknown_outcome => self.change = Some(unchanged()),
             Err(ErrorCode::INELIGIBLE_REPLICA) => {
                 self.change = None;

@@ -63,11 +63,12 @@ pub(crate) struct World {
     pending: BTreeMap<u64, PendingRequest>,
     /// Responses that wait for the log to commit.
     waiting: Vec<PendingResponse>,
-    /// Responses in flight. `None` means that the coordinator has moved.
+    /// Responses in flight, as (client, request ID, response). The response is `None` if a coordinator failover dropped
+    /// the request.
     replies: Vec<(usize, u64, Option<GroupResponse>)>,
     faults_enabled: bool,
-    /// Each `inject_fault` call causes a clock fault or a failover, each with probability one in this number; 2 gives
-    /// the most faults.
+    /// On each `inject_fault` call, a clock fault and a failover each have a probability of 1 / `inverse_fault_rate`. A
+    /// value of 2 gives the most faults.
     inverse_fault_rate: u32,
     next_id: u64,
     next_offset: i64,

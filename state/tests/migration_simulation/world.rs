@@ -301,8 +301,9 @@ enum Migration {
 }
 
 impl Migration {
-    /// Detects a protocol migration in `records`. A classic group that never had an assignment has no record in the
-    /// log, so its upgrade writes no tombstone.
+    /// Returns the protocol migration that `records` perform, if any. An upgrade is recognized by members of both
+    /// protocols, not by the classic group's tombstone, because a classic group that never had an assignment has no
+    /// record to delete.
     fn of(records: &[GroupRecord]) -> Option<Migration> {
         let becomes_classic = records.iter().any(|record| {
             matches!(record, GroupRecord::GroupMetadata { value: Some(value), .. } if !value.members.is_empty())

@@ -467,8 +467,8 @@ impl World {
         if self.rng.bool() {
             self.coordinator_epoch += 1;
         } else {
-            // A reload in the same coordinator epoch first waits for earlier marker writes to finish, so remove those
-            // from the network.
+            // A real broker waits for its earlier transaction marker writes to finish before it reloads in the same
+            // coordinator epoch. Model that by removing those writes from the network.
             self.network.retain(|message| !matches!(message, Message::Marker(..)));
             self.duplicates.retain(|message| !matches!(message, Message::Marker(..)));
             self.marker_writes.clear();

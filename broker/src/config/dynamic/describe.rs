@@ -98,7 +98,8 @@ pub(crate) fn describe_broker(source: &ConfigSource, image: &Image, node_id: i32
         row(key, value, synonyms_of(key, &layers), matches!(key.update, UpdateMode::ReadOnly))
     };
     let listener_rows = layers.listener_setting_names().into_iter().filter_map(|name| listener_row(name, &layers));
-    // Some keys have no default in Kafka either, and are listed only when set.
+    // Keys without a default are listed only when set, if they have no effect in Ottla or are replication throttle
+    // rates. They have no default in Kafka either.
     let is_optional = |key: &ConfigKey| {
         (key.no_effect.is_some() || key.name.ends_with(".replication.throttled.rate")) && key.default.is_none()
     };

@@ -11,7 +11,7 @@ pub(crate) enum Roles {
     Controller,
 }
 
-/// How a node runs.
+/// Whether a node runs standalone or as a member of a cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum NodeMode {
     /// Broker and controller of its own cluster, with no connection to other nodes.

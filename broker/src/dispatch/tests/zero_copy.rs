@@ -86,8 +86,8 @@ async fn backlog_is_read_zero_copy_and_inline_in_every_version_and_isolation_lev
             supports_nowait |= supports_nowait_reads(&assert_zero_copy(&dispatched, data, &label));
             is_any_immediate |= dispatched.is_immediate;
         }
-        // Require only some fetch, not every one, to avoid a blocking thread: the first fetch maps the segment, and a
-        // background task may hold a lock during a later one.
+        // At least one fetch must complete without a blocking thread. Not all can: the first fetch maps the segment,
+        // and a background task may hold a lock during a later one.
         assert!(is_any_immediate || !supports_nowait, "{label}: every fetch needed a blocking thread");
     }
     fixture.stop().await;

@@ -42,7 +42,7 @@ impl TransactionStatus {
     }
 }
 
-/// The output format.
+/// The format in which a search returns the matching records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutputFormat {
     /// JSON lines for the console page, including progress updates.

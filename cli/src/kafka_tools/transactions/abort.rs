@@ -70,7 +70,7 @@ fn open_transaction_at(producers: &[ProducerState], offset: i64) -> Option<OpenT
     let found = producers.iter().find(open)?;
     Some(OpenTransaction {
         producer_id: found.producer_id,
-        // This field is an `i32`, but a producer epoch always fits in an `i16`.
+        // The DescribeProducers response carries the epoch as an `i32`, but a producer epoch always fits in an `i16`.
         producer_epoch: i16::try_from(found.producer_epoch).ok()?,
         coordinator_epoch: epoch_or_zero(found.coordinator_epoch),
     })

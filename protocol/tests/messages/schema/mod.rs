@@ -91,7 +91,8 @@ impl SchemaField {
     /// The field's default as Rust's `Debug` prints it; `None` for a struct, whose fields have their own defaults.
     pub(crate) fn default_in_rust(&self, optional: bool) -> Option<String> {
         let default = self.default.as_deref();
-        // A nullable string defaults to null unless the schema has a default. This is the one deviation from Kafka.
+        // In this crate, a nullable string defaults to null unless the schema has a default. This is the only default
+        // that differs from Kafka's.
         if default == Some("null") || (optional && default.is_none() && self.kind.is("string")) {
             return Some("None".to_owned());
         }
@@ -168,7 +169,7 @@ fn read_fields(fields: &Value, structs: &BTreeMap<&str, &Value>) -> Vec<SchemaFi
         .map(|field| SchemaField {
             name: string_field(field, "name").expect("fields have names").to_owned(),
             kind: read_type(string_field(field, "type").expect("fields have types"), field, structs),
-            // A field may specify only its tagged versions.
+            // A field without `versions` exists in the versions listed in its `taggedVersions`.
             versions: versions(field, if field.get("versions").is_some() { "versions" } else { "taggedVersions" }),
             nullable: versions(field, "nullableVersions"),
             tagged: versions(field, "taggedVersions"),

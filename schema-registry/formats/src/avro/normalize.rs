@@ -9,8 +9,8 @@ use crate::json_parser::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::{self, Write as _};
 
-/// Returns the intermediate text of normalization, which the caller parses and prints again. Types named in `defined`
-/// are written only as names.
+/// Writes the schema with full names and sorted properties. The caller parses and prints this text once more to get the
+/// normalized form. Types named in `defined` are written only as names.
 pub(super) fn text<'a>(types: &'a Types, root: TypeId, defined: &[&'a str]) -> String {
     let mut normalizer = Normalizer { types, defined: defined.iter().copied().collect(), out: String::new() };
     normalizer.write_type(root);
@@ -148,8 +148,8 @@ impl<'a> Normalizer<'a> {
         self.out.push('}');
     }
 
-    /// Writes the logical type before the other properties. The logical type is written again among those properties,
-    /// but the parser keeps a duplicate member at its first position.
+    /// Writes the logical type, so that it precedes the other properties. `properties` writes it a second time, which
+    /// is harmless: when the text is parsed again, a duplicate JSON member keeps its first position.
     fn logical_type(&mut self, id: TypeId) {
         let Some(name) = logical::logical_type_name(self.types, id) else { return };
         self.push(format_args!(",\"{}\":{}", logical::PROPERTY, Quoted(name)));
@@ -169,8 +169,8 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    /// Converts a default to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where Java's
-    /// conversion fails; it considers only the first branch of a union.
+    /// Converts a default value to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where
+    /// Java's conversion fails. Like Java, considers only the first branch of a union.
     fn default(&self, ty: Option<TypeId>, value: &Value) -> Option<Value> {
         let write_kind_attributes = ty.map(|ty| &self.types[ty].kind);
         if let Some(TypeKind::Union(branches)) = write_kind_attributes {
@@ -202,7 +202,8 @@ impl<'a> Normalizer<'a> {
         }
     }
 
-    /// Keeps a nested value unchanged if it cannot be converted. Java fails in that case.
+    /// Converts a value that is nested in a default value. If it cannot be converted, keeps it unchanged, whereas Java
+    /// fails.
     fn inner_default(&self, ty: Option<TypeId>, value: &Value) -> Value {
         self.default(ty, value).unwrap_or_else(|| value.clone())
     }

@@ -12,10 +12,11 @@ use std::collections::HashSet;
 
 /// The memory overhead of the names in a declaration, in addition to their length.
 const NAMES_BYTES: usize = 32;
-/// The memory of a reserved or extension range. Normalization turns each range into its own declaration.
+/// The memory to charge for each reserved or extension range. It allows for normalization, which turns each range into
+/// its own declaration.
 const RANGE_BYTES: usize = 128;
 
-/// Reads a file, and charges its model to a budget.
+/// Parses a `.proto` file, and charges the memory of the parsed result to `budget`.
 pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Result<File, SchemaError> {
     let file = File { dialect, ..File::default() };
     let mut parser = Parser { tokenizer: Tokenizer::new(text, dialect, budget), file, declarations: 0, depth: 0 };
@@ -42,7 +43,8 @@ enum BlockKind {
 }
 
 enum Declaration {
-    /// An empty statement, or a declaration that is already recorded in the file.
+    /// Nothing for the caller to add: an empty statement, or a declaration that the parser has already stored in its
+    /// `File`.
     Done,
     Option(ProtoOption),
     Reserved(Vec<Reserved>),
@@ -374,8 +376,8 @@ impl Parser<'_> {
         let at = self.tokenizer.position();
         self.spend::<Field>()?;
         if type_name.starts_with("map<") {
-            // Charge extra for a map, because descriptors and payload layouts expand it to a message with two fields
-            // and an option.
+            // Charge the memory budget extra for a map field, because descriptors and payload layouts later expand it
+            // to a message with two fields and an option.
             self.spend::<[Field; 5]>()?;
         }
         let name = self.tokenizer.name()?;
@@ -521,7 +523,7 @@ pub(super) fn is_scalar(type_name: &str) -> bool {
     )
 }
 
-/// Removes empty and `.` segments from an import path, as the path library on the Java side does.
+/// Removes empty and `.` segments from an import path, to match how the Java Protobuf parser normalizes the path.
 fn import_path(path: &str) -> String {
     let root = if path.starts_with(['/', '\\']) { "/" } else { "" };
     let mut parts: Vec<&str> = Vec::new();

@@ -58,7 +58,8 @@ fn texts(tags: Option<&Value>) -> impl Iterator<Item = String> {
     })
 }
 
-/// Pending changes by path: one map for records and one for fields.
+/// The tag changes that are not applied yet, by path. The first map is for messages (`Entity::Record`), the second for
+/// fields.
 type PendingChanges<'a> = [HashMap<&'a str, Vec<&'a TagChange>>; 2];
 
 /// Changes the tags of messages and fields.

@@ -30,7 +30,7 @@ const MAX_LOAD_TENTHS: usize = 8;
 type Slot = ([u64; 2], i64);
 const FREE: i64 = -1;
 
-/// Offsets by key.
+/// A hash table from each record key to the latest offset at which the key occurs.
 pub(super) struct OffsetMap {
     secret: SipKey,
     slots: Vec<Slot>,
@@ -162,7 +162,7 @@ impl PartitionLog {
 
 enum StopReason {
     Cancelled,
-    /// The map is full, or the cleanable range ends, at this offset.
+    /// Adding keys stopped at this offset, because the map is full or the range to compact ends here.
     Full(i64),
     /// A batch could not be decompressed to a temporary file. The batch may be valid, so the compaction pass fails
     /// instead of skipping it. Otherwise compaction could remove the batch's tombstones and keep the records that they

@@ -42,7 +42,7 @@ pub(crate) struct Model {
     producers: BTreeMap<i64, Producer>,
     pub(crate) start: i64,
     pub(crate) checkpointed_start: i64,
-    /// The log may have dropped the epochs of offsets below this one.
+    /// The log may have forgotten the leader epochs of offsets below this one.
     pub(crate) epochs_from: i64,
 }
 
@@ -167,7 +167,8 @@ impl Model {
         self.start.max(start_of(by_time.max(by_size))).min(self.end())
     }
 
-    /// Returns the epoch and end offset for `epoch`, or `None` if the log may have dropped that information.
+    /// Returns the latest leader epoch that is at most `epoch`, and the offset at which it ends. Returns `None` if the
+    /// log may have dropped that information.
     pub(crate) fn end_of_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
         let kept: Vec<&StoredBatch> = self.batches_from(self.start).collect();
         if self.epochs_from > self.start {

@@ -146,7 +146,8 @@ enum AdditionalItems {
     Nothing,
 }
 
-/// Reads `minContains` or `maxContains`. Confluent's library stores these keywords without interpreting them.
+/// Reads `minContains` or `maxContains` from the node's unprocessed keywords, which are those that Confluent's library
+/// stores without interpreting them.
 fn unprocessed_number(node: &Node, keyword: &str) -> Option<i32> {
     let Some(UnprocessedKeyword::Value(Value::Number(digits))) = node.unprocessed(keyword) else { return None };
     digits.parse::<f64>().ok().map(|number| number as i32)
