@@ -20,7 +20,7 @@ fn without_comments(text: &str) -> String {
     let (mut kept, mut in_comment) = (String::with_capacity(text.len()), false);
     for line in text.lines() {
         let trimmed = line.trim();
-        // A type annotation comment may be followed by code on the same line.
+        // Keep a line on which code follows the closing `*/`, as it may after a type annotation.
         let opens_comment = trimmed.starts_with("/*") && trimmed.find("*/").is_none_or(|end| end + 2 == trimmed.len());
         if !(in_comment || opens_comment || trimmed.starts_with("//")) {
             kept.push_str(line);

@@ -42,9 +42,9 @@ struct State {
 /// Selects a connection to a broker. A broker responds in order on each connection, so long polls use a separate one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ConnectionKind {
-    /// Requests that get an immediate response.
+    /// The connection for requests that the broker answers without long polling.
     Main,
-    /// Long polls.
+    /// The connection for fetches, which the broker may hold until records arrive.
     Fetch,
 }
 

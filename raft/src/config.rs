@@ -30,8 +30,9 @@ pub struct QuorumConfig {
     pub cluster_id: Option<String>,
     /// The leader's heartbeat interval, in milliseconds.
     pub heartbeat_interval_ms: u64,
-    /// How long a follower waits to start an election after `election_timeout_max_ms` (the leader's lease) has expired,
-    /// in milliseconds. Longer than the heartbeat interval.
+    /// How many milliseconds a follower waits after the leader's lease has expired before it starts an election.
+    /// Despite the names, this is added to `election_timeout_max_ms`, which is the lease. Must exceed the heartbeat
+    /// interval.
     pub election_timeout_min_ms: u64,
     /// The leader's lease: for how many milliseconds after the leader's last message a follower rejects vote requests.
     /// Must exceed `election_timeout_min_ms`.
@@ -40,7 +41,7 @@ pub struct QuorumConfig {
     pub vote_timeout_ms: u64,
     /// The longest random delay before an election is retried, in milliseconds.
     pub election_backoff_max_ms: u64,
-    /// How long connecting to another node and a simple request to it may take, in milliseconds.
+    /// The timeout for connecting to another node and completing a simple request, in milliseconds.
     pub request_timeout_ms: u64,
     /// The delay before a request to the controller is retried, in milliseconds.
     pub retry_backoff_ms: u64,
@@ -57,8 +58,8 @@ pub struct QuorumConfig {
     pub wait_reason: watch::Sender<Option<String>>,
     /// The timeouts after which the active controller fences an unresponsive broker.
     pub liveness: LivenessConfig,
-    /// `min.insync.replicas` from this node's configuration file. While this node is the active controller, it applies
-    /// to every topic without an override. `None` means Kafka's default.
+    /// `min.insync.replicas` from this node's configuration file; `None` means Kafka's default. While this node is the
+    /// active controller, the value applies to every topic without an override.
     pub min_insync_replicas: Option<i32>,
     /// `unclean.leader.election.enable` from this node's configuration file. It applies to topics in the same way as
     /// `min_insync_replicas`.
@@ -111,7 +112,7 @@ pub enum PeerAuthn {
 /// The controller listener address of a configured voter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberAddress {
-    /// The voter's node.id, if the list includes it.
+    /// The voter's `node.id`, or `None` if the configured voter list gives only its address.
     pub node_id: Option<i32>,
     /// The host name or IP address. Names are resolved again for each connection.
     pub host: String,

@@ -31,7 +31,7 @@ fn log(end: i64) -> LogRange {
     LogRange { start: 0, end, acked_end: end, last_epoch: EPOCH }
 }
 
-/// Broker 1 leads from offset 10 on.
+/// Returns the leader state of broker 1, which becomes leader with log end offset 10 and high watermark 4.
 fn leader(isr: &[i32]) -> PartitionLeader {
     let config = LeaderConfig { broker_id: 1, max_lag_ms: MAX_LAG_MS };
     PartitionLeader::new(0, config, assignment(0, isr), log(10), 4)
@@ -140,8 +140,8 @@ fn isr_expansion_with_unknown_outcome_holds_back_the_high_watermark() {
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(propose(&mut leader, now_ms), [1, 2, 3]);
     leader.on_isr_response(now_ms, 0, Err(ErrorCode::INELIGIBLE_REPLICA));
-    // The first attempt to add broker 3 may still reach the controller once broker 3 is eligible again, so the high
-    // watermark must not advance.
+    // The first proposal, which timed out, may still reach the controller and add broker 3 once it is eligible again.
+    // The high watermark must therefore keep waiting for broker 3.
     assert_eq!(leader.high_watermark(), 10);
     assert_eq!(propose(&mut leader, now_ms + 100), [1, 2], "an epoch bump invalidates the earlier proposal");
     leader.update_assignment(now_ms + 101, assignment(1, &[1, 2]));

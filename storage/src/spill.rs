@@ -66,7 +66,8 @@ impl SpillFile {
             return Ok(());
         }
         let volume = rustix::fs::fstatvfs(self.file.get_ref())?;
-        // Spill files take at most half of the free space, so that they never fill the disk for the logs.
+        // Limit all spill files together to the space that is still free. That is half of what would be free without
+        // them, so they never fill the disk that the logs need.
         let limit_bytes = volume.f_bavail.saturating_mul(volume.f_frsize).min(SPILL_MAX_BYTES);
         let add = |reserved: u64| Some(reserved + more_bytes).filter(|total| *total <= limit_bytes);
         if RESERVED_BYTES.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {

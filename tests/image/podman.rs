@@ -102,8 +102,8 @@ impl Container {
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
         let name = format!("ottla-test-{}-{number}", std::process::id());
         let mut command = podman_command();
-        // Set lower ulimits below, because podman's defaults exceed what a container nested in another container may
-        // have.
+        // The `--ulimit` options lower podman's default limits, which are too high to be granted when the tests
+        // themselves run in a container.
         command.args(["run", "--detach", "--log-driver", "k8s-file", "--name", &name]);
         if !spec.options.contains(&"--network") {
             command.args(["--network", "none"]);

@@ -29,7 +29,8 @@ fn ottla_users_variable_enables_sasl_ssl() {
     assert!(!out.contains("her-secret") && !err.contains("her-secret"), "{err}");
 }
 
-/// The Testcontainers module for Node.js with `withSaslSslListener`, whose start script creates the user.
+/// Reproduces the setup of the Testcontainers module for Node.js with `withSaslSslListener`, in which the container's
+/// start script creates the SASL user.
 #[test]
 fn testcontainers_node_sasl_ssl_listener_works() {
     let Some(image) = image() else { return };

@@ -34,7 +34,7 @@ use test_support::transactional_producer::read_visible_values;
 use self::coordinator_state::{await_transaction_markers, describe_transaction, producers};
 use self::state_listing::{leader_connection, list_state};
 
-/// A topic written by an idempotent producer, and a group that has consumed part of it.
+/// In each sample: a topic written by an idempotent producer, and a group that has consumed part of it.
 const IDEMPOTENT_TOPIC: &str = "numbered";
 const CLASSIC_GROUP: &str = "classic";
 /// A transactional topic, and the transactional ID of the open transaction.

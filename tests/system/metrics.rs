@@ -229,7 +229,8 @@ async fn metric_cardinality_is_bounded_by_partition_and_group_limits() {
     );
 }
 
-/// This test does not check scrape time, which `cargo bench --bench node -- scrape` measures on the release binary.
+/// Checks the size of `/metrics` and the memory that scraping it takes. Scrape time is measured on the release binary
+/// by `cargo bench --bench node -- scrape` instead.
 #[tokio::test]
 async fn scrape_of_thousand_partitions_is_bounded_in_size_and_memory() {
     let broker = BrokerProcess::start(&[]);
@@ -296,6 +297,7 @@ fn check_with_promtool(text: &str) {
     };
     promtool.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
     let output = promtool.wait_with_output().unwrap();
-    // Exit code 1 is a parse error. 3 is a lint about metric names, which other projects chose.
+    // promtool exits with 1 on a parse error, and with 3 on style warnings about metric names. Accept 3, because those
+    // names are taken from other projects.
     assert!(matches!(output.status.code(), Some(0 | 3)), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -107,8 +107,9 @@ async fn timed_out_transaction_is_aborted() {
         assert_eq!(other.send(topic, 0, &["kept"]).await, ErrorCode::NONE);
         assert_eq!(other.end(true).await, ErrorCode::NONE);
         await_committed_values(&cluster, topic, 0, &["kept"]).await;
-        // The timeout bumped the epoch, which the producer has not learned. With transaction protocol V2, a commit with
-        // the old epoch looks like a retry of the abort with the opposite result.
+        // The abort after the timeout bumped the producer epoch, but `slow` still commits with the old one. With
+        // transaction protocol V2, the coordinator takes that for a retry of the request that ended the transaction,
+        // and rejects it because it asks for a commit rather than an abort.
         let expected = match protocol {
             TransactionProtocol::V1 => ErrorCode::PRODUCER_FENCED,
             TransactionProtocol::V2 => ErrorCode::INVALID_TXN_STATE,

@@ -27,7 +27,7 @@ use crate::error::{AppendRejection, CoordinatorLoadError, append_failure};
 use crate::memory::StateAccount;
 use crate::partition::{DurabilityResult, Partition};
 
-/// The capacity of a coordinator's queue. Further requests wait in their connections.
+/// The capacity of a coordinator's request queue. While it is full, connections wait to submit their requests.
 const QUEUE_CAPACITY: usize = 256;
 /// The maximum number of requests whose records are appended together.
 const MAX_REQUESTS_PER_APPEND: usize = 64;
@@ -144,7 +144,7 @@ enum StopReason {
 }
 
 impl StopReason {
-    /// Classifies a rejected append.
+    /// Returns the reason to stop after the log rejected an append.
     fn from_append_error(error: &AppendError) -> StopReason {
         match error {
             AppendError::Closed => StopReason::Stopped,
@@ -153,7 +153,7 @@ impl StopReason {
         }
     }
 
-    /// Classifies an append that was accepted but not committed.
+    /// Returns the reason to stop after an append that the log accepted failed to commit.
     fn from_commit_failure(durable: &Result<DurabilityResult, oneshot::error::RecvError>) -> StopReason {
         match durable {
             Ok(Err(ErrorCode::NOT_LEADER_OR_FOLLOWER | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)) => {
@@ -173,7 +173,7 @@ struct PendingCommit<M: Machine> {
     durable: oneshot::Receiver<DurabilityResult>,
     replies: Vec<(oneshot::Sender<M::Response>, M::Response)>,
     effects: Vec<M::Effect>,
-    /// The requester to notify if this append wrote a marker.
+    /// If this append wrote a transaction marker, the channel that reports the outcome to the marker's sender.
     marker_ack: Option<oneshot::Sender<Result<(), ErrorCode>>>,
 }
 
@@ -192,7 +192,7 @@ struct Driver<'a, M: Machine, C> {
     reply_senders: HashMap<ReplyTo, oneshot::Sender<M::Response>>,
     next_reply_to: u64,
     pending_commits: VecDeque<PendingCommit<M>>,
-    /// Records that are applied but not yet appended.
+    /// Records that the state machine has already applied, but that are not yet appended to the log.
     records: Vec<(Bytes, Option<Bytes>)>,
     /// The size of `records`, including per-record overhead.
     record_bytes: usize,
@@ -321,9 +321,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
             {
                 Ok(check)
             }
-            // A marker was written after the request was verified. With one producer epoch per transaction (KIP-890),
-            // that marker ended the previous transaction, so the client should retry. If the request is stale instead,
-            // the retry gets an epoch error.
+            // A transaction marker was written after the request was verified. This producer gets a new epoch for each
+            // transaction (KIP-890), so the marker normally ended its previous transaction: return a retriable error.
+            // If the request itself belongs to the ended transaction, the retry fails with an epoch error.
             (Ok(Verification::Needed(_)), TransactionCheck::Verified(_))
                 if verification_request.supports_epoch_bump =>
             {
@@ -341,7 +341,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
                 appended
             }
             Err(code) => {
-                // The requester may be gone.
+                // Sending fails only if the requester has stopped waiting for the response.
                 let _ = sender.send(on_rejected(code));
                 Ok(())
             }
@@ -427,7 +427,8 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         self.effects.extend(output.effects);
     }
 
-    /// Appends the buffered records, and sends or defers each reply.
+    /// Appends the buffered records. Each reply is sent now or held until the records are committed, as its `SendWhen`
+    /// specifies.
     async fn append(&mut self) -> StepResult {
         let effects = std::mem::take(&mut self.effects);
         let mut deferred_replies = Vec::new();
@@ -468,9 +469,9 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
         Ok(())
     }
 
-    /// Returns the buffered records as one batch if they fit. Otherwise the records of the latest state machine call
-    /// get their own batch, which is split further if still too large. Records that must be written atomically are
-    /// never that large.
+    /// Returns the buffered records as one batch if they fit the batch size limit. Otherwise the records of the latest
+    /// state machine call are separated from the earlier ones, and split further only if they still do not fit. Records
+    /// that must be written atomically always fit in one batch.
     fn take_batches(&mut self) -> Vec<Vec<(Bytes, Option<Bytes>)>> {
         let mut earlier = std::mem::take(&mut self.records);
         let (bytes, last_output_start) =
@@ -513,7 +514,7 @@ impl<'a, M: Machine, C: RecordCodec<M::Record>> Driver<'a, M, C> {
 
     fn release(&self, replies: Vec<(oneshot::Sender<M::Response>, M::Response)>, effects: Vec<M::Effect>) {
         for (sender, response) in replies {
-            // The requester may be gone.
+            // Sending fails only if the requester has stopped waiting for the response.
             let _ = sender.send(response);
         }
         effects.into_iter().for_each(self.start_effect);

@@ -21,7 +21,7 @@ pub(crate) async fn handle(
         return DescribeUserScramCredentialsResponse { error_code, error_message, ..Default::default() };
     }
     let image = context.broker.image();
-    // The number of times that each user is listed.
+    // Count how often the request names each user, because naming a user twice is an error.
     let mut users = BTreeMap::new();
     for UserName { name } in request.users.unwrap_or_default() {
         *users.entry(name).or_insert(0) += 1;

@@ -30,8 +30,8 @@ pub(crate) struct HttpResponse {
 /// A response body.
 pub(crate) enum Body {
     Full(Bytes),
-    /// Chunks are sent as they arrive, until all senders are dropped. The receiver is dropped if the client
-    /// disconnects.
+    /// Chunks are sent as they arrive, until all senders are dropped. The chunk receiver is dropped if the client
+    /// disconnects. The second field is the signal set by `require_completion`.
     Stream(mpsc::Receiver<Bytes>, Option<oneshot::Receiver<()>>),
 }
 
@@ -65,8 +65,8 @@ impl HttpResponse {
         }
     }
 
-    /// Requires a signal on `completed` to complete the stream. Without it the connection is aborted, so that the client
-    /// does not mistake a partial body for a complete one.
+    /// Makes a streamed body count as complete only if `completed` receives a signal. If its sender is dropped instead,
+    /// the connection is aborted, so that the client does not mistake a partial body for a complete one.
     pub(crate) fn require_completion(mut self, completed: oneshot::Receiver<()>) -> HttpResponse {
         if let Body::Stream(_, completion) = &mut self.body {
             *completion = Some(completed);
@@ -137,7 +137,8 @@ impl hyper::body::Body for ResponseBody {
                 if let (None, Some(completion)) = (&chunk, completion)
                     && ready!(Pin::new(completion).poll(context)).is_err()
                 {
-                    // hyper discards its write buffer on an error, so yield to let it flush, and fail on the next poll.
+                    // The stream is incomplete, so the body must fail. hyper discards its write buffer on an error, so
+                    // first yield to let it flush, and fail on the next poll.
                     this.is_incomplete = true;
                     context.waker().wake_by_ref();
                     return Poll::Pending;

@@ -25,7 +25,8 @@ type AppendResult = Result<PendingAppend, AppendRejection>;
 /// a blocking thread is negligible.
 const INLINE_MAX_BYTES: usize = 1 << 20;
 
-/// Validating compressed records costs about as much as writing this many times their size.
+/// A compressed batch counts as this many times its size toward `INLINE_MAX_BYTES`, because validating its records
+/// costs about as much as writing that many bytes.
 const COMPRESSED_WEIGHT: usize = 8;
 
 /// What must happen to appended records before they are acknowledged.
@@ -96,7 +97,7 @@ pub(crate) async fn append_batches(mut jobs: Vec<AppendJob>, acks_all: bool) -> 
         append_all(&mut jobs, AppendOrigin::Client, acks_all);
         jobs
     });
-    // A blocking task is cancelled only when the runtime shuts down.
+    // The task is cancelled only when the runtime shuts down. In that case, return the jobs without results.
     appended.await.unwrap_or(untried)
 }
 
@@ -120,7 +121,8 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
         let batch = if job.is_in_place { original } else { Bytes::copy_from_slice(&original) };
         match append_from_client(&job.partition, batch, origin, job.check, acks_all) {
             Err(AppendRejection::Log(AppendError::NeedsBlockingThread(batch))) => {
-                // The batch in the error has already been copied if necessary, so the retry must not copy it again.
+                // Keep the batch for a retry on a blocking thread. Any copy that it needed was made above, so set
+                // `is_in_place` to avoid a second one.
                 (job.batch, job.is_in_place) = (batch, true);
                 return false;
             }
@@ -144,7 +146,7 @@ fn append_from_client(
             log.append(batch, leader_epoch, origin, check, wall_ms())
         })
     } else {
-        // Wake housekeeping, which removes files that are pending deletion.
+        // Wake the housekeeping task, which frees disk space by removing files that are pending deletion.
         partition.disk.total_retention.request_check();
         Err(AppendRejection::DiskNearlyFull)
     };
@@ -171,8 +173,8 @@ fn append(
         if condition.acks_all {
             partition.check_acks_all().map_err(|_| AppendRejection::NotEnoughReplicas)?;
         } else if partition.is_in_leadership_transfer() || partition.disk.is_image_stale.load(Ordering::Acquire) {
-            // Leadership is moving or may have moved. The next leader might lack these records, and without acks=all
-            // the producer would not resend them.
+            // Reject the write, because leadership is moving or may have moved. The next leader might lack these
+            // records, and without acks=all the producer would already have its acknowledgement and not resend them.
             return Err(AppendRejection::Log(AppendError::NotLeader));
         }
     }
@@ -255,8 +257,9 @@ impl Partition {
         self.publish_append(&leader_append, AckCondition::COMMITTED)
     }
 
-    /// Appends a coordinator's records, provided that this broker still leads in `leader_epoch`. In a later epoch the
-    /// coordinator may have missed another leader's writes. The receiver resolves when the commit succeeds or fails.
+    /// Appends a coordinator's records, provided that this broker still leads in `leader_epoch`. If the epoch has
+    /// changed, another leader may have written records that the coordinator has not loaded. The returned receiver
+    /// resolves when the commit succeeds or fails.
     ///
     /// # Errors
     /// The log's error; nothing was appended.

@@ -14,7 +14,7 @@ use crate::mutex::lock;
 /// A topic id and partition index.
 pub(crate) type PartitionKey = (Uuid, i32);
 
-/// The partitions to include in a follower's next response.
+/// The partitions that have changed since a follower's last fetch response, and so belong in its next one.
 #[derive(Default)]
 pub(crate) struct ChangeFeed {
     changes: Mutex<Changes>,
@@ -56,7 +56,8 @@ impl ChangeFeed {
         changes.should_wake = false;
     }
 
-    /// Waits for a wake-up since the last [`ChangeFeed::take`]. Cancel-safe.
+    /// Waits until the feed is woken. Returns at once if that has happened since the last [`ChangeFeed::take`].
+    /// Cancel-safe.
     pub(crate) async fn woken(&self) {
         // `Notify` may hold a permit from an earlier wake-up, so wait until `should_wake` is set.
         while !lock(&self.changes).should_wake {

@@ -23,9 +23,9 @@ use super::read_half::{ReadError, ReadHalf, STALL_TIMEOUT};
 use super::spilled_frame::SpilledFrame;
 use crate::memory::{ByteBudget, BytePermit, Frame, Memory};
 
-/// The smallest buffer allocated for a request that does not fit into the per-thread read buffer. For an
-/// unauthenticated connection this much is not charged to the memory budget, because such a connection may not spill to
-/// disk when the budget is full.
+/// The smallest buffer allocated for a request that does not fit into the per-thread read buffer. An unauthenticated
+/// connection gets this much without charging its memory budget, because it cannot fall back on a spill file when that
+/// budget is exhausted.
 const FIRST_STEP_BYTES: usize = 16 * 1024;
 /// The size of the per-thread read buffer (the block) into which every request is first read. Most requests fit.
 const BLOCK_BYTES: usize = 4 * 1024;
@@ -81,7 +81,8 @@ impl<S: ReadHalf> FrameReader<S> {
     /// authentication.
     pub(crate) fn admit(&mut self, memory: &Arc<Memory>, limit: usize) {
         (self.budget, self.memory, self.limit) = (Arc::clone(&memory.requests), Some(Arc::clone(memory)), limit);
-        // Any buffered part of the next frame is charged to the new budget as it grows.
+        // Release the memory reserved from the previous budget. If part of the next frame is already buffered, it is
+        // charged to the new budget when the buffer grows.
         self.permit = None;
     }
 
@@ -192,8 +193,7 @@ impl<S: ReadHalf> FrameReader<S> {
     }
 
     fn allocate(&mut self, target: usize) {
-        // Always allocate a dedicated buffer, so that a frame too large for the per-thread buffer can be retained
-        // without a copy.
+        // Do not use the per-thread buffer here: a frame in its own allocation can later be retained without a copy.
         let mut own = BytesMut::with_capacity(target);
         own.extend_from_slice(&self.buffer);
         self.buffer.clear();
@@ -217,7 +217,8 @@ impl<S: ReadHalf> FrameReader<S> {
                 self.allocate(target);
             }
         }
-        // Acquire the buffer only when data arrives, not while waiting for it.
+        // Take a buffer for each read attempt, and release it if it is still empty when the read would block, so that
+        // an idle connection holds no buffer.
         let read = poll_fn(|context| {
             if self.buffer.capacity() == self.buffer.len() {
                 self.use_block();

@@ -100,8 +100,8 @@ async fn produce_and_consume(cluster: &Cluster, topic: &str, started: Instant) -
     })
 }
 
-/// Returns how far `broker_ms` is after `after_ms` (positive) or before `before_ms` (negative), or 0 if it lies between
-/// those two local times.
+/// Returns how far the broker's clock is ahead (positive) or behind (negative). `broker_ms` was taken between the local
+/// times `before_ms` and `after_ms`, so any value in that range counts as 0.
 fn ahead_ms(broker_ms: i64, before_ms: i64, after_ms: i64) -> i64 {
     if broker_ms < before_ms { broker_ms - before_ms } else { (broker_ms - after_ms).max(0) }
 }

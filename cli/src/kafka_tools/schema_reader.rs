@@ -9,7 +9,7 @@ use crate::properties::Properties;
 use crate::schema::Encoder;
 use crate::small_file;
 
-/// The encoders for keys and values.
+/// Encodes the keys and values of JSON input lines with their schemas.
 pub(super) struct SchemaReader {
     /// `None` if keys are plain text.
     pub(super) key_encoder: Option<Encoder>,

@@ -53,7 +53,7 @@ pub(crate) struct Totals {
     pub(crate) consumed: f64,
 }
 
-/// The state of the search.
+/// The state of the search for the highest sustainable rate.
 #[derive(Debug)]
 pub(crate) struct RateSearch {
     /// The rate that is being tried.

@@ -45,8 +45,8 @@ pub struct TransactionBenchmark {
     pub size: TransactionSize,
     /// The number of records per request, at least 1. Each producer has one request in flight.
     pub batch_records: usize,
-    /// The target records per second across all producers; `None` for unlimited. A request is scheduled for the send
-    /// time of its last record, regardless of the broker's speed.
+    /// The target records per second across all producers; `None` for unlimited. Each record has a fixed due time that
+    /// does not depend on the broker's speed, and a request is due when its last record is.
     pub rate: Option<f64>,
     /// The record values.
     pub values: Values,
@@ -61,9 +61,9 @@ pub struct TransactionBenchmark {
 /// When to commit a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionSize {
-    /// After this many records, at least 1.
+    /// Commit after this many records, at least 1.
     Records(usize),
-    /// Once the transaction has reached this age and its current request has completed.
+    /// Commit once the transaction has been open this long and its current request has completed.
     Age(Duration),
 }
 
@@ -76,7 +76,7 @@ pub struct TransactionResults {
     pub seconds: f64,
     /// The number of committed transactions.
     pub transactions: u64,
-    /// The number of records in those transactions.
+    /// The number of records in the committed transactions.
     pub records: u64,
     /// The transaction throughput.
     pub transactions_per_second: f64,
@@ -416,8 +416,8 @@ impl TransactionWorker {
         Ok(counts)
     }
 
-    /// Returns the record count of the next request for a transaction with `records` records and an `age` in
-    /// nanoseconds. Returns `None` if the transaction is ready to commit.
+    /// Returns how many records to send in the next request, or `None` if the transaction is ready to commit. The
+    /// transaction has `records` records so far and has been open for `age` nanoseconds.
     fn next_batch_records(&self, records: usize, age: Option<u64>) -> Option<usize> {
         let left = match self.size {
             TransactionSize::Records(all) => all.saturating_sub(records),

@@ -13,7 +13,7 @@ api! {
 
     request FetchRequest {
         cluster_id: Option<String> [since 12, nullable 12, tag 0],
-        /// −1 for a consumer. Moved to `replica_state` in version 15.
+        /// The follower's broker ID, or −1 for a consumer. Moved to `replica_state` in version 15.
         replica_id: i32 [until 14] = -1,
         replica_state: ReplicaState [since 15, tag 1],
         max_wait_ms: i32,
@@ -51,10 +51,10 @@ api! {
 
     struct FetchPartition {
         partition: i32,
-        /// −1 when the client does not know.
+        /// The leader epoch as the client knows it, or −1 if unknown.
         current_leader_epoch: i32 [since 9] = -1,
         fetch_offset: i64,
-        /// −1 for an empty log or a consumer.
+        /// The leader epoch of the last record in the follower's log; −1 for an empty log or a consumer.
         last_fetched_epoch: i32 [since 12] = -1,
         /// The follower's log start offset; −1 for a consumer.
         log_start_offset: i64 [since 5] = -1,

@@ -42,7 +42,7 @@ api! {
     struct PartitionProduceResponse {
         index: i32,
         error_code: ErrorCode,
-        /// −1 on error.
+        /// The offset of the first appended record, or −1 on error.
         base_offset: i64,
         /// −1 unless the topic uses LogAppendTime.
         log_append_time_ms: i64 [since 2] = -1,

@@ -64,13 +64,15 @@ pub(crate) struct Hello {
     /// either.
     #[serde(default)]
     pub(crate) has_secret: Option<bool>,
-    /// Whether the node proved the cluster secret on this connection. Set by the receiver.
+    /// Whether the sender proved on this connection that it knows the cluster secret. The receiver sets this field; it
+    /// is not transmitted.
     #[serde(skip)]
     pub(super) has_proven_secret: bool,
 }
 
-/// Whether to use the cluster secret in a handshake. The caller cannot always know in advance: while the secret is
-/// being added by a rolling restart, a member of an older release does not report whether it has the secret.
+/// Whether the connecting node uses the cluster secret in a handshake. It cannot always know in advance whether the
+/// peer has the secret: while a rolling restart adds the secret, a peer that runs an older release does not report
+/// that.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum HandshakeAttempt {
     WithSecret,
@@ -83,8 +85,8 @@ impl Hello {
         self.protocol >= 2
     }
 
-    /// Identifies the last `ottla cluster recover` that the sender has been through. `None` if the sender may join its
-    /// cluster regardless of recoveries.
+    /// Returns the ID of the last `ottla cluster recover` that the sender has been through. `None` if the sender has no
+    /// log yet, and so may join its cluster regardless of recoveries.
     pub(crate) fn recovery(&self) -> Option<RecoveryId> {
         if self.protocol >= 2 { self.recovery.clone() } else { Some(RecoveryId::default()) }
     }
@@ -104,7 +106,7 @@ impl Hello {
 pub(crate) struct NodeIdentity {
     pub(crate) node_id: i32,
     pub(crate) directory_id: Uuid,
-    /// Random for each process.
+    /// A random ID of this process, which distinguishes it from another process with the same node ID.
     pub(crate) instance: Uuid,
     pub(crate) member_identity: watch::Sender<MemberIdentity>,
     pub(crate) address: Address,
@@ -177,7 +179,7 @@ impl NodeIdentity {
         lock(&self.outbound_nonces).contains(nonce)
     }
 
-    /// Whether a caller that passed the handshake has yet to be authenticated by its address.
+    /// Whether a connecting node that passed the handshake must still be authenticated by checking its address.
     pub(crate) fn must_check_address(&self, caller: &Hello) -> bool {
         match self.peer_check {
             _ if caller.has_proven_secret => false,
@@ -228,8 +230,9 @@ impl NodeIdentity {
         Ok(hello)
     }
 
-    /// Performs the listener's side of the handshake. `authorize` may reject the caller after its proof is verified. Returns
-    /// `None` if the peer only asked this node to confirm one of its own outbound handshakes.
+    /// Performs the listener's side of the handshake and returns the caller's `Hello`. `authorize` may reject the
+    /// caller after its proof is verified. Returns `None` if the peer did not start a handshake, but only asked whether
+    /// this node sent a certain `Hello` (see `request_confirmation`).
     pub(crate) async fn handshake_inbound<F: Future<Output = Result<(), HandshakeRejected>>>(
         &self,
         framed: &mut FramedStream,
@@ -265,13 +268,13 @@ impl NodeIdentity {
             .send(PROOF, &proof(key, &proof_transcript(LISTENER, first_message.payload(), &own_hello)))
             .await
             .map_err(CallError::Unreachable)?;
-        // Compare the recovery ids only after sending the proof, so that the caller can trust this node's `Hello` and
-        // detect a mismatch too.
+        // Check that both nodes have been through the same `ottla cluster recover`. Do so only after sending the proof,
+        // so that the caller can trust this node's `Hello` and detect a mismatch too.
         self.check_recovery(&hello).map_err(CallError::HandshakeRejected)?;
         Ok(Some(hello))
     }
 
-    /// The HMAC key for both proofs on a connection with this peer.
+    /// Returns the HMAC key with which this node and `peer` authenticate each other, or `None` if they use no key.
     fn hmac_key_for(&self, peer: &Hello) -> Option<&Secret> {
         match &self.peer_check {
             _ if peer.has_proven_secret => self.secret.as_ref(),
@@ -301,8 +304,8 @@ impl NodeIdentity {
     /// Returns a warning if the clock in a just-received handshake is skewed from this node's.
     pub(crate) fn clock_skew_warning(&self, other: &Hello) -> Option<String> {
         let ahead_ms = other.now_ms?.saturating_sub(wall_ms());
-        // The warning names only the unit of the skew. The thresholds avoid common skews, such as one hour, at which
-        // the unit would change from one handshake to the next.
+        // The warning says only "seconds", "minutes" and so on, without a number. The thresholds lie away from common
+        // skews such as exactly one hour, where jitter would change the text from one handshake to the next.
         let unit = match ahead_ms.unsigned_abs() {
             skew_ms if skew_ms <= CLOCK_SKEW_MAX_MS => return None,
             ..50_000 => "seconds",
@@ -362,13 +365,14 @@ impl NodeIdentity {
     }
 }
 
-/// Asks the node at the other end whether it is the process that sent the handshake `caller`.
+/// Asks the node at the other end of `framed` whether it sent `caller`, a `Hello` received on another connection. That
+/// node checks the nonce against its own outbound handshakes.
 pub(super) async fn request_confirmation(framed: &mut FramedStream, caller: &Hello) -> Result<bool, CallError> {
     framed.send(CONFIRM, caller.nonce.as_bytes()).await.map_err(CallError::Unreachable)?;
     receive_message(framed).await?.json(CONFIRM).map_err(CallError::Unreachable)
 }
 
-/// Sends `hello` and returns its encoded bytes, which the proofs cover.
+/// Sends `hello` and returns its encoded bytes, which both nodes later sign with HMAC to authenticate themselves.
 async fn send_hello(framed: &mut FramedStream, hello: &Hello) -> Result<Vec<u8>, CallError> {
     let bytes = serde_json::to_vec(hello).map_err(|error| CallError::Unreachable(error.into()))?;
     framed.send(HELLO, &bytes).await.map_err(CallError::Unreachable)?;
@@ -385,7 +389,7 @@ fn is_valid_proof(peer_proof: &ReceivedFrame, key: Option<&Secret>, transcript: 
     peer_proof.kind() == PROOF && key.map_or(peer_proof.payload().is_empty(), is_valid)
 }
 
-/// Builds the transcript that a proof covers: the prover's role and both `Hello` messages.
+/// Builds the bytes that a node signs with HMAC to authenticate itself: its role (`prover`) and both `Hello` messages.
 fn proof_transcript(prover: u8, caller_hello: &[u8], listener_hello: &[u8]) -> Vec<u8> {
     let length = (caller_hello.len() as u64).to_le_bytes();
     [&[prover], length.as_slice(), caller_hello, listener_hello].concat()

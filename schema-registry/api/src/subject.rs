@@ -6,7 +6,7 @@ pub(crate) const DEFAULT_CONTEXT: &str = ".";
 pub(crate) const GLOBAL_CONTEXT: &str = ".__GLOBAL";
 /// [`GLOBAL_CONTEXT`] in the form of a qualified name with an empty subject.
 pub(crate) const GLOBAL_SCOPE: &str = ":.__GLOBAL:";
-/// The wildcard context in a subject prefix.
+/// A `subjectPrefix` that starts with this string matches subjects in every context.
 pub(crate) const WILDCARD_CONTEXT: &str = ":*:";
 
 /// A name split into context and subject. `subject` is empty if the name denotes a context.
@@ -51,7 +51,7 @@ impl<'a> QualifiedName<'a> {
     }
 }
 
-/// The stored form of a name.
+/// Returns the canonical form of a subject name, under which the registry stores it.
 pub(crate) fn normalized(name: &str) -> String {
     QualifiedName::parse(name).canonical()
 }
@@ -66,8 +66,8 @@ pub(crate) fn qualify_relative_to(parent: &str, name: &str) -> String {
     }
 }
 
-/// Converts a context from a URL path, where the colons and the dot are optional, to a scope. The default context
-/// gives an empty scope. Returns `None` if the name contains a colon.
+/// Converts a context name from a URL path (`billing`, `.billing` or `:.billing:`) to the form `:.billing:`. The
+/// default context gives an empty string. Returns `None` if there is a colon inside the name.
 pub(crate) fn scope_of_context(context: &str) -> Option<String> {
     let bare = context.strip_prefix(':').unwrap_or(context);
     let bare = bare.strip_suffix(':').unwrap_or(bare);

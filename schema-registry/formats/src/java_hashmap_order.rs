@@ -25,7 +25,7 @@ impl JavaHash for i32 {
 /// The initial number of buckets.
 const BUCKETS_MIN: usize = 16;
 
-/// Returns distinct keys in the iteration order of a `HashMap` into which they were inserted.
+/// Returns `keys`, which must be distinct, in the order in which a Java `HashMap` would iterate over them.
 pub(crate) fn map_order<K: JavaHash>(keys: Vec<K>) -> Vec<K> {
     let buckets = bucket_count(keys.len(), BUCKETS_MIN);
     sorted(keys, buckets)
@@ -48,7 +48,8 @@ pub(crate) fn set_union_order<K: JavaHash>(first: &[K], second: &[K]) -> Vec<K> 
     sorted(keys, buckets)
 }
 
-/// Returns the bucket count, which doubles at a load factor of 0.75.
+/// Returns the bucket count of a Java `HashMap` that starts with `buckets` and grows to hold `keys` keys. It doubles
+/// whenever it is more than 75% full.
 fn bucket_count(keys: usize, mut buckets: usize) -> usize {
     while keys > buckets / 4 * 3 {
         buckets *= 2;

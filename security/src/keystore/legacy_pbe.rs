@@ -57,7 +57,8 @@ impl LegacyPbe {
         Some(LegacyPbe::Pbes1 { hash, cipher })
     }
 
-    /// Like `encryption::decrypt`. `parameters` is positioned after the algorithm's object identifier.
+    /// Decrypts `ciphertext` with this scheme, or returns `None` if the password is wrong. `parameters` must be
+    /// positioned after the algorithm's object identifier.
     pub(super) fn decrypt(
         self,
         mut parameters: Reader<'_>,

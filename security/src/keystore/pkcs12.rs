@@ -22,7 +22,7 @@ use crate::secret::constant_time_eq;
 const FORMAT: &str = "PKCS12 store";
 const DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 1];
 const ENCRYPTED_DATA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 7, 6];
-/// 1.2.840.113549.1.12.10.1. The next arc is the bag type.
+/// The object identifier 1.2.840.113549.1.12.10.1. One more component is appended to it to give the bag type.
 const BAG: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 10, 1];
 const X509: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 22, 1];
 const FRIENDLY_NAME: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 20];
@@ -31,7 +31,7 @@ const LOCAL_KEY_ID: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 9, 21];
 const TRUSTED_USAGE: &[u8] = &[0x60, 0x86, 0x48, 1, 0x86, 0xf9, 0x66, 0xad, 0xca, 0x7b, 1, 1];
 const PBMAC1: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 5, 14];
 const SHA1: &[u8] = &[0x2b, 0x0e, 3, 2, 0x1a];
-/// 2.16.840.1.101.3.4.2. Arcs 1, 2 and 3 are SHA-256, SHA-384 and SHA-512.
+/// The object identifier 2.16.840.1.101.3.4.2. Appending 1, 2 or 3 gives SHA-256, SHA-384 or SHA-512.
 const SHA2: &[u8] = &[0x60, 0x86, 0x48, 1, 0x65, 3, 4, 2];
 
 /// The maximum nesting depth of bags.
@@ -65,7 +65,7 @@ fn corrupt() -> KeystoreError {
     KeystoreError::corrupt(FORMAT)
 }
 
-/// Returns the authenticated content and the MAC, if any.
+/// Parses the outermost structure (PFX) of a store. Returns the content that the MAC covers, and the MAC, if any.
 fn parse_pfx(der: &[u8]) -> Option<(&[u8], Option<Reader<'_>>)> {
     let mut pfx = Reader::new(der).enter(SEQUENCE)?;
     pfx.take(INTEGER)?;
@@ -94,7 +94,7 @@ struct Attributes {
 }
 
 impl Pkcs12Parser {
-    /// Returns the password that matches the MAC.
+    /// Returns the password among `passwords` with which the store's MAC verifies, if any.
     fn matching_password<'a>(
         &mut self,
         mac: Reader<'_>,

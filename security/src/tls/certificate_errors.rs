@@ -32,7 +32,7 @@ impl PeerRole {
 #[derive(Clone)]
 pub(super) struct TrustStoreOrigin {
     pub(super) setting: &'static str,
-    /// The setting and its file.
+    /// How messages refer to the trust store: by its setting and its file.
     pub(super) name: String,
     pub(super) path: String,
 }
@@ -65,7 +65,7 @@ pub(super) enum CertificateRejection {
     Untrusted { peer: PeerRole, subject: String, is_version_1: bool, problem: TrustProblem },
     /// A broker's certificate is for `names`, which do not include the `host` that the client connected to.
     WrongHost { names: String, host: String },
-    /// A complete message.
+    /// Any other reason, as a message that is ready to be logged.
     Other(String),
 }
 
@@ -97,7 +97,8 @@ impl CertificateRejection {
         inner.downcast_ref()
     }
 
-    /// Returns the message, in which `certificate` is the phrase for the certificate, such as "its certificate".
+    /// Returns the error message. `certificate` is the phrase with which it refers to the certificate, such as "its
+    /// certificate".
     pub(super) fn message(&self, certificate: &str) -> String {
         match self {
             CertificateRejection::Untrusted { peer, subject, is_version_1, problem } => {
@@ -112,7 +113,7 @@ impl CertificateRejection {
         }
     }
 
-    /// Whether the remedy is to set `ssl.truststore.location`, or concerns the file that it names.
+    /// Whether the fix for this rejection is to set `ssl.truststore.location`, or to change the file that it names.
     pub(super) fn concerns_truststore_location(&self) -> bool {
         let CertificateRejection::Untrusted { problem, .. } = self else { return false };
         match problem {

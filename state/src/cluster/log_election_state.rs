@@ -19,7 +19,7 @@ pub enum Loss {
 /// A replica's data loss, which stays recorded until the replica rejoins the ISR.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaLoss {
-    /// The replica.
+    /// The broker whose replica lost data.
     pub broker_id: i32,
     /// The severity of the loss.
     pub loss: Loss,
@@ -28,7 +28,7 @@ pub struct ReplicaLoss {
 /// A summary of one replica's log, which the replica reports to the controller while the partition has no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogReport {
-    /// The replica.
+    /// The broker that reported its replica's log.
     pub broker_id: i32,
     /// The replica's log. For a damaged log only the end offset is known.
     pub log: LogSummary,
@@ -53,11 +53,11 @@ pub struct LogElection {
     /// The logs reported since the partition lost its leader.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub reports: Vec<LogReport>,
-    /// Replicas that took part in the log comparison that elected the current leader, and did not win.
+    /// The replicas that reported their logs in the election that chose the current leader, and were not elected.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compared: Vec<i32>,
-    /// Replicas that did not take part in the last election by log comparison. Such a replica requests a new comparison
-    /// before it truncates any record.
+    /// Replicas that did not report their logs in the last election that compared logs. Before such a replica truncates
+    /// any record, it requests a new comparison.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<i32>,
     /// If set, no record of this leader epoch or of a later epoch has been committed.
@@ -70,7 +70,7 @@ impl LogElection {
         *self == LogElection::default()
     }
 
-    /// The known loss of a replica.
+    /// Returns the data loss recorded for a broker's replica, if any.
     pub fn loss_of(&self, broker_id: i32) -> Option<Loss> {
         self.losses.iter().find(|entry| entry.broker_id == broker_id).map(|entry| entry.loss)
     }

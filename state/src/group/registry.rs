@@ -37,9 +37,9 @@ pub(crate) struct GroupEntry {
     /// Whether the group has ever had offsets. As in Kafka, a group that loses its last offset stays Empty until it is
     /// deleted or the next expiration scan removes it.
     had_offsets: bool,
-    /// The group's key in `GroupRegistry::wake_index`.
+    /// The wake-up time under which the group is currently listed in `GroupRegistry::wake_index`, if any.
     indexed_wake_ms: Option<u64>,
-    /// The group's contribution to `GroupRegistry::member_count`.
+    /// The number of this group's members that `GroupRegistry::member_count` currently includes.
     counted_members: usize,
     /// The group's memory in bytes, excluding its offsets, when it was last measured.
     measured_bytes: usize,
@@ -70,8 +70,8 @@ impl GroupEntry {
         self.consumer.as_ref().map_or(self.classic.is_vacant(), |group| group.is_empty())
     }
 
-    /// Whether the log has records of the group other than its offsets, so that deleting the group needs tombstones for
-    /// them.
+    /// Whether the coordinator's log may contain records for the group other than committed offsets. If so, deleting
+    /// the group must write tombstones for them.
     pub(crate) fn is_logged(&self) -> bool {
         self.consumer.is_some() || self.classic.is_logged() || self.had_offsets
     }
@@ -94,8 +94,8 @@ impl GroupEntry {
         self.offsets.committed_len() + self.offsets.pending_len()
     }
 
-    /// Whether the group subscribes to `topic`, given [`GroupEntry::subscribed_topics`]. A consumer with an unparsable
-    /// subscription is assumed to subscribe to every topic.
+    /// Whether the group subscribes to `topic`. `subscribed` is the result of [`GroupEntry::subscribed_topics`]. If a
+    /// consumer's subscription cannot be parsed, the group is assumed to subscribe to every topic.
     pub(crate) fn is_subscribed(&self, subscribed: Option<&BTreeSet<String>>, topic: &str) -> bool {
         subscribed.map_or_else(|| self.has_consumer_members(), |topics| topics.contains(topic))
     }
@@ -116,7 +116,8 @@ impl GroupEntry {
 #[derive(Default)]
 pub(crate) struct GroupRegistry {
     groups: BTreeMap<Arc<str>, GroupEntry>,
-    /// One entry for each group with a deadline, keyed by a time no later than its earliest deadline.
+    /// `(wake-up time, group ID)` for each group that has a deadline. The wake-up time is at or before the group's
+    /// earliest deadline.
     wake_index: BTreeSet<(u64, Arc<str>)>,
     member_count: usize,
     pub(crate) footprint: Footprint,
@@ -253,7 +254,8 @@ impl GroupRegistry {
         self.change_offsets(group_id, add);
     }
 
-    /// Applies a classic group's tombstone. Offsets have their own tombstones.
+    /// Applies the tombstone of a classic group's metadata record. The group's offsets are kept, because they are
+    /// deleted by their own tombstones.
     pub(crate) fn apply_group_tombstone(&mut self, group_id: &str) {
         if let Some((id, _)) = self.groups.get_key_value(group_id) {
             let id = Arc::clone(id);

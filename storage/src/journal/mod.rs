@@ -39,8 +39,8 @@ pub(crate) use frame::Destination;
 
 /// The name of the journal in the log directory.
 pub(crate) const FILE_NAME: &str = "ottla-journal";
-/// A checkpoint flushes up to this many segments one after another, which leaves the disk free for the flushes that
-/// requests wait for.
+/// A checkpoint uses one thread per this many segments to flush. Low parallelism leaves the disk free for the flushes
+/// that requests are waiting for.
 const CHECKPOINT_SEGMENTS_PER_THREAD: usize = 16;
 
 /// A log directory's journal. It has no file and accepts no commits until [`Journal::create`] is called.
@@ -52,10 +52,10 @@ pub struct Journal {
     maintenance: Mutex<()>,
     /// The ring buffer, locked for the whole duration of a commit.
     ring: Mutex<Option<Ring>>,
-    /// The size of the ring while it accepts commits, and otherwise 0.
+    /// The size of the ring buffer, or 0 while the journal accepts no commits.
     capacity: AtomicU64,
-    /// `head` is the ring position of the next frame, and `tail` that of the oldest frame that replay needs. Both keep
-    /// growing when the journal file is recreated.
+    /// Positions in the ring buffer: `head` is where the next frame is written, and `tail` is the oldest frame that
+    /// crash recovery must replay. Neither is reset when the journal file is recreated.
     head: AtomicU64,
     tail: AtomicU64,
     is_shut_down: AtomicBool,
@@ -69,15 +69,16 @@ struct Ring {
     recent_start: u64,
     /// The segments with entries from `recent_start` on.
     recent: Vec<Arc<Segment>>,
-    /// The segments with entries before `recent_start`, and where those entries end in each segment.
+    /// The segments that have journal entries before `recent_start`, each with the byte position in the segment at
+    /// which the journaled data ends.
     older: Vec<(Arc<Segment>, u64)>,
 }
 
 /// Which entries a checkpoint discards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CheckpointScope {
-    /// The entries written before the previous checkpoint. Discarding them is cheap if the caller has flushed the logs
-    /// since then.
+    /// Only the entries written before the previous checkpoint. Their segments must be flushed before they are
+    /// discarded, which is cheap if the caller has flushed the logs since then.
     Older,
     /// All entries.
     All,
@@ -123,7 +124,7 @@ impl Journal {
         self.capacity_bytes() > 0
     }
 
-    /// Returns the size of the ring, or 0 if the journal is not active.
+    /// Returns the size of the journal's ring buffer, or 0 if the journal is not active.
     pub fn capacity_bytes(&self) -> u64 {
         self.capacity.load(Ordering::Acquire)
     }
@@ -186,7 +187,8 @@ impl Journal {
         self.checkpoint_locked(scope)
     }
 
-    /// Makes sure that no frame before the ring position `end` can be replayed.
+    /// Ensures that crash recovery replays no frame before the ring position `end`, by running a checkpoint if
+    /// necessary.
     pub(crate) fn discard_until(&self, end: u64) -> Result<(), StorageError> {
         let is_discarded = || self.tail.load(Ordering::Acquire) >= end;
         if is_discarded() {
@@ -231,9 +233,9 @@ impl Journal {
         self.capacity.store(0, Ordering::Release);
         self.checkpoint_locked(CheckpointScope::All)?;
         let Some(ring) = lock(&self.ring).take() else { return Ok(()) };
-        // Release the file's space first, because rewriting the format version needs free space. A failure takes the
-        // log directory offline, because it leaves a journal file that `create` must not overwrite while the directory
-        // is in format version 3.
+        // Release the file's space first, because `remove_files` needs free space to rewrite the format version. A
+        // failure takes the log directory offline: it leaves a journal file that `create` must not overwrite while the
+        // format version still says that the directory has a journal.
         let cleared = ring.file.clear().map_err(StorageError::io("write", &self.path()));
         cleared.and_then(|()| remove_files(&*self.disk, &self.dir)).map_err(|error| self.fail(error))
     }
@@ -251,8 +253,8 @@ impl Journal {
     }
 }
 
-/// Removes a journal that has no entries. The directory's format version is lowered first, because in version 3 a
-/// missing journal file counts as lost data.
+/// Removes a journal that has no entries. The directory's format version is first set to `WITHOUT_JOURNAL`, because
+/// otherwise a missing journal file counts as lost data.
 fn remove_files(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     format_version::write(disk, dir, format_version::WITHOUT_JOURNAL)
         .map_err(StorageError::io("write", &dir.join(format_version::FILE_NAME)))?;

@@ -20,17 +20,18 @@ use crate::metadata_files::partition_inventory::InventoryEntry;
 use crate::metadata_files::partition_metadata;
 use crate::mutex::lock;
 
-/// The entries in the partition directory need an fsync.
+/// The lower level of `UnsyncedNames`: files were created, so the partition directory needs an fsync.
 pub(crate) const FILES: u8 = 1;
-/// In addition to `FILES`, the directory's own entry and the contents of `partition.metadata` need an fsync.
+/// The higher level of `UnsyncedNames`: the partition directory itself is new, so `partition.metadata` and the parent
+/// directory need an fsync too.
 pub(crate) const DIRECTORY: u8 = 2;
 
 /// The fsyncs that a log's next flush must perform to make newly created files and directories durable.
 #[derive(Debug, Default)]
 pub(crate) struct UnsyncedNames {
     level: AtomicU8,
-    /// Incremented before and after each sync. An odd value means that a sync is running; `level` then omits the fsyncs
-    /// of that sync.
+    /// Incremented before and after each sync, so it is odd while one is running. A sync resets `level` before its
+    /// fsyncs complete, so `level` alone cannot show that everything is durable.
     sync_sequence: AtomicU64,
 }
 

@@ -16,8 +16,8 @@ fn number(bytes: &[u8], position: usize, length: usize) -> usize {
     bytes[position..position + length].iter().fold(0, |number, byte| number << 8 | usize::from(*byte))
 }
 
-/// Overwrites the journaled bytes of all active segments with zeros, except for those below a recovery point. Returns
-/// the number of bytes overwritten.
+/// Zeroes the bytes of the active segments that the journal has a copy of, except for records below the partition's
+/// recovery point. Returns the number of bytes zeroed.
 pub fn erase_journaled_records(data_dir: &Path) -> usize {
     let journal = fs::read(data_dir.join(JOURNAL_FILE)).unwrap_or_default();
     let Some((header, ring)) = journal.split_at_checked(2 * BLOCK_BYTES) else { return 0 };

@@ -1,4 +1,4 @@
-//! Mock servers. Some implement as much of the Kafka protocol as the doctor uses, with configurable responses.
+//! Mock servers for testing `ottla doctor`. Some implement the Kafka APIs that it calls, with configurable responses.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -61,7 +61,7 @@ pub(crate) fn with_registry_listener(value: &str) -> String {
     MockBroker { brokers, registry_listener: Some(value.to_owned()), ..MockBroker::default() }.serve_on(listener)
 }
 
-/// The responses of a mock broker.
+/// A mock Kafka broker. The fields configure its responses.
 #[derive(Clone, Default)]
 pub(crate) struct MockBroker {
     /// Broker IDs and advertised addresses.
@@ -72,7 +72,8 @@ pub(crate) struct MockBroker {
     pub(crate) log_dirs_error: ErrorCode,
     /// Closes the connection on any request other than ApiVersions, as a SASL listener does.
     pub(crate) requires_sasl: bool,
-    /// If set, the broker also serves DescribeCluster and DescribeConfigs.
+    /// The value to report for `ottla.registry.listener`. If set, the mock also serves DescribeCluster and
+    /// DescribeConfigs.
     pub(crate) registry_listener: Option<String>,
 }
 

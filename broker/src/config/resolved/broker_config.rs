@@ -92,7 +92,8 @@ pub(crate) struct BrokerConfig {
     pub(crate) transaction: TransactionConfig,
     /// `transaction.partition.verification.enable`.
     pub(crate) transaction_partition_verification: bool,
-    /// `add.partitions.to.txn.retry.backoff.ms` and `.max.ms`.
+    /// The initial and maximum backoff: `add.partitions.to.txn.retry.backoff.ms` and
+    /// `add.partitions.to.txn.retry.backoff.max.ms`.
     pub(crate) add_partitions_backoff: (Duration, Duration),
 
     pub(crate) heartbeat_interval_ms: u64,
@@ -115,7 +116,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) cleaner: CleanerConfig,
     pub(crate) log_retention_check_interval: Duration,
     pub(crate) disk: DiskConfig,
-    /// `ottla.log.retention.total.bytes`, if it is set.
+    /// The limit on the total size of the logs (`ottla.log.retention.total.bytes`), if set.
     pub(crate) log_retention_total: Option<VolumeShare>,
     /// The maximum numbers of groups and partitions that `/metrics` reports individually.
     pub(crate) metrics_groups_max: usize,
@@ -259,9 +260,9 @@ impl BrokerConfig {
         }
     }
 
-    /// Returns the failure detection timeouts. The suspicion timeout applies to a broker whose connections broke but
-    /// whose host does not refuse new ones. That timeout is 1.5 heartbeat intervals, enough to reconnect and send the
-    /// next heartbeat.
+    /// Returns the timeouts for detecting failed brokers. The suspicion timeout applies when a broker's connections
+    /// have broken but its host does not refuse new ones, so it may still be alive. It is 1.5 heartbeat intervals,
+    /// enough for a live broker to reconnect and send its next heartbeat.
     fn liveness(&self) -> LivenessConfig {
         LivenessConfig {
             heartbeat_interval_ms: self.heartbeat_interval_ms,
@@ -270,7 +271,7 @@ impl BrokerConfig {
         }
     }
 
-    /// Returns `None` if automatic leader rebalancing is disabled.
+    /// Returns the settings for automatic leader rebalancing, or `None` if it is disabled.
     pub(crate) fn leader_rebalance(&self) -> Option<LeaderRebalanceConfig> {
         let values = TypedReader(&self.layers);
         values.flag("auto.leader.rebalance.enable").then(|| LeaderRebalanceConfig {
@@ -314,7 +315,8 @@ impl BrokerConfig {
         self.http.iter().chain(&self.registry)
     }
 
-    /// Returns the certificates to generate before any listener opens.
+    /// Returns the settings for the TLS certificates that the broker must generate before it opens its listeners, if
+    /// any.
     pub(crate) fn generated_certificates(&self) -> Option<&GeneratedCertificates> {
         // Prefer the HTTP listeners' certificates, which cover all of the broker's host names.
         self.http_listeners().find_map(|http| http.certificates.as_ref()).or(self.certificates.as_ref())

@@ -164,8 +164,8 @@ impl Translator<'_> {
         }
     }
 
-    /// Detects TLS stores that container images and Helm charts mount at well-known paths without configuring them.
-    /// Bitnami's image then also requires client certificates.
+    /// Detects TLS stores that container images and Helm charts mount at well-known paths without configuring them. A
+    /// store in one of Bitnami's directories also makes client certificates required, as in Bitnami's image.
     fn detect_mounted_stores(&mut self, directories: &[(&str, bool)]) {
         if !self.listeners_mention("SSL") || KEYSTORE_KEYS.iter().any(|key| self.settings.contains_key(*key)) {
             return;
@@ -239,7 +239,7 @@ impl Translator<'_> {
         }
     }
 
-    /// Loads the JAAS file named in the JVM options, or else a mounted one.
+    /// Loads the JAAS file named in the JVM options, or else one that is mounted at one of `default_paths`.
     fn load_jaas_file(&mut self, config: &mut ConfigSource, default_paths: &[&str]) {
         let named = self.image_settings.get(JAAS_FILE_KEY).map(|setting| PathBuf::from(&setting.value));
         let mounted =
@@ -285,7 +285,8 @@ mod tests {
         assert_eq!(read("SSL://a:1", "creds", Some("creds")), expect("/store", "from-file"));
         assert_eq!(read("OUTER://a:1", "creds", Some("explicit")), expect("/explicit", "explicit"));
         assert_eq!(read("OUTER://a:1", "creds", None), expect("/explicit", "from-file"));
-        // Other deployments put the password itself in both variables.
+        // Some deployments put the password itself, rather than a file name, in both the credentials variable and the
+        // password variable.
         assert_eq!(read("SSL://a:1", "hunter2", Some("hunter2")), expect("/store", "hunter2"));
         let (_, problems) = read("SSL://a:1", "hunter2", None);
         assert!(

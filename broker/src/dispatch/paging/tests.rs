@@ -14,7 +14,7 @@ fn route_for_key(key: i16) -> &'static Route {
     ROUTES.iter().find(|route| route.key == key).unwrap()
 }
 
-/// Encodes a random value of a shape.
+/// Appends to `out` the wire encoding of a random value of the type that `shape` describes.
 fn generate(layout: &Layout, shape: &Shape, random: &mut fastrand::Rng, out: &mut Vec<u8>) {
     let length = random.usize(1..4);
     match shape {

@@ -37,7 +37,8 @@ pub(super) fn preferred_replicas(context: &Context, wanted: &[FetchTarget], rack
     if replicas.iter().all(|id| *id == NO_PREFERRED_REPLICA) { Vec::new() } else { replicas }
 }
 
-/// The preferred read replica of the partition at `index`. An error or a diverging epoch takes precedence.
+/// Returns the replica to which the partition at `index` is redirected. A partition with an error or a diverging epoch
+/// is not redirected.
 pub(super) fn preferred_replica(preferred: &[i32], index: usize, read: &PartitionRead) -> i32 {
     let has_error_or_divergence = read.error_code.is_error() || read.slice.diverging_epoch.is_some();
     preferred.get(index).copied().filter(|_| !has_error_or_divergence).unwrap_or(NO_PREFERRED_REPLICA)

@@ -30,7 +30,7 @@ const FETCH_BYTES: i32 = 1 << 20;
 pub(super) const EARLIEST: i64 = -2;
 pub(super) const LATEST: i64 = -1;
 
-/// The offset for a timestamp that is later than every record of a partition.
+/// The placeholder offset returned when a timestamp is later than every record of a partition.
 pub(super) const AFTER_END: i64 = i64::MAX;
 
 /// Kafka's isolation levels.
@@ -112,7 +112,7 @@ impl ConsoleSession {
         self.broker.image()
     }
 
-    /// Sends a request to this broker.
+    /// Sends a request to the local broker, which is serving the console.
     pub(super) async fn send<R: Request>(&self, request: &R) -> Result<R::Response, ApiError> {
         self.send_to(self.broker.node_id(), request).await
     }

@@ -54,8 +54,8 @@ impl Schema {
     /// The schema's heap memory. This builds the parsed model, because the model's size cannot be predicted from the
     /// text.
     pub(crate) fn heap_bytes(&self) -> usize {
-        // If the model is invalid, count its cached error message. `error` is only a copy, and the cached string may
-        // have a capacity of twice its length.
+        // If the model could not be built, the schema caches the error message instead, so count that. `error` is a
+        // copy that does not show the cached string's capacity, so assume twice its length.
         let model = self.model().map_or_else(|error| allocation_bytes(2 * error.0.len()), Model::heap_bytes);
         model + allocation_bytes(self.text.capacity()) + imports_heap_bytes(&self.imports)
     }
@@ -68,7 +68,7 @@ impl Schema {
         Value::parse(&self.text).map_or_else(|_| self.text.clone(), |document| canonical::sorted(document).to_string())
     }
 
-    /// JSON Schema has no alternative formats.
+    /// Always returns `None`, because a JSON Schema has no alternative output formats.
     pub(crate) fn formatted_text(&self, _format: &str) -> Option<String> {
         None
     }

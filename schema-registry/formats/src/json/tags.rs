@@ -146,7 +146,7 @@ fn without_references(value: &Value) -> Value {
     }
 }
 
-/// Changes the tags in a canonical text.
+/// Applies the tag `changes` to a schema's canonical JSON `text`, and returns the new text.
 pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, SchemaError> {
     let mut document = Value::parse(text).map_err(|error| SchemaError(error.to_string()))?;
     let mut resolver = PathResolver::default();
@@ -183,7 +183,7 @@ struct PathResolver<'a> {
 /// encloses it.
 const PARSED_MAX_BYTES: usize = 8 * crate::TEXT_MAX_BYTES;
 
-/// A position in the document, and the rest of the path.
+/// The progress of resolving a tag path: the value reached in the document, and the part of the path that remains.
 struct PathCursor<'a> {
     value: &'a Value,
     route: Vec<usize>,
@@ -213,7 +213,8 @@ impl<'a> PathCursor<'a> {
         Some(())
     }
 
-    /// Enters the member whose name starts the remaining path. Names may contain dots; the shortest match wins.
+    /// Descends into the object member whose name is a prefix of the unresolved part of the tag path. Names may
+    /// themselves contain dots, so several can match; the shortest wins.
     fn enter_dotted(&mut self) -> Option<()> {
         let rest = self.rest?;
         let after = |name: &str| match rest.strip_prefix(name)? {
@@ -264,11 +265,12 @@ impl<'a> PathResolver<'a> {
                 "oneof" => self.enter_numbered(&mut cursor, "oneOf")?,
                 "anyof" if cursor.value.get("anyOf").is_some() => self.enter_numbered(&mut cursor, "anyOf")?,
                 "allof" if cursor.value.get("allOf").is_some() => self.enter_numbered(&mut cursor, "allOf")?,
-                // The path names an `anyOf` that stands for a list in `type`. The text has no such `anyOf`, so skip the
-                // branch number.
+                // Tag paths treat a list of types in `type` as an `anyOf`. The document has no such `anyOf` to enter,
+                // so skip the branch number.
                 "anyof" => _ = cursor.next_segment()?,
-                // The path names an `allOf` that only groups sibling keywords and is not in the text. Skip the branch
-                // number, but follow the path into a conditional.
+                // Tag paths treat some sibling keywords as branches of an `allOf`. The document has no such `allOf` to
+                // enter, so skip the branch number. If the path continues with `conditional.`, enter the keyword that
+                // follows.
                 "allof" => {
                     cursor.next_segment()?;
                     if let Some(rest) = cursor.rest.and_then(|rest| rest.strip_prefix("conditional.")) {

@@ -18,7 +18,7 @@ const FIELDS_MAX: usize = 200_000_000;
 /// The memory overhead per map key while a map is decoded.
 const MAP_ENTRY_BYTES: usize = 128;
 
-/// The output style.
+/// Which fields the decoded JSON contains, and how they are named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutputStyle {
     /// For display: uses JSON names and shows absent fields with their default values.
@@ -64,7 +64,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    /// Writes a message. A message that occurs several times in the payload is merged from its `parts`.
+    /// Writes a message as JSON. `parts` holds the encoded bytes of each occurrence of the message in the payload;
+    /// Protobuf requires that they are merged.
     fn message(&mut self, message: usize, parts: &[&[u8]], depth: usize) -> WriteResult {
         if depth == DEPTH_MAX {
             return Err(SchemaError(format!("the payload is nested more than {DEPTH_MAX} levels deep")));
@@ -157,7 +158,7 @@ impl<'a> Decoder<'a> {
         let FieldType::Message(entry) = field.kind else { return Ok(()) };
         let entry = &self.layouts.messages[entry];
         let max_bytes = self.max_bytes;
-        // For a duplicate key, the last value takes the first position.
+        // If a map key occurs more than once, keep its last value, at the position of its first occurrence.
         let mut entries: HashMap<String, (usize, &[u8])> = HashMap::new();
         let mut entries_bytes = 0;
         for (index, (_, value)) in values.iter().enumerate() {
@@ -329,7 +330,8 @@ impl<'a> Decoder<'a> {
         Ok(())
     }
 
-    /// Writes an `Any` as its `@type` and its fields. If the schema lacks the type, the `Any` is not unpacked.
+    /// Writes a `google.protobuf.Any` as `@type` followed by the fields of the message that it wraps. If the schema
+    /// does not define that message type, writes the raw type URL and bytes instead.
     fn any(
         &mut self,
         layout: &'a MessageLayout,
@@ -368,7 +370,8 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// Returns the values of a message, sorted by field index. Skips unknown fields and wrong wire types.
+/// Returns the field values of an encoded message as `(field index, value)`, sorted by index. Skips unknown fields and
+/// values of the wrong wire type.
 fn values<'p>(
     layout: &MessageLayout,
     parts: &[&'p [u8]],

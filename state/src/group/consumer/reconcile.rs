@@ -48,8 +48,8 @@ impl Reconciliation<'_> {
             }
             MemberState::UnrevokedPartitions => Some(self.compute_next(current)),
             MemberState::UnreleasedPartitions => Some(self.compute_next(current)).filter(|next| {
-                // Return a new assignment only if something changed, because a new assignment overwrites the member's
-                // previous epoch.
+                // Return a new assignment only if something changed. Otherwise it would needlessly overwrite
+                // `previous_member_epoch`, which a member that missed a heartbeat response may still send.
                 next.state != current.state
                     || next.member_epoch != current.member_epoch
                     || next.assigned != current.assigned
