@@ -13,14 +13,15 @@ use crate::workload_runner::Instance;
 use crate::workloads::{Benchmark, Kind};
 use crate::{BenchResult, clusters, restart};
 
-/// The state of a contender at the start of a round.
+/// Whether a contender (a broker under test) is restarted or warmed up before a round of measurements.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartMode {
     /// Restarted for every round.
     Cold,
     /// Kept running between rounds.
     KeptRunning,
-    /// Kept running, and warmed up until steady (at most this long) before each workload's first measurement.
+    /// Kept running between rounds. Before its first measurement, each workload runs as a warm-up until its results are
+    /// steady, for at most this duration.
     Warm(Duration),
 }
 

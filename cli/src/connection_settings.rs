@@ -12,7 +12,8 @@ pub(crate) const DEFAULT_BOOTSTRAP: &str = "127.0.0.1:9092";
 /// The environment variable that names the client properties file.
 pub(crate) const CONFIG_VARIABLE: &str = "OTTLA_CLIENT_CONFIG";
 
-/// Returns the target cluster of a native subcommand, and all client properties, which may configure other services.
+/// Returns the cluster that an `ottla` subcommand connects to. Also returns all client properties, because they may
+/// configure other services too.
 ///
 /// # Errors
 /// Fails if the properties file is unreadable or its security settings are invalid.
@@ -21,7 +22,7 @@ pub(crate) fn resolve(bootstrap: Option<&str>, config: Option<&Path>) -> Result<
     let mut properties = Properties::load_client(path.as_deref())?;
     let all = properties.clone();
     let security = properties.take_security()?;
-    // The Java client's key, then librdkafka's.
+    // `bootstrap.servers` is the Java client's key, and `metadata.broker.list` is librdkafka's.
     let from_file = properties.take("bootstrap.servers").or_else(|| properties.take("metadata.broker.list"));
     let bootstrap = bootstrap.map(str::to_owned).or(from_file).unwrap_or_else(|| DEFAULT_BOOTSTRAP.into());
     Ok((Target { bootstrap, security }, all))

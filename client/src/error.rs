@@ -7,8 +7,8 @@ use protocol::wire::DecodeError;
 
 use crate::TopicPartition;
 
-/// The `reason` of [`ClientError::NoAnswer`] when the broker closed the connection. The public variant carries only
-/// text, so this crate compares the reason with this constant.
+/// The `reason` of [`ClientError::NoAnswer`] when the broker closed the connection. That variant has no separate cause
+/// field, so `is_connection_closed` compares the reason with this text.
 pub(crate) const CONNECTION_CLOSED: &str = "it closed the connection; check the broker log";
 
 /// The reason that a request failed.

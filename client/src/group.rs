@@ -136,7 +136,8 @@ impl GroupConsumer {
                 };
                 match is_positioned {
                     Ok(is_positioned) => return Ok(is_positioned.then_some(GroupEvent::Assigned(assigned))),
-                    // The assigned partitions may no longer exist, so rejoin for a new assignment.
+                    // Resolving the start positions failed, perhaps because the assigned partitions no longer exist.
+                    // Rejoin for a new assignment.
                     Err(failure) => {
                         (self.heartbeat, self.unpositioned) = (None, None);
                         self.retries.after(failure).await?;
@@ -252,7 +253,8 @@ impl GroupConsumer {
         if let Some(code) = stopped {
             self.reset_membership(code);
         }
-        // Partitions that were never reported as assigned are not reported as revoked.
+        // Drop the partitions that still await their start positions. They were never reported as assigned, so they are
+        // not reported as revoked either.
         self.unpositioned = None;
         let revoked = self.assignment().cloned().collect();
         self.consumer.assign_at(BTreeMap::new(), None);
@@ -285,7 +287,8 @@ impl GroupConsumer {
 
     fn reset_membership(&mut self, code: ErrorCode) {
         if code == ErrorCode::REBALANCE_IN_PROGRESS && self.coordinator.config.protocol == GroupProtocol::Consumer {
-            // Only the assignment changed; the member epoch is still valid.
+            // With the consumer protocol, this code only means that the assignment changed. Keep the member epoch,
+            // which is still valid.
             return;
         }
         self.membership.generation_id = -1;

@@ -21,7 +21,7 @@ use crate::types::{
     snapshot_failed,
 };
 
-/// The current image, shared with readers.
+/// The current metadata image, published for readers outside the state machine.
 pub(crate) struct PublishedImage {
     image: ArcSwap<Image>,
     changed: watch::Sender<Arc<Image>>,
@@ -58,7 +58,7 @@ impl PublishedImage {
     }
 }
 
-/// The image and the log position that it reflects.
+/// The Raft state machine: the metadata image and the last log entry applied to it.
 pub(crate) struct StateMachine {
     disk: Arc<dyn Disk>,
     dir: Arc<Path>,

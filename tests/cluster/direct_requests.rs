@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 pub(crate) const ACKS_ALL: i16 = -1;
 pub(crate) const ACKS_LEADER: i16 = 1;
 
-/// One partition on one broker.
+/// Sends Produce and Fetch requests for one partition directly to one broker.
 pub(crate) struct ReplicaClient {
     pub(crate) connection: Connection,
     topic: &'static str,

@@ -53,7 +53,7 @@ impl BrokerClient {
         }
     }
 
-    /// Returns the ID of a created topic, or an unused ID for any other name.
+    /// Returns the ID of the topic `name` if the test created it, and otherwise an ID that no topic has.
     pub(crate) fn topic_id(&self, name: &str) -> Uuid {
         self.topic_ids.get(name).copied().unwrap_or(Uuid(*b"no topic has it!"))
     }
@@ -66,7 +66,8 @@ impl BrokerClient {
         self.topic_ids.insert(name.to_string(), id);
     }
 
-    /// Returns the generated name stored under `alias`.
+    /// Returns the name, such as a member ID, that this broker generated and that was stored under `alias`. Returns
+    /// `alias` itself if there is none.
     pub(crate) fn name(&self, alias: &str) -> String {
         self.names.get(alias).cloned().unwrap_or_else(|| alias.to_string())
     }
@@ -79,7 +80,8 @@ impl BrokerClient {
         self.names.insert(alias.to_string(), name.to_string());
     }
 
-    /// Returns a stored number from this broker, such as a producer ID or session ID.
+    /// Returns the value that `set_number` stored under `name`, or -1. Scenarios use this for numbers that each broker
+    /// assigns itself, such as producer IDs and session IDs.
     pub(crate) fn number(&self, name: &str) -> i64 {
         self.numbers.get(name).copied().unwrap_or(-1)
     }
@@ -117,7 +119,8 @@ impl BrokerClient {
         }
     }
 
-    /// Checks whether the broker responds to a request that expects no response.
+    /// Checks whether the broker responded to the last request, which expects no response. Sends an ApiVersions request
+    /// after it, to see which response arrives first.
     pub(crate) fn expect_no_response<R: Request>(&mut self, connection: u8, version: i16) -> Outcome<R::Response> {
         self.send(connection, 0, &ApiVersionsRequest::default());
         let next = self.correlation_id;

@@ -1,5 +1,5 @@
-//! Forms a three-container cluster from typical Compose settings, using the Apache, Confluent and Bitnami image
-//! variables on one node each.
+//! Forms a three-container cluster from typical Compose settings. Each node is configured with the environment
+//! variables of a different Kafka image: Apache, Confluent or Bitnami.
 
 use crate::podman::{Container, ContainerSpec, Network, READY, image};
 

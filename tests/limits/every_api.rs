@@ -10,13 +10,15 @@ use protocol::wire::Encoder;
 
 use crate::limited_broker::{AUTHORIZER_SETTINGS, BlockingClient, LimitedBroker, MIB, all_ok};
 
-/// The name of the topic and the group that exist, and the value of every string.
+/// The name of the topic and of the group that the test creates. Generated requests use it for every string that is not
+/// amplified, so that they refer to existing resources.
 const NAME: &str = "existing";
 /// Size of an amplified list, chosen so that decoding it in full would exceed the broker's memory limit for most APIs.
 const LIST_BYTES: usize = 2 * MIB;
 const LIST_ITEMS_MAX: usize = 60_000;
 const LONG_TEXT_BYTES: usize = 32_000;
-/// The length of the list that follows a long string. The broker might copy the string once per item.
+/// The number of items in the list that follows a long string. This catches a broker that copies the string once per
+/// item.
 const ITEMS_AFTER_LONG_TEXT: usize = 3_000;
 
 #[derive(Clone, Copy, Debug)]

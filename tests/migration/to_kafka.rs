@@ -72,7 +72,8 @@ pub(crate) fn dump_commands(dir: &Path) -> Vec<Vec<String>> {
     ]
 }
 
-/// Whether this is a non-empty partition file. Unused indexes are empty.
+/// Whether `path` is a non-empty file outside Ottla's metadata directory. Empty files, such as unused indexes, have
+/// nothing to dump.
 fn is_nonempty_partition_file(path: &Path) -> bool {
     !path.to_string_lossy().contains("ottla-metadata") && fs::metadata(path).unwrap().len() > 0
 }

@@ -161,7 +161,7 @@ async fn consumer_is_throttled_to_its_quota() {
         let Some(topic) = response.responses.first() else {
             assert!(response.throttle_time_ms > 0, "an empty response has a throttle time");
             let throttle = assert_muted(&slow, since, response.throttle_time_ms).await;
-            // The throttle time is based on the bytes that would have been sent.
+            // A throttled fetch returns no records, but its throttle time still counts the batch that was withheld.
             let quota_time_ms = (read + BYTES as f64) / LIMIT * 1000.0;
             assert!(
                 throttle.as_millis() as f64 <= quota_time_ms * 1.01 - FULL_WINDOWS_MS,
@@ -240,7 +240,7 @@ async fn controller_mutation_quota_throttles_partition_changes() {
     assert!(scrape(&broker).0["kafka_server_controllermutation_tokens{user=\"\",client_id=\"maker\"}"] < 0.0);
 }
 
-/// The request-time throttle is capped at one quota window.
+/// However far a client exceeds `request_percentage`, it is throttled for at most one quota window (1 s).
 #[tokio::test]
 async fn request_percentage_quota_throttles_client() {
     let broker = BrokerProcess::start(&[]);

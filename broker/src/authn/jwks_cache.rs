@@ -44,7 +44,8 @@ impl JwksCache {
         }
     }
 
-    /// If newer keys could make the token valid, waits for a refresh that starts after this call.
+    /// If `token` may be signed with a key that is not cached yet, triggers a refresh of the key set and waits for it,
+    /// for at most `MAX_WAIT`. A refresh that started before this call does not count.
     pub(super) async fn await_signing_key(self: &Arc<Self>, token: &str) {
         let (called_at, jwks, token) = (Instant::now(), Arc::clone(self), token.to_owned());
         if !run_limited(async move { jwks.verifier.may_need_new_key(&token, wall_ms()) }).await.unwrap_or(false) {
@@ -62,14 +63,14 @@ impl JwksCache {
             }
             jwks.refresh(&mut last_refresh).await;
         });
-        // On timeout, the token is rejected and the reason is logged.
+        // On timeout, carry on with the old keys. The token is then rejected, and the reason is logged.
         let _ = timeout(MAX_WAIT, refreshed).await;
     }
 
     async fn refresh(self: &Arc<Self>, last_refresh: &mut LastRefresh) {
         last_refresh.started = Some(Instant::now());
         let jwks = Arc::clone(self);
-        // The panic hook has already reported any panic.
+        // A panic in the refresh task is ignored here, because the panic hook has already reported it.
         let problem = spawn_blocking(move || jwks.verifier.refresh(wall_ms())).await.unwrap_or(Ok(())).err();
         if let Some(problem) = problem.as_ref().filter(|problem| last_refresh.error.as_ref() != Some(problem)) {
             warn!("failed to refresh the JWKS: {problem}");

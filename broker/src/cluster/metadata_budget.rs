@@ -19,7 +19,8 @@ pub(super) struct MetadataBudget {
     node_id: i32,
     budget: Arc<StateBudget>,
     account: StateAccount,
-    /// The image currently charged to `account`.
+    /// The metadata image whose size `account` currently reflects. The next image is charged by its difference from
+    /// this one.
     charged_image: Mutex<Image>,
 }
 
@@ -41,7 +42,8 @@ impl MetadataBudget {
     /// Reserves the memory that `command` would add to the metadata image, until the returned account is dropped.
     ///
     /// # Errors
-    /// If that memory is not available, the command's result with `POLICY_VIOLATION` for every otherwise valid item.
+    /// If that memory is not available, returns the result to send to the client: `POLICY_VIOLATION` for every item of
+    /// the command that is otherwise valid.
     pub(super) fn reserve(&self, image: &Image, command: &Command) -> Result<StateAccount, CommandResult> {
         let reserved = self.budget.account(StateKind::Metadata);
         let available_bytes = match command {
@@ -55,8 +57,8 @@ impl MetadataBudget {
                 reserved.headroom().new_bytes
             }
             Command::AlterScramCredentials(_) | Command::CreateDelegationToken(_) => reserved.headroom().new_bytes,
-            // These commands may use the memory kept for existing state, because operators need them to recover a
-            // broker that is at its memory limit.
+            // These commands get the higher limit that applies to growing existing state, because operators need them
+            // to recover a broker that is at its memory limit.
             Command::AlterConfigs(_) | Command::AlterClientQuotas(_) => reserved.headroom().existing_bytes,
             _ => return Ok(reserved),
         };

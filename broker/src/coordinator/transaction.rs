@@ -26,7 +26,7 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::memory::StateKind;
 
-/// Load times of transaction coordinators.
+/// How long transaction coordinators took to load their state from their logs.
 pub(crate) static TRANSACTION_LOAD_TIMES: LoadTimes = LoadTimes::new();
 
 /// The id for the next transaction state machine in this process. The id tells which state machine instance requested a
@@ -118,7 +118,7 @@ impl TransactionCoordinators {
         }
     }
 
-    /// Submits a request to every local coordinator that has state.
+    /// Submits a request to every local coordinator that is running or has a non-empty log.
     pub(crate) async fn submit_to_all(
         &self,
         request: impl Fn() -> TransactionRequest,
@@ -126,14 +126,14 @@ impl TransactionCoordinators {
         self.coordinators.submit_to_all(request).await
     }
 
-    /// Starts coordinators with a non-empty log, so that transactions left open or partly completed by a crash finish
-    /// without any request.
+    /// Starts each coordinator whose `__transaction_state` partition has records, without waiting for a request to it.
+    /// Transactions that a crash left open or partly completed then finish on their own.
     pub(crate) fn start_existing(&self) {
         self.coordinators.start_existing();
     }
 
     /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
-    /// Returns false if the caller must retry.
+    /// Returns false if the caller must retry, because this broker has no leadership lease from the controller yet.
     pub(super) fn apply_image(&self, image: &Image) -> bool {
         self.coordinators.apply_image(image)
     }
@@ -238,6 +238,7 @@ async fn write_markers_and_report(
 /// Returns once the coordinator has handled the request or stopped.
 async fn submit(handle: &WeakHandle, request: TransactionRequest) {
     let Some(coordinator) = handle.upgrade() else { return };
-    // Ignore a failure: the coordinator then reloads and derives the outstanding work from its log.
+    // Ignore an error: after a failure the coordinator reloads its state from its log, and restarts any unfinished work
+    // from there.
     let _ = coordinator.submit(request).await.await;
 }

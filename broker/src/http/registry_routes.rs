@@ -53,8 +53,8 @@ impl Routes for RegistryRoutes {
         // Accept more host names than the console does, because clients use whatever names their networks provide.
         // Authorization is left to the registry, which checks each subject.
         let guard = Guard { hosts: HostCheck::Api, origins: true, ..Guard::NONE };
-        // The server cannot close a connection whose request is waiting inside the registry. So limit concurrent writes
-        // and large reads, which could otherwise occupy every connection.
+        // Limit how many writes and large reads run at once. They can wait inside the registry, where the HTTP server
+        // cannot close their connections, so they could otherwise occupy every connection slot.
         let is_large =
             || self.health.running_broker().is_some_and(|broker| broker.schema_registry().has_large_response(path));
         let pool = match method {

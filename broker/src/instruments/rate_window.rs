@@ -2,7 +2,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-/// The shortest interval over which growth is meaningful.
+/// The minimum interval over which a rate is measured, and the minimum time between snapshots.
 const MIN_WINDOW_MS: u64 = 15_000;
 
 /// A snapshot of the counters.
@@ -12,7 +12,7 @@ struct Snapshot<const N: usize> {
     totals: [u64; N],
 }
 
-/// The last two snapshots of `N` counters. A read takes a snapshot if the newest is at least `MIN_WINDOW_MS` old.
+/// The last two snapshots of `N` counters. `sample` takes a new snapshot if the newest is at least `MIN_WINDOW_MS` old.
 #[derive(Debug)]
 pub(crate) struct RateWindow<const N: usize>(Mutex<[Snapshot<N>; 2]>);
 
@@ -22,8 +22,8 @@ impl<const N: usize> RateWindow<N> {
         RateWindow(Mutex::new([Snapshot { at_ms: 0, totals: [0; N] }; 2]))
     }
 
-    /// Returns the growth over the last 15 to 30 seconds, or since the previous read if that is older. `now_ms` is the
-    /// time since broker startup.
+    /// Returns how much each counter in `totals` grew over the last 15 to 30 seconds. Snapshots are taken only by this
+    /// method, so the interval is longer if it is called rarely. `now_ms` is the time since broker startup.
     pub(crate) fn sample(&self, now_ms: u64, totals: [u64; N]) -> CounterDeltas<N> {
         let mut snapshots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if now_ms.saturating_sub(snapshots[1].at_ms) >= MIN_WINDOW_MS {

@@ -1,5 +1,5 @@
-//! Metrics under the names of kafka_exporter (danielqsj/kafka_exporter), plus some that its users request but it
-//! lacks.
+//! Exports metrics under the same names as kafka_exporter (danielqsj/kafka_exporter), plus some metrics that its users
+//! have requested but that it does not provide.
 
 use std::sync::Arc;
 

@@ -65,7 +65,7 @@ impl ReplicationQueues {
         self.lag_max_ms.store(lag_max_ms, Ordering::Release);
     }
 
-    /// Whether a controlled shutdown is in progress, so only acks=all is accepted.
+    /// Whether a controlled shutdown is in progress. During one, partitions accept only acks=all writes.
     pub(super) fn is_shutting_down(&self) -> bool {
         self.is_shutting_down.load(Ordering::Acquire)
     }
@@ -87,7 +87,7 @@ impl ReplicationQueues {
         }
     }
 
-    /// Waits for an ISR proposal, or for the first partition that needs a lag check. Cancel-safe.
+    /// Waits until an ISR proposal is queued, or the queue of lag checks becomes non-empty. Cancel-safe.
     pub(crate) async fn isr_work_added(&self) {
         self.isr_work_added.notified().await;
     }
@@ -118,13 +118,15 @@ impl ReplicationQueues {
         self.repair_requested.notified().await;
     }
 
-    /// Queues a report that the leader of this epoch lacks records.
+    /// Queues a report to the controller that the partition's leader in `leader_epoch` lacks records that the local
+    /// replica has.
     pub(super) fn report_dispute(&self, partition: PartitionKey, leader_epoch: i32) {
         lock(&self.disputes).insert(partition, leader_epoch);
         self.request_repair();
     }
 
-    /// Takes the partitions whose leader lacks records of the local replica, to report them to the controller.
+    /// Takes the disputes to report to the controller: the partitions whose leader lacks records that the local replica
+    /// has, each with that leader's epoch.
     pub(crate) fn take_disputes(&self) -> BTreeMap<PartitionKey, i32> {
         std::mem::take(&mut lock(&self.disputes))
     }
@@ -143,7 +145,7 @@ impl ReplicationQueues {
         self.leaders_changed.subscribe()
     }
 
-    /// The leaders with new partitions that no fetcher has taken yet.
+    /// The leaders of the partitions that this broker has started to follow but that no fetcher has picked up yet.
     pub(crate) fn pending_leaders(&self) -> Vec<i32> {
         lock(&self.new_followers).keys().copied().collect()
     }

@@ -39,15 +39,16 @@ impl Partition {
         self.is_leader.load(Ordering::Acquire)
     }
 
-    /// Whether commits depend on other replicas.
+    /// Whether this broker is a follower or a leader with followers, as opposed to the partition's only replica.
     pub(crate) fn is_replicated(&self) -> bool {
         self.is_replicated.load(Ordering::Acquire)
     }
 
-    /// Takes the role that the image assigns. Blocks on the disk. The caller must pass images in order.
+    /// Becomes leader, sole replica or follower, as the metadata `image` specifies. Blocks on the disk. The caller must
+    /// pass images in order.
     ///
     /// # Errors
-    /// The log's error; the partition then serves no requests.
+    /// A storage error from the log. The partition then serves no requests.
     pub(super) fn apply_state(
         self: &Arc<Self>,
         image: &Image,
@@ -90,7 +91,8 @@ impl Partition {
 
     fn become_leader(self: &Arc<Self>, assignment: Assignment) -> Result<(), StorageError> {
         let leader_epoch = assignment.leader_epoch;
-        // Stop fetching first, or the new epoch could start before the previous leader's last records.
+        // Stop fetching first. Otherwise records fetched from the previous leader could be appended after the offset at
+        // which the new epoch starts.
         self.stop_fetching();
         self.log.become_leader(leader_epoch)?;
         let queues = &self.disk.replication_queues;
@@ -101,7 +103,7 @@ impl Partition {
             self.set_high_watermark(leader.high_watermark());
             Role::Leader(Box::new(LeaderState::new(leader, log, &assignment)))
         });
-        // The new leader may need to propose an ISR change immediately.
+        // This call also proposes any ISR change that is already due for the new leader.
         self.advance_high_watermark();
         Ok(())
     }
@@ -138,7 +140,8 @@ impl Partition {
         had_role
     }
 
-    /// Replaces the role. `new_role` receives the previous high watermark.
+    /// Replaces the role with the result of `new_role`, which is called with the current high watermark. Fails the
+    /// requests that were waiting on the old leader role, and wakes waiting fetches.
     fn change_role(&self, leader_epoch: i32, new_role: impl FnOnce(i64) -> Role) {
         let mut role = lock(&self.role);
         let new = new_role(self.high_watermark());
@@ -169,7 +172,7 @@ impl Partition {
         }
     }
 
-    /// Fails all commit waiters with `error`.
+    /// Fails all writes that are waiting to be committed, with `error`.
     pub(super) fn fail_commit_waiters(&self, error: ErrorCode) {
         let failed = match &mut *lock(&self.role) {
             Role::Leader(leader_state) => leader_state.fail_waiters(error),
@@ -178,8 +181,8 @@ impl Partition {
         complete_waiters(failed);
     }
 
-    /// Runs `update` on the leader state, then does what [`Partition::advance_high_watermark`] does under the same
-    /// lock. Returns `None` unless this broker leads a replicated partition.
+    /// Runs `update` on the leader state and then advances the high watermark, without releasing the role lock in
+    /// between. Returns `None`, without calling `update`, unless this broker leads a replicated partition.
     fn update_leader_state<T>(self: &Arc<Self>, update: impl FnOnce(&mut LeaderState, u64) -> T) -> Option<T> {
         let now_ms = self.disk.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
@@ -207,8 +210,8 @@ impl Partition {
         Some(leader_state)
     }
 
-    /// Implements `advance_high_watermark`. Takes the role lock's guard by value, to release the lock before notifying
-    /// waiters.
+    /// Does the work of `advance_high_watermark` with the role lock already held. Consumes the guard, so that it can
+    /// release the lock before notifying waiters.
     fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
         let queues = &self.disk.replication_queues;
         let Role::Leader(leader_state) = &mut *role else { return };
@@ -242,7 +245,8 @@ impl Partition {
         self.log.set_high_watermark(high_watermark);
     }
 
-    /// The log range that this replica reports for replication.
+    /// Returns the log's offset range for the replication protocol. If the partition requires fsync, only flushed
+    /// records count toward `acked_end`.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
         let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
         let durable_end = if self.fsync.load(Ordering::Acquire) { self.log.durable_offset().min(end) } else { end };
@@ -256,7 +260,7 @@ impl Partition {
     pub(crate) fn check_acks_all(&self) -> Result<(), ErrorCode> {
         match &*lock(&self.role) {
             Role::Leader(leader_state) => leader_state.leader.check_acks_all(),
-            // The log itself rejects writes on a non-leader.
+            // A sole replica needs no ISR check. On a non-leader, the append itself fails later.
             _ => Ok(()),
         }
     }
@@ -271,7 +275,7 @@ impl Partition {
             waiter.take().into_iter().for_each(|waiter| leader_state.add_waiter(waiter));
         });
         if let Some(waiter) = waiter {
-            // This broker lost leadership in the meantime.
+            // The closure above did not take the waiter, so this broker has lost leadership since the append.
             complete_waiters(vec![waiter.fail(ErrorCode::NOT_LEADER_OR_FOLLOWER)]);
         }
     }
@@ -280,7 +284,8 @@ impl Partition {
     pub(crate) fn on_follower_fetch(self: &Arc<Self>, fetch: &FollowerFetch, log_start: i64) -> FetchDecision {
         let leader_decision = self.update_leader_state(|leader_state, now_ms| {
             if leader_state.leader.is_repeated_fetch(fetch) {
-                // The follower repeated its fetch, perhaps because it rejected the batch at this offset as corrupt.
+                // The follower fetches the same offset again, perhaps because it rejected the batch there as corrupt.
+                // Have the local copy of that batch checked.
                 self.request_verification(fetch.offset);
             }
             let decision = leader_state.leader.on_fetch(now_ms, fetch, |epoch| self.end_of_epoch(epoch));

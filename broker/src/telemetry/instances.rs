@@ -17,7 +17,8 @@ const EXPIRY_MIN_MS: u64 = 60_000;
 pub(super) struct Instance {
     pub(super) subscription_id: i32,
     pub(super) interval_ms: u32,
-    /// The version of the subscriptions from which this state was derived.
+    /// The version of the broker's client metrics subscriptions when this instance was built. The instance is rebuilt
+    /// when that version changes.
     version: u64,
     last_get_ms: Option<u64>,
     last_push_ms: Option<u64>,
@@ -102,8 +103,8 @@ pub(super) struct Instances {
 }
 
 impl Instances {
-    /// Returns the instance `id`. Creates it with `create` if it is unknown, expired or from another subscription
-    /// `version`.
+    /// Returns the client instance `id`. Builds a new one with `create` if the instance is unknown or expired, or if
+    /// the metrics subscriptions have changed since it was built (its `version` differs).
     pub(super) fn get_or_create(
         &mut self,
         id: Uuid,

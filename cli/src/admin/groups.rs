@@ -56,7 +56,7 @@ pub(crate) struct Member {
     pub(crate) client_id: String,
     pub(crate) host: String,
     pub(crate) assigned: Assignment,
-    /// Set only in consumer protocol groups.
+    /// The assignment that the member is converging to. `None` in a classic group.
     pub(crate) target: Option<TargetAssignment>,
 }
 

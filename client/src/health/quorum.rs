@@ -62,7 +62,8 @@ impl Voter {
     }
 }
 
-/// The voters of a quorum. `brokers` includes the fenced ones.
+/// Returns each voter of the metadata quorum with its state. `brokers` must include fenced brokers, because the fenced
+/// flag shows that a voter is down.
 #[must_use]
 pub fn voters(quorum: &PartitionData, brokers: &[DescribeClusterBroker]) -> Vec<Voter> {
     let since_contact_ms = time_since_contact(quorum);

@@ -14,7 +14,7 @@ use crate::socket::{DeadlineSocket, connect};
 use crate::{Authorization, HttpError, HttpProxy, HttpUrl, blocking};
 
 const REDIRECTS_MAX: usize = 3;
-/// The length at which a rejected redirect's target is truncated in the error.
+/// The maximum number of characters of a rejected redirect's `Location` that an error message shows.
 const LOCATION_MAX_CHARS: usize = 100;
 /// Limit for a proxy's response to CONNECT.
 const TUNNEL_RESPONSE_MAX_BYTES: u64 = 64 << 10;
@@ -28,7 +28,7 @@ pub struct HttpRequest<'a> {
     pub target: &'a str,
     /// The value of the `Authorization` header.
     pub authorization: Option<&'a Authorization>,
-    /// The media type and the body.
+    /// The request's `Content-Type` and its body.
     pub body: Option<(&'a str, &'a str)>,
 }
 
@@ -53,7 +53,8 @@ pub struct HttpResponse {
 pub struct HttpTls {
     /// The trust store and the client certificate.
     pub config: Arc<ClientConfig>,
-    /// Describes a failure and its remedy, which depends on how `config` was built.
+    /// Turns a TLS error into a message with a remedy. The caller supplies it, because the remedy depends on how
+    /// `config` was built.
     pub explain: fn(&rustls::Error) -> String,
 }
 

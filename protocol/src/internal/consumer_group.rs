@@ -1,6 +1,7 @@
 //! The `__consumer_offsets` records of consumer protocol groups (KIP-848).
 //!
-//! Every value is flexible from its first version, so that fields can be added without breaking older brokers.
+//! Every value type uses the flexible encoding from its first version, so that tagged fields can be added without
+//! breaking older brokers.
 
 use bytes::Bytes;
 

@@ -59,9 +59,10 @@ api! {
         replica_id: i32,
         replica_directory_id: Uuid [since 2],
         log_end_offset: i64,
-        /// In ms by the leader's clock; −1 if unknown, and for the leader itself.
+        /// When the replica last fetched, in milliseconds by the leader's clock; −1 if unknown, and for the leader
+        /// itself.
         last_fetch_timestamp: i64 [since 1] = -1,
-        /// By the leader's clock, in milliseconds; −1 unknown.
+        /// When the replica was last caught up with the leader, in milliseconds by the leader's clock; −1 if unknown.
         last_caught_up_timestamp: i64 [since 1] = -1,
     }
 }

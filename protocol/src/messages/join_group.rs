@@ -12,7 +12,7 @@ api! {
     request JoinGroupRequest {
         group_id: String,
         session_timeout_ms: i32,
-        /// −1 uses the session timeout.
+        /// −1 means that `session_timeout_ms` is also the rebalance timeout.
         rebalance_timeout_ms: i32 [since 1] = -1,
         /// Empty to have the coordinator assign an ID.
         member_id: String,

@@ -38,7 +38,8 @@ api! {
     struct AcknowledgementBatch {
         first_offset: i64,
         last_offset: i64,
-        /// 0 gap, 1 accept, 2 release, 3 reject, 4 renew; one for each offset, or one for all.
+        /// Either one entry per offset in the range, or a single entry for the whole range. The values are 0 (gap), 1
+        /// (accept), 2 (release), 3 (reject) and 4 (renew).
         acknowledge_types: Vec<i8>,
     }
 

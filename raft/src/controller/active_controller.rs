@@ -14,7 +14,7 @@ use crate::handles::RaftHandles;
 use crate::node::Node;
 use crate::types::{Proposal, node_id};
 
-/// The delay before checking leadership again.
+/// The pause after the controller loop ends, before checking again whether this node is the leader.
 const LEADERSHIP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs the active controller whenever this node is the leader.
@@ -49,8 +49,8 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
     tracing::info!(replaced = previous_controller_id, "this node is the active controller");
     node.broker_sessions.activate(&handles.published.image(), previous_controller_id);
     failure_detector::probe_all_members(node, handles);
-    // Check the broker sessions twice per heartbeat interval. Their clock advances by at most one heartbeat interval
-    // per check, so it would run slow with less frequent checks.
+    // Check the broker sessions twice per heartbeat interval. The clock that times out sessions advances by at most one
+    // heartbeat interval per check, so with less frequent checks it would fall behind real time.
     let mut interval =
         tokio::time::interval(node.broker_sessions.heartbeat_interval().max(Duration::from_millis(2)) / 2);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -59,8 +59,8 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
             _ = interval.tick() => {}
             () = node.broker_sessions.changed() => {}
         }
-        // Propose nothing without a majority: broker heartbeats may not be reaching this node, and a proposal could
-        // commit long after it became obsolete.
+        // Propose nothing while this node is out of contact with a majority of voters: broker heartbeats may not be
+        // reaching it either, and a proposal could commit long after it became obsolete.
         if !node.is_active_controller(handles) {
             continue;
         }

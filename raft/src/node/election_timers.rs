@@ -53,7 +53,8 @@ impl ElectionTimers {
         lock(&self.state).min_log_id = log_id;
     }
 
-    /// Renews the leader's lease after accepting one of its messages.
+    /// Called when this node accepts a message from the leader. Extends the lease, during which this node rejects vote
+    /// requests, and postpones its own campaign.
     pub(crate) fn renew_leader_lease(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now + self.lease_duration, now + self.fetch_timeout);
@@ -87,13 +88,15 @@ impl ElectionTimers {
         lock(&self.state).campaign_at
     }
 
-    /// Stores this node's own vote request while it collects votes. `None` clears the request afterwards.
+    /// Sets this node's own vote request when it starts to collect votes, and clears it with `None` when it is done. In
+    /// between, the node rejects rival candidates that it outranks.
     pub(crate) fn set_candidacy(&self, candidacy: Option<VoteRequest<RaftId>>) {
         lock(&self.state).candidacy = candidacy;
     }
 
-    /// Records that an openraft election was triggered directly, without the campaign that normally collects the votes
-    /// first. A campaign follows if that election fails.
+    /// Records that this node triggered an openraft election directly because the leader exited, skipping the campaign
+    /// that normally collects the votes first. Ends the old leader's lease and makes a campaign due at once, in case
+    /// that election fails.
     pub(crate) fn on_direct_election(&self) {
         let (mut state, now) = (lock(&self.state), Instant::now());
         (state.lease_until, state.campaign_at) = (now, now);

@@ -76,7 +76,7 @@ struct AddressPool {
 struct Connection {
     framed: FramedStream,
     peer: Hello,
-    /// This node's member identity during the handshake.
+    /// The identity that this node had when it made the handshake. The connection is not reused once that changes.
     member_identity: MemberIdentity,
 }
 
@@ -174,8 +174,8 @@ impl ConnectionPool {
                     return Ok((address, connection));
                 }
                 Ok(connection) => {
-                    // Another member now has this address, as happens after a disk is replaced. That is expected, so it
-                    // is not logged.
+                    // A different member responded at this address, as happens after a disk is replaced. Treat the
+                    // wanted member as unreachable there. This is expected, so it is not logged.
                     let message = format!("{address} now belongs to node {}", connection.peer.node_id);
                     self.pool(&address).put_back(connection);
                     last_error
@@ -217,10 +217,11 @@ impl ConnectionPool {
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }
 
-    /// Takes from a polled peer's report the addresses of the members that have not connected to this node yet.
+    /// Learns member addresses from `info`, the report of a peer that this node polled. An address that this node
+    /// already knows for a member is kept.
     pub(crate) fn record_addresses(&self, info: &NodeInfo) {
-        // A node of an older release reports no `status`, so use the addresses in its metadata log. That node dials
-        // those addresses itself, so they are known to belong to its cluster.
+        // A peer on an older release reports no `status`, so fall back to the addresses in its metadata log. That peer
+        // dials those addresses itself, so they are known to belong to its cluster.
         let stored =
             || info.members.values().filter_map(|m| Some((m.directory_id.clone(), m.address.clone()?))).collect();
         let mut advertised = lock(&self.advertised);
@@ -231,7 +232,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Rejects a caller if another process with the same identity still responds.
+    /// Rejects the inbound handshake `caller` if a different process with the same directory id connected earlier and
+    /// still responds. The caller then runs on a copy of that node's data directory.
     pub(crate) async fn check_not_duplicate(&self, caller: &Hello) -> Result<(), HandshakeRejected> {
         let previous = lock(&self.handshakes).get(&caller.directory_id).cloned();
         let Some(previous) = previous.filter(|previous| !previous.is_same_process(caller)) else { return Ok(()) };
@@ -247,7 +249,8 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether the process that listens at `address` sent the handshake `caller`.
+    /// Checks that `caller`, the handshake of an inbound connection, really came from the process that listens at
+    /// `address`, by connecting back to that address.
     pub(crate) async fn confirm_handshake(self: &Arc<Self>, address: &Address, caller: &Hello) -> bool {
         if caller.has_secret.is_some() {
             let confirmed = async {
@@ -331,8 +334,8 @@ impl ConnectionPool {
         if is_node { Origin::Node(ip) } else { Origin::unknown(ip) }
     }
 
-    /// Checks over a new connection whether a member responds. Also returns `ConnectionRefused` if another member has
-    /// taken its address.
+    /// Checks over a new connection whether `member` responds. If a different member responds at its address, the
+    /// result is `ConnectionRefused`, as if nothing listened there.
     pub(crate) async fn probe(&self, member: &Member) -> Result<(), CallError> {
         let mut last_error = CallError::Unreachable(ErrorKind::AddrNotAvailable.into());
         for address in self.addresses(member) {
@@ -482,7 +485,8 @@ impl ConnectionPool {
 }
 
 impl AddressPool {
-    /// Takes an idle connection, discarding those that the peer has closed or that were opened under another identity.
+    /// Takes an idle connection. Discards those that the peer has closed, and those whose handshake this node made
+    /// before its `member_identity` changed.
     fn take(&self, member_identity: &MemberIdentity) -> Option<Connection> {
         let mut idle = lock(&self.idle);
         while let Some(mut connection) = idle.pop() {

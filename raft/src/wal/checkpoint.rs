@@ -29,7 +29,7 @@ pub(crate) struct WalPosition {
     pub(crate) offset: u64,
 }
 
-/// The content of the file.
+/// The content of the `wal.checkpoint` file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
     /// Everything before this position was flushed.

@@ -26,12 +26,13 @@ impl Budget {
         Budget { limit_bytes, spent_bytes: Cell::new(0) }
     }
 
-    /// The budget for parsing an input of this length in a broker.
+    /// The budget for parsing `input_bytes` of input in a broker.
     pub fn for_input(input_bytes: usize) -> Budget {
         Budget::new(input_bytes.saturating_mul(BYTES_PER_INPUT_BYTE).saturating_add(BASE_BYTES))
     }
 
-    /// The budget for a record of this length in a command-line tool, which shares its memory with no other client.
+    /// The budget for parsing a record of `input_bytes` in a command-line tool. It is larger than in a broker, where
+    /// all clients share the memory.
     pub fn for_tool(input_bytes: usize) -> Budget {
         Budget::new(input_bytes.saturating_mul(64).saturating_add(64 << 20))
     }

@@ -14,7 +14,7 @@ const UNSECURED_KEY: &str = "ottla.oauthbearer.unsecured";
 #[derive(Clone, Debug, PartialEq)]
 pub struct BearerSettings {
     pub(super) rules: ClaimRules,
-    /// `None` if the listener accepts unsigned tokens.
+    /// Where to get the keys that verify token signatures. `None` if the listener accepts unsigned tokens.
     pub(super) jwks: Option<JwksSettings>,
 }
 

@@ -9,9 +9,9 @@ use rustls::{CipherSuite, ConfigBuilder, ConfigSide, SupportedProtocolVersion, W
 /// All supported key exchange groups, cheapest first.
 pub(super) const GROUPS: [&dyn SupportedKxGroup; 3] = [X25519, SECP256R1, SECP384R1];
 
-/// The key exchange groups without P-384, which costs the server several times as much CPU. If P-384 were enabled,
-/// rustls would choose it whenever a client supports it, as most do. That would force a HelloRetryRequest, because few
-/// clients send a key share for P-384.
+/// The key exchange groups that the server uses unless a client supports neither. P-384 is left out because it costs
+/// the server several times as much CPU. If it were enabled, rustls would choose it whenever a client supports it, as
+/// most do. That would also force a HelloRetryRequest, because few clients send a key share for P-384.
 pub(super) const CHEAP_GROUPS: [&dyn SupportedKxGroup; 2] = [X25519, SECP256R1];
 
 /// Each supported suite with its Java name and its OpenSSL name.

@@ -29,7 +29,7 @@ pub struct ClientTls {
 }
 
 impl ClientTls {
-    /// Reads all files once.
+    /// Builds the TLS configuration. The key and trust store files are read here and never reloaded.
     ///
     /// # Errors
     /// A message that names the setting, the file, the problem and the remedy.

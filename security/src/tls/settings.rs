@@ -14,7 +14,8 @@ const JVM_ONLY_SETTINGS: [&str; 5] = [
     "ssl.secure.random.implementation",
     "security.providers",
 ];
-/// Java's `SSLContext` names for `ssl.protocol`. As in Java, `ssl.enabled.protocols` determines the versions.
+/// The values accepted for `ssl.protocol`: Java's `SSLContext` names. As in Java, they do not select the TLS versions;
+/// `ssl.enabled.protocols` does.
 const SSL_CONTEXT_NAMES: [&str; 8] = ["TLS", "TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1", "SSL", "SSLv3", "SSLv2"];
 /// Kafka's default engine factory, the only accepted value of `ssl.engine.factory.class`.
 const DEFAULT_ENGINE_FACTORY: &str = "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory";
@@ -192,7 +193,8 @@ pub(super) fn content_digest(contents: &[Vec<u8>]) -> [u8; 32] {
 
 type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Returns either a key store, or a certificate and a key that are each inline PEM or a separate file.
+/// Reads the settings that say where the private key and its certificates are: either in one key store, or given
+/// separately, each as inline PEM or as a file.
 fn read_key_sources(value: Lookup<'_>) -> Result<Vec<KeystoreSource>, String> {
     let password = value("ssl.keystore.password").map(Secret::new);
     let mut separate = Vec::new();

@@ -50,7 +50,7 @@ pub struct GroupConfig {
 /// The allowed protocol migrations for a non-empty group (KIP-848). An empty group can always change its protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MigrationPolicy {
-    /// Both upgrade and downgrade.
+    /// Allows both `Upgrade` and `Downgrade`.
     #[default]
     Bidirectional,
     /// A classic group is upgraded when a consumer protocol member joins.

@@ -117,7 +117,8 @@ impl RetentionBase {
         }
     }
 
-    /// Whether the offset has expired. A backward step of the wall clock expires nothing.
+    /// Whether the offset has expired. If the wall clock jumps backward, the offset's age shrinks, so nothing expires
+    /// early.
     fn is_expired(&self, value: &OffsetValue, ctx: &CallContext<'_>) -> bool {
         let now_ms = ctx.now.wall_ms;
         if let Some(expire_timestamp_ms) = value.expire_timestamp_ms {

@@ -1,6 +1,7 @@
 //! Estimates of the heap memory that groups take, and of what a request adds.
 //!
-//! The constants include map nodes, which are allocated whole and may be half empty, and the allocator's rounding.
+//! The constants include two kinds of overhead: map nodes, which may be half empty, and the allocator's rounding of
+//! sizes.
 
 use bytes::Bytes;
 
@@ -59,7 +60,8 @@ pub(super) fn subscription_bytes(metadata: &ConsumerMemberMetadata) -> usize {
         + metadata.classic.as_ref().map_or(0, |classic| protocols_bytes(&classic.protocols))
 }
 
-/// The memory that a JoinGroup adds. `old_bytes` is the size of an existing member's subscription.
+/// The memory that a JoinGroup adds. `old_bytes` is the size of the subscription that the request replaces, or `None`
+/// for a new member.
 pub(super) fn join_growth(request: &JoinRequest, old_bytes: Option<usize>) -> usize {
     let new_bytes = protocols_bytes(&request.protocols);
     let instance_id = request.group_instance_id.as_deref();

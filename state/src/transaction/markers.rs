@@ -11,7 +11,7 @@ use super::metadata::{Partitions, TransactionMetadata, TransactionState};
 use super::registry::OpenTransaction;
 use super::{MarkerAttempt, MarkerResult, Markers, MarkersWritten};
 
-/// The meaning of one partition's marker result.
+/// What the coordinator does after an attempt to write a transaction marker to one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MarkerOutcome {
     /// The marker is written or is not needed.

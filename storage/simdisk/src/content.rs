@@ -189,7 +189,7 @@ impl CrashBehavior {
 enum WriteOrder {
     /// The first `n` changes reached the disk.
     Prefix(usize),
-    /// Each sector independently kept some prefix of the changes.
+    /// Each sector received only the first `n` changes, with `n` chosen independently per sector.
     Scattered,
 }
 

@@ -30,9 +30,10 @@ use crate::segment::intact_batches::segment_bases;
 use crate::topic_partition::TopicPartition;
 use crate::{format_version, parallel_io};
 
-/// How many bytes after an invalid frame replay searches for a valid frame.
+/// After an invalid frame, replay searches this many bytes for a later valid frame.
 const SEARCH_BYTES: u64 = 4 * FRAME_MAX_BYTES as u64;
-/// Replay flushes with more threads than a checkpoint does, because nothing else uses the disk yet.
+/// The number of logs per thread when replay flushes them in parallel. Replay uses more threads than a checkpoint does,
+/// because nothing else uses the disk yet.
 const LOGS_PER_FLUSH_THREAD: usize = 4;
 
 /// The state in which replay found the journal.
@@ -93,9 +94,9 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
 /// Removes a journal that was replayed.
 pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE_NAME);
-    // Clear the entries first. Otherwise a crash could leave the format version lowered while the journal still has
-    // entries. An earlier release, which ignores the journal, could then truncate the logs that those entries belong
-    // to.
+    // Clear the entries before `remove_files` lowers the directory's format version, which lets releases without a
+    // journal open it. Otherwise a crash could leave the lower version next to a journal with entries, and such a
+    // release could then truncate the logs that those entries belong to.
     if let (_, Some(journal)) = open(disk, &path)? {
         journal.clear().map_err(StorageError::io("write", &path))?;
     }
@@ -183,12 +184,13 @@ struct Replay<'a> {
 
 struct ReplayedLog {
     dir: PathBuf,
-    /// The topic ID from `partition.metadata`, or `None` if that file is damaged. The log directory restores the file
-    /// later.
+    /// The topic ID from `partition.metadata`, or `None` if that file is damaged. The log is then replayed without
+    /// checking the ID, and the file is restored later in startup.
     topic_id: Option<Uuid>,
-    /// The records below this offset are flushed. Their segments may have been compacted or deleted since.
+    /// The records below this offset are already flushed, so they are not replayed. Their segments may have been
+    /// compacted or deleted since.
     flushed_offset: i64,
-    /// The offset after the last entry.
+    /// The offset after the last record that the journal has for this partition.
     end_offset: i64,
     segment: Option<ReplayedSegment>,
     written_bytes: u64,
@@ -229,7 +231,8 @@ impl Replay<'_> {
             *slot = None;
             return Ok(());
         }
-        // Write even if the file already has these bytes, because a failed fsync may have marked their pages clean.
+        // Write even if the file already reads back these bytes. After a failed fsync they may be only in the page
+        // cache, marked clean, and no later fsync would write them to disk.
         segment.file.write_at(entry, destination.segment_position).map_err(failed)?;
         segment.length = segment.length.max(destination.segment_position + entry.len() as u64);
         log.written_bytes += entry.len() as u64;
@@ -237,8 +240,8 @@ impl Replay<'_> {
     }
 }
 
-/// Whether a partition directory's topic ID matches a journal entry's. A slightly damaged ID also matches: the log
-/// directory restores such an ID later and keeps the log, so the log must be replayed.
+/// Whether a partition directory's topic ID matches a journal entry's. A slightly damaged ID also matches: startup
+/// later repairs such an ID and keeps the log, so the log must be replayed.
 fn is_same_topic(stored: Uuid, journaled: Uuid) -> bool {
     stored == journaled || partition_metadata::is_damaged_copy(stored, journaled)
 }
@@ -291,7 +294,7 @@ impl ReplayedLog {
 
 /// Whether the segment file has a batch at the same offset as one in `entry`, but with a different leader epoch. One of
 /// the two was then written before a truncation and the other after it, as can happen in a copy of a running broker's
-/// directory. Replay would mix two histories of the log.
+/// directory. Such an entry must not be replayed, because that would mix two histories of the log.
 fn has_other_history(file: &dyn DiskFile, position: u64, entry: &[u8]) -> io::Result<bool> {
     let mut stored = vec![0; entry.len()];
     let count = file.read_at(&mut stored, position)?;

@@ -17,7 +17,7 @@ pub struct TxnMarker {
     pub producer_id: i64,
     /// The producer epoch. With transaction version 2, it is one higher than in the transaction's batches.
     pub producer_epoch: i16,
-    /// The leader epoch of the coordinator's partition.
+    /// The transaction coordinator's epoch, which is the leader epoch of its `__transaction_state` partition.
     pub coordinator_epoch: i32,
     /// True for commit, false for abort.
     pub committed: bool,
@@ -42,7 +42,8 @@ pub(crate) enum SequenceCheck {
 }
 
 impl ProducerStates {
-    /// Checks a batch against its producer's state. Batches from coordinators have no sequence numbers.
+    /// Checks a batch's producer epoch, transaction state and sequence numbers against its producer's state. The
+    /// sequence and duplicate checks apply only to client batches, because coordinators write no sequence numbers.
     pub(crate) fn check(
         &self,
         batch: &Batch<'_>,
@@ -110,7 +111,9 @@ impl ProducerStates {
         if sequence == expected { Ok(()) } else { Err(out_of_order(expected)) }
     }
 
-    /// Starts verifying that a producer may open a transaction on this partition.
+    /// Starts the KIP-890 check that the transaction coordinator has added this partition to the producer's
+    /// transaction. Returns `Ongoing` if the transaction is already open here, so that the coordinator need not be
+    /// asked.
     pub(crate) fn start_verification(
         &mut self,
         request: VerificationRequest,
@@ -131,19 +134,21 @@ impl ProducerStates {
 }
 
 impl ProducerEntry {
-    /// Finds a retained batch with the same sequence range.
+    /// Finds a batch with the same first and last sequence number among the producer's most recent batches.
     fn find_duplicate(&self, batch: &Batch<'_>) -> Option<&BatchMetadata> {
         let sequences = (batch.base_sequence(), batch.last_sequence());
         self.batches.iter().find(|retained| (retained.first_sequence, retained.last_sequence) == sequences)
     }
 }
 
-/// Checks whether a marker may be appended. A repeated marker is accepted and ends no transaction.
+/// Checks that neither the producer epoch nor the coordinator epoch of a transaction marker is fenced. A repeat of a
+/// marker that is already in the log is accepted, and has no effect.
 pub(crate) fn check_marker(producers: &ProducerStates, marker: &TxnMarker) -> Result<(), AppendError> {
     let TxnMarker { producer_id, producer_epoch: epoch, coordinator_epoch, .. } = *marker;
     let Some(producer) = producers.producers.get(&producer_id) else { return Ok(()) };
     let is_fenced = if marker.transaction_version >= EPOCH_BUMP_VERSION {
-        // The coordinator resends a marker after a restart or a lost response.
+        // Every marker bumps the epoch, so one with the current epoch is normally stale. But if no transaction is open,
+        // accept it as a retry: the coordinator resends a marker after a restart or a lost response.
         let is_retry = epoch == producer.epoch && producer.txn_first_offset.is_none();
         epoch <= producer.epoch && !is_retry
     } else {

@@ -95,7 +95,8 @@ impl Segment {
         })
     }
 
-    /// Restores the state of a restart point. Returns false, and changes nothing, if the files do not match it.
+    /// Restores the segment's state from `point`. `length` is the size of the segment file. Returns false, and changes
+    /// nothing, if the segment and index files do not match `point`.
     pub(crate) fn resume(&self, disk: &dyn Disk, point: &RestartPoint, length: u64) -> Result<bool, StorageError> {
         if point.last_position >= point.position || point.position > length {
             return Ok(false);

@@ -35,7 +35,8 @@ fn fill(log: &PartitionLog, rng: &mut fastrand::Rng) {
     }
 }
 
-/// Compares reads at random offsets and sizes. Returns how many were zero-copy.
+/// Asserts that ordinary and zero-copy reads agree, at random offsets and sizes. Returns the number of chunks that came
+/// with a file location, and so were really zero-copy.
 fn compare_reads(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_valid: bool) -> usize {
     let (end, mut windows) = (log.log_end_offset(), 0);
     for _ in 0..2_000 {
@@ -57,7 +58,7 @@ fn compare_reads(log: &PartitionLog, rng: &mut fastrand::Rng, is_index_valid: bo
         let zero_copy = zero_copy.chunks().concat();
         let (shorter, longer) = if read.len() < zero_copy.len() { (&read, &zero_copy) } else { (&zero_copy, &read) };
         assert!(longer.starts_with(shorter) && shorter.is_empty() == longer.is_empty(), "{context}");
-        // With a wrong index, reads are still correct but may be shorter.
+        // Both reads return the same batches, except that with a corrupt index one of them may stop earlier.
         assert!(!is_index_valid || shorter == longer, "{context}");
         assert!(shorter != longer || read_hit_limit == hit_limit, "{context}");
     }
@@ -142,7 +143,8 @@ fn small_and_empty_reads_do_not_block() {
     assert!(offset == end && empty > 10, "{empty} were empty up to {offset}");
 }
 
-/// The index lookup skips over the damaged batch header, so the read itself must detect the damage.
+/// The index points past the corrupt header, so looking up where the read ends does not notice it. The read itself must
+/// detect it and stop there.
 #[test]
 fn copied_read_ends_before_a_corrupt_header() {
     let path = tempfile::tempdir().unwrap();
@@ -210,7 +212,7 @@ fn wrong_index_does_not_corrupt_zero_copy_reads() {
         drop((dir, log));
         let index = &test_support::log_fixture::files(path.path(), ".index")[0];
         let mut content = fs::read(index).unwrap();
-        // Leave the last entry intact, because opening the log would detect its corruption.
+        // Corrupt any index entry but the last. Opening the log checks the last entry and would detect the damage.
         for _ in 0..3 {
             let position = rng.usize(..content.len() / 8 - 1) * 8 + rng.usize(6..8);
             content[position] ^= rng.u8(1..);

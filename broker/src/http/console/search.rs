@@ -25,9 +25,10 @@ const INITIAL_WINDOW: i64 = 500;
 const MAX_WINDOW: i64 = 100_000;
 /// The bytes of matches that a forward search buffers before it sends them. One record may exceed this limit.
 const ROUND_MAX_BYTES: usize = 4 << 20;
-/// The maximum total size of the records held for sorting.
+/// The maximum total size of the matches that a newest-first search holds in memory to sort them.
 pub(super) const SORTED_MAX_BYTES: usize = 64 << 20;
-/// Output lines are charged to the memory budget for responses once this many bytes have accumulated.
+/// Matches are charged to the broker's memory budget for responses in groups, not one by one: each time their output
+/// lines add up to this many bytes.
 const UNCHARGED_MAX_BYTES: usize = 32 << 10;
 /// The interval between progress updates.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -69,7 +70,7 @@ pub(super) struct Round {
     direction: Direction,
     /// Whether a match was dropped to stay within `max`.
     is_truncated: bool,
-    /// The output lines that have not been charged to the memory budget yet.
+    /// The keys of the `matches` that have not been charged to the broker's memory budget for responses yet.
     uncharged: Vec<SortKey>,
     uncharged_bytes: usize,
 }
@@ -101,8 +102,8 @@ impl Round {
         is_kept
     }
 
-    /// Adds an output line. Once enough lines have accumulated, charges them to the memory budget or spills them to
-    /// disk. May block.
+    /// Adds a match with its output line. Once the uncharged lines reach `UNCHARGED_MAX_BYTES`, charges them to the
+    /// broker's memory budget for responses, or spills them to disk. May block.
     pub(super) fn add_charged(&mut self, sort_key: SortKey, line: SpillBuffer<'_>, memory: &Memory) -> io::Result<()> {
         let is_spilled = line.is_spilled();
         let line = line.finish()?;
@@ -206,12 +207,12 @@ impl Search {
         let unavailable = self.skipped.clone();
         let mut progress =
             Progress { lines, is_page, scanned: 0, remaining: self.limit, reported_at: started, unavailable };
-        // Results from several partitions are ordered by timestamp, and those from one by offset.
+        // This selects the sort order of the results: by offset for a single partition, otherwise by timestamp.
         let is_single_partition = spans.len() == 1;
         let mut width = INITIAL_WINDOW.min(i64::try_from(self.limit).unwrap_or(INITIAL_WINDOW));
         if !is_page && self.direction == Direction::Backward {
-            // A backward export buffers whole records until every partition is scanned, so divide the offsets to scan
-            // among the partitions to limit memory.
+            // A newest-first export to a file holds whole records in memory until the round has scanned every
+            // partition. To limit that memory, split the round's offsets among the partitions.
             width = (width / i64::try_from(spans.len()).unwrap_or(width).max(1)).max(1);
         }
         loop {
@@ -259,7 +260,8 @@ impl Search {
         Ok(summary)
     }
 
-    /// Fails an export that may lack records, because a file has no way to say that it is partial.
+    /// Returns an error if the search is an export to a file and may lack records, because a file has no way to say
+    /// that it is partial.
     pub(super) fn check_export(&self, unavailable_partitions: &[i32]) -> Result<(), ApiError> {
         if self.criteria.format == OutputFormat::Page {
             return Ok(());

@@ -276,7 +276,8 @@ fn singular(entity_type: &str) -> &str {
     entity_type.strip_suffix('s').unwrap_or(entity_type)
 }
 
-/// Returns the config source code of values that are set directly on this entity.
+/// Returns the DescribeConfigs `config_source` of values that are set directly on this entity rather than inherited.
+/// For example, 1 is `DYNAMIC_TOPIC_CONFIG`.
 fn direct_config_source(resource_type: ResourceType, name: &str) -> i8 {
     match resource_type {
         ResourceType::Topic => 1,

@@ -1,11 +1,13 @@
-//! Compares two definitions of a name as Java does, ignoring docs, aliases and enum defaults.
+//! Checks whether two definitions of the same named type are equal. Like Avro's Java library, ignores docs, aliases and
+//! enum defaults.
 
 use super::types::{Field, TypeId, TypeKind, Types};
 use crate::json_parser::Value;
 use std::collections::{HashMap, HashSet};
 
-/// Whether two types are equal. `seen` holds the pairs of named types that are assumed equal unless this call finds a
-/// difference. Uses an explicit stack, because definitions can form arbitrarily long chains through their names.
+/// Whether two types are equal. `seen` collects the pairs of named types already visited. A pair that is met again is
+/// skipped as equal, which ends the walk through recursive types. Uses an explicit stack, because types that refer to
+/// each other by name can form arbitrarily long chains.
 pub(super) fn types_equal(types: &Types, pair: (TypeId, TypeId), seen: &mut HashSet<(TypeId, TypeId)>) -> bool {
     let mut stack = vec![pair];
     while let Some((one, other)) = stack.pop() {
@@ -57,7 +59,7 @@ fn values_equal(a: &Value, b: &Value) -> bool {
     }
 }
 
-/// Compares members regardless of order.
+/// Whether two JSON objects, given as name-value pairs, have the same members in any order.
 fn members_equal(a: &[(String, Value)], b: &[(String, Value)]) -> bool {
     if a.len() != b.len() {
         return false;

@@ -8,7 +8,7 @@ use crate::SchemaError;
 use crate::json_parser::Value;
 use crate::tags::{Entity, TAGS_PROPERTY, TagChange, TagCollector, TaggedEntity, tags_in_property};
 
-/// An item still to be visited.
+/// A type or field that `list` has yet to visit in its walk of the schema.
 enum PendingItem<'a> {
     Type(TypeId),
     Field(&'a str, &'a Field),
@@ -63,7 +63,7 @@ impl<'a> TagPath<'a> {
     }
 }
 
-/// Changes the tags in a canonical text.
+/// Applies the tag `changes` to a schema's canonical JSON `text`, and returns the new text.
 pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, SchemaError> {
     let mut document = Value::parse(text).map_err(|error| SchemaError(error.to_string()))?;
     let mut wanted: HashMap<&str, Vec<(&TagChange, TagPath<'_>)>> = HashMap::new();
@@ -101,7 +101,8 @@ pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, Schema
     }
 }
 
-/// Returns the fields or types nested in a member of a type.
+/// Given the JSON member `name` of a type or field definition and its value `inner`, returns the field or type
+/// definitions that the value holds.
 fn nested_in_member<'a>(name: &str, inner: &'a mut Value) -> Vec<&'a mut Value> {
     match (name, inner) {
         ("fields", Value::Array(fields)) => fields.iter_mut().collect(),

@@ -7,7 +7,8 @@ use super::uri;
 use crate::json_parser::Value;
 use crate::{Budget, Import, SchemaError, allocation_bytes};
 
-/// The maximum length of a resolved URI, because a base URI is scanned again for every schema below it.
+/// The maximum length of a resolved URI. It bounds parsing time, because a base URI is scanned again for every
+/// subschema that inherits it.
 const URI_MAX_BYTES: usize = 4096;
 
 /// The meta-schema URIs, without the scheme, and their drafts.
@@ -33,8 +34,8 @@ pub(super) struct Documents {
     pub(super) root: Value,
     /// The imported documents, with their reference names.
     pub(super) imports: Vec<(String, Value)>,
-    /// The memory budget for the documents and the URIs that are resolved in them. Each URI repeats its base, which may
-    /// be long.
+    /// The memory budget for the documents and for the URIs resolved from their `$id` and `$ref` values. The URIs count
+    /// because each contains a copy of its base URI, which may be long.
     budget: Budget,
 }
 
@@ -58,7 +59,7 @@ impl Documents {
         Ok(Documents { root, imports, budget })
     }
 
-    /// Copies `definitions` to `$defs`, where the later drafts expect them.
+    /// Copies each document's `definitions` to `$defs`, the name that JSON Schema uses since draft 2019-09.
     pub(super) fn with_definitions_as_defs(mut self) -> Result<Documents, SchemaError> {
         for document in std::iter::once(&mut self.root).chain(self.imports.iter_mut().map(|(_, import)| import)) {
             self.budget.spend(document.get("definitions").map_or(0, Value::heap_bytes))?;
@@ -75,7 +76,7 @@ impl Documents {
         self.budget.spend(allocation_bytes(uri.len()))
     }
 
-    /// Charges the memory budget for a part of a document that is parsed again while other parts are still in memory.
+    /// Charges the memory budget for `value`, a subschema that is about to be parsed again to inline it at a reference.
     pub(super) fn charge_copy(&self, value: &Value) -> Result<(), SchemaError> {
         self.budget.spend(value.heap_bytes())
     }

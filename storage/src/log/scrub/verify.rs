@@ -17,7 +17,7 @@ const MAGIC_POSITION: usize = 16;
 const CRC_START_POSITION: u64 = 21;
 const MAGIC: u8 = 2;
 
-/// What a segment must contain.
+/// The size and offset range that a segment's batches are checked against.
 #[derive(Clone)]
 pub(super) struct SegmentBounds {
     pub(super) bytes: u64,
@@ -35,12 +35,14 @@ struct CheckedBatch {
     epoch: i32,
 }
 
-/// The latest batch that passed all checks. The next batch can still reveal it as corrupt.
+/// The latest batch that passed all checks. It is kept because a corrupt base offset or leader epoch, which the CRC
+/// does not cover, may only show in comparison with the next batch.
 struct PreviousBatch {
     batch: CheckedBatch,
     /// The end offset of the batch before this one.
     expected_offset: i64,
-    /// The number of consecutive batches, up to this one, whose leader epoch is lower than the leader epoch cache says.
+    /// The length of the run of batches, ending with this one, that have a lower leader epoch than the leader epoch
+    /// cache records for their offsets.
     consecutive_low_epochs: u32,
 }
 
@@ -73,8 +75,9 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Restricts the scan to the batches around `offset`. The scan starts at `position`, taken from the offset index,
-    /// only if an intact batch is there, because a wrong index does not mean that the records are damaged.
+    /// Restricts the scan to the batches around `offset`. `position` is the start position that the offset index
+    /// suggests. It is ignored unless an intact batch is there, so that a corrupt index is not reported as damaged
+    /// records.
     pub(super) fn restrict(&mut self, position: u64, offset: i64) -> Result<(), StorageError> {
         self.last_offset = offset;
         match self.check_batch_at(position) {
@@ -171,9 +174,11 @@ impl<'a> Verifier<'a> {
         }
     }
 
-    /// Advances past a batch. Returns the previous batch as damage if its leader epoch is lower than the leader epoch
-    /// cache says while its neighbors' epochs are not. Several consecutive batches with low epochs are legitimate: a
-    /// broker writes them after its metadata was restored from an older copy.
+    /// Advances past `batch`, and returns the previous batch as damage if its leader epoch is corrupt.
+    ///
+    /// An epoch is "low" if it is below the one that the leader epoch cache records for the batch's offset. A single
+    /// low batch between normal ones is corrupt. A run of low batches is legitimate: a broker writes them after its
+    /// metadata was restored from an older copy.
     fn accept(&mut self, batch: CheckedBatch) -> Option<Damage> {
         let is_low = self.epochs.epoch_for_offset(batch.offsets.start).is_some_and(|recorded| batch.epoch < recorded);
         let before = self.previous.take();

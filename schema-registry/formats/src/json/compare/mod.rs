@@ -28,7 +28,7 @@ pub(super) use incompatibility_kinds::Policy;
 const STEPS_MAX: usize = 250_000;
 /// The maximum depth of nested schemas, including references. Bounds stack use.
 const DEPTH_MAX: usize = 200;
-/// A pair of schemas costs one extra step for each this many bytes of their rules (constraints).
+/// Comparing a pair of schemas costs one extra step (see `STEPS_MAX`) per this many bytes of constraints in them.
 const RULE_BYTES_PER_STEP: usize = 2048;
 /// Limits the total size of the rules (constraints) of the nested schemas that are being compared at once, because the
 /// comparison holds lists of their property names.
@@ -39,11 +39,11 @@ const MEMO_SELECTIVE_BYTES: usize = 1 << 20;
 const MEMO_MAX_BYTES: usize = 6 << 20;
 /// The memory of one memoized result, excluding its list of incompatibilities.
 const MEMO_ENTRY_BYTES: usize = 96;
-/// A result that took no more steps than this is cheap to compute again.
+/// A comparison that took at most this many steps counts as cheap to repeat; see `MEMO_SELECTIVE_BYTES`.
 const CHEAP_STEPS: usize = 16;
 
-/// A node in the reader's or the writer's schema. The node records which of the two it is in, because they swap roles
-/// below `not`.
+/// A node in the reader's or the writer's schema. `in_reader` says which. It cannot be inferred from whether the node
+/// is the old or the new side of a comparison, because the sides swap inside a `not` keyword.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct NodeRef {
     in_reader: bool,
@@ -62,7 +62,8 @@ struct Comparison<'a> {
     in_progress: HashSet<Pair>,
     /// The deduplicated branches of each `allOf`, `anyOf` or `oneOf`.
     branches: HashMap<NodeRef, Rc<[Branch]>>,
-    /// The pairs found incompatible in earlier passes.
+    /// The pairs found incompatible in earlier passes. Recursive schemas are compared in several passes, until a pass
+    /// finds no new incompatible pair.
     known_incompatible: HashMap<Pair, Rc<[Finding]>>,
     /// Whether this pass assumed that a recursive pair of schemas is compatible while it was still comparing that pair.
     has_assumed: bool,
@@ -225,8 +226,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Compares a plain schema with an `allOf`, `anyOf` or `oneOf`. Returns whether a single branch makes them
-    /// compatible.
+    /// Handles the case that exactly one of the two schemas is an `allOf`, `anyOf` or `oneOf`. Returns true if one of
+    /// its branches is compatible with the other schema, and that is enough for its keyword.
     fn is_compatible_via_branch(&mut self, pair: Pair, old: &Node, new: &Node) -> bool {
         match (&old.rule, &new.rule) {
             (Rule::Combined(_), Rule::Combined(_)) => false,
@@ -273,7 +274,7 @@ fn accepts_everything(node: &Node) -> bool {
 }
 
 /// Whether a schema is marked as Kafka Connect's `bytes` type. Connect has encoded decimals both as numbers and as
-/// strings, and marks both as `bytes`.
+/// strings, and marks both as `bytes`, so a type change between two such schemas is not reported.
 fn is_connect_bytes(node: &Node) -> bool {
     matches!(node.unprocessed("connect.type"), Some(UnprocessedKeyword::Value(Value::String(name))) if name == "bytes")
 }
