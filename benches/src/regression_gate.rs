@@ -21,7 +21,7 @@ struct Stage {
     workloads: &'static [&'static str],
     /// The number of rounds. It is odd, so that the median is the result of one round.
     rounds: usize,
-    /// Measurement time per workload and contender.
+    /// How long each server is measured on each workload.
     seconds: f64,
     /// If set, overrides the size of the backlog that a catch-up workload reads. The backlog is written and flushed
     /// before every measurement.

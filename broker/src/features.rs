@@ -17,9 +17,10 @@ pub(crate) struct Feature {
 pub(crate) static FEATURES: &[Feature] = &[
     // The consumer group protocol (KIP-848).
     Feature { name: "group.version", levels: 0..=1, level: 1 },
-    // The level of Apache Kafka 4.3. Tools and web consoles do not recognize a cluster without this feature.
+    // Level 30 is the metadata version of Apache Kafka 4.3. Tools and web consoles do not recognize a cluster without
+    // this feature.
     Feature { name: "metadata.version", levels: 7..=30, level: 30 },
-    // The producer epoch is bumped at the end of every transaction (KIP-890).
+    // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
     Feature { name: "transaction.version", levels: 0..=2, level: 2 },
 ];
 

@@ -30,7 +30,7 @@ impl RegistryError {
 
     /// Parses a response into a value or an error.
     pub(crate) fn check<T: DeserializeOwned>(url: &str, status: u16, body: &[u8]) -> Result<T, RegistryError> {
-        // 204 No Content has no body.
+        // 204 No Content has no body, so parse it as JSON `null`.
         let body = if status == 204 { b"null".as_slice() } else { body };
         let not_a_registry = |reason: String| RegistryError::unreachable(format!("{url}: {reason}"));
         if (200..300).contains(&status) {

@@ -36,7 +36,7 @@ fn run_all_operations(bytes: &[u8]) {
         let mut copy = BatchBuilder::like(&batch);
         for record in records.iter().flatten() {
             assert_eq!(record.headers.iter().count(), record.headers.len());
-            // An error for out-of-order offsets is acceptable.
+            // Ignore the result: a mutated batch may have out-of-order offsets, which the builder rejects.
             let _ = copy.append_record(&record);
         }
         let copy = copy.build();

@@ -11,8 +11,8 @@ const PREFIX: &str = "set-aside-";
 /// The number of old metadata logs to keep after they were moved aside. The limit stops repeated restores from filling
 /// the disk.
 const RETAINED_LOGS: usize = 3;
-/// The file suffixes of a log and its snapshots. The checkpoint is moved last: while it remains, a partly moved log is
-/// recognised as damaged.
+/// The suffixes of the files of a log and its snapshots, in the order in which they are moved. The checkpoint is last:
+/// if the move is interrupted, the checkpoint left behind shows that the log is damaged.
 const LOG_SUFFIXES: [&str; 4] = [".log", ".snapshot", ".corrupt", ".checkpoint"];
 
 /// Moves the log and snapshots of `dir` into a new subdirectory, durably, and returns that subdirectory.

@@ -40,7 +40,7 @@ pub struct MemberDescription {
 }
 
 impl QuorumDescription {
-    /// Describes the quorum that `handles` leads.
+    /// Describes the quorum from this node's Raft metrics. This node must be the leader.
     pub(crate) fn from_leader(handles: &RaftHandles, idle_times: &BTreeMap<i32, Duration>) -> QuorumDescription {
         let metrics = handles.raft.metrics().borrow().clone();
         let status = QuorumStatus::from_metrics(&metrics);

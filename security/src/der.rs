@@ -97,7 +97,8 @@ pub(crate) fn from_ber(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Converts the first element of `bytes` into `out`. Returns the number of input bytes consumed.
+/// The recursive step of `from_ber`: appends the converted first element of `bytes` to `out`. Returns the number of
+/// input bytes consumed.
 fn convert(bytes: &[u8], depth: usize, out: &mut Vec<u8>) -> Option<usize> {
     let (tag, start, length) = parse_header(bytes)?;
     let is_constructed = tag & 0x20 != 0;

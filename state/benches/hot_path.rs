@@ -9,7 +9,7 @@ use state::acl::{Operation, PatternType, Permission, Resource, ResourceType, WIL
 use state::authorizer::Authorizer;
 use state::cluster::AclBinding;
 
-/// Each user may read ten topics and write to topics prefixed with the user's name.
+/// The number of users with ACLs. Each may read ten topics and write to topics prefixed with the user's name.
 const USERS: usize = 910;
 const TOPICS_PER_USER: usize = 10;
 

@@ -63,8 +63,8 @@ fn properties(kafka: &str, ottla: &str) -> String {
     text
 }
 
-/// Checks that every committed record was copied with its timestamp, key, value and headers, and that no group skips
-/// records.
+/// Checks that every committed record was copied with its timestamp, key, value and headers, and that the mirrored
+/// offsets of the consumer group would not make it skip records.
 pub(crate) fn assert_copied(topics: &[&str], copied: &ClientOutput, expected: &ClientOutput) {
     for topic in topics {
         let (found, wanted) = (contents(copied, topic), contents(expected, topic));

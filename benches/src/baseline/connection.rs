@@ -19,8 +19,8 @@ use super::handlers::{self, ResponseChunk};
 const PRODUCE: i16 = 0;
 /// Maximum frame size, far above what the benchmark clients send.
 const FRAME_MAX_BYTES: usize = 100 << 20;
-/// As in Ottla, Produce responses are held back and written together while more requests are waiting, until the
-/// requests that they answer total this many bytes.
+/// While more requests are waiting, Produce responses are buffered and written together, as in Ottla. The buffer is
+/// written once the requests that it responds to total this many bytes.
 const COALESCE_MAX_BYTES: usize = 256 << 10;
 
 /// A client connection.

@@ -8,7 +8,7 @@ use std::process::Command;
 use super::{RunningServer, signals};
 use crate::cargo_build;
 
-/// Ports for the plaintext, controller and TLS listeners.
+/// The number of ports that a broker needs: one each for the plaintext, controller and TLS listeners.
 const PORT_COUNT: u16 = 3;
 
 pub(super) fn start(directory: &Path, heap: &str, key_store: Option<&Path>) -> Result<RunningServer, String> {
@@ -33,7 +33,7 @@ pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Ve
     let invalid_address = || format!("{output:?} is not a host:port address");
     let (host, port) = output.trim().rsplit_once(':').ok_or_else(invalid_address)?;
     let port: usize = port.parse().map_err(|_| invalid_address())?;
-    // Client and controller ports alternate.
+    // Each node takes two consecutive ports, for clients and for the controller, so client ports are two apart.
     Ok((0..nodes).map(|running_node| format!("{host}:{}", port + 2 * running_node)).collect())
 }
 

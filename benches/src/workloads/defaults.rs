@@ -27,7 +27,8 @@ const DAPR_FETCH_VERSION: i16 = 8;
 /// Returns the workloads that belong only to the `defaults` workload group.
 pub(super) fn benchmarks(seconds: f64) -> Vec<Benchmark> {
     let task = Task::Produce { value_bytes: 1024, acks: "all", seconds, rate: None };
-    // Dapr waits for each event's acknowledgement, and an auto-created topic has one partition.
+    // Imitate Dapr with one request in flight, because it waits for each event's acknowledgement. The workload uses one
+    // partition, as an auto-created topic has.
     let dapr =
         ProducerSettings { in_flight: 1, max_version: Some(DAPR_PRODUCE_VERSION), ..producers(1, KIB, 1, Acks::All) };
     let snappy = ProducerSettings { codec: Codec::Snappy, ..producers(4, 100, 64 * KIB, Acks::All) };

@@ -37,7 +37,7 @@ pub(crate) struct HttpAuthenticator {
 /// Where a request comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RequestSource {
-    /// Directly from this machine.
+    /// The client connected directly from this machine.
     Loopback,
     Network,
 }
@@ -65,7 +65,8 @@ impl HttpAccounts {
 struct CachedCredential {
     cache_key: Vec<u8>,
     principal: Principal,
-    /// The user's stored credentials at the time of verification. Configured accounts never change.
+    /// The user's SCRAM credentials when the password was verified. The cache entry is valid only while they stay the
+    /// same. `None` for an account from the configuration, which never changes.
     stored: Option<ScramCredentials>,
 }
 
@@ -118,7 +119,7 @@ impl HttpAuthenticator {
     /// Verifies an `Authorization` header that is not cached.
     ///
     /// # Errors
-    /// The delay before the failure may be reported to the client.
+    /// Authentication failed. The error value is how long to wait before sending the response.
     pub(crate) async fn authenticate(
         &self,
         peer: SocketAddr,
@@ -149,7 +150,7 @@ impl HttpAuthenticator {
                 SaslStep::Challenge(_) => Err("the SASL exchange did not complete".to_owned()),
             }
         });
-        // The panic hook has already reported any panic.
+        // An error from `await` means that the verification panicked. The panic hook has already logged the details.
         let checked =
             checked.await.unwrap_or_else(|_| Err("internal error while verifying the credentials".to_owned()));
         let user = checked.map_err(|reason| self.reject(peer, &reason))?;

@@ -22,7 +22,7 @@ const HOSTNAME_FILE: &str = "/proc/sys/kernel/hostname";
 /// The maximum size of `meta.properties`, the file that stores the node id.
 const MAX_META_FILE_BYTES: u64 = 64 << 10;
 
-/// The node's position in a cluster according to the settings alone, before the data directory is read.
+/// This node's role in the cluster according to the settings alone, before the data directory is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClusterLayout {
     /// A combined node (broker and controller) without a list of controllers.
@@ -45,7 +45,7 @@ struct LocalMachine<'a> {
 /// The parts of this node's identity that are configured or stored.
 #[derive(Clone, Copy, Default)]
 struct IdentityHints<'a> {
-    /// `node.id`.
+    /// The configured `node.id`, if any.
     node_id: Option<i32>,
     /// The node id stored in the data directory.
     stored_id: Option<i32>,
@@ -170,7 +170,8 @@ fn unlisted_endpoint(config: &BrokerConfig, membership: &Membership, machine: &L
     let advertised = advertised.filter(is_routable).filter(|host| has_tls || (machine.owns_host)(host));
     let name = if has_tls { advertised.or(bound).or(Some(machine.name)) } else { bound.or(advertised) };
     let advertised_host = name.map(str::to_owned).or_else(|| own_address(membership, machine.name));
-    // Leave the controller port free if a listed controller runs on this machine, because it may start later.
+    // Bind an ephemeral port instead of the listed controller port if another listener uses that port, or if a listed
+    // controller runs on this machine. That controller needs the port, and may start later.
     let is_port_taken = membership.nodes.iter().any(|node| (machine.owns_host)(&node.host))
         || config.listeners.iter().any(|listener| listener.port == first.port);
     UnlistedEndpoint {
@@ -277,7 +278,8 @@ fn is_local(host: &str) -> bool {
     (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| UdpSocket::bind(address).is_ok()))
 }
 
-/// Reads the node id from `meta.properties`. Startup validates it later.
+/// Reads the node id from `meta.properties`. Returns `None` on any error, because a later startup step validates the
+/// file.
 fn stored_id(data_dir: &Path) -> Option<i32> {
     let file = std::fs::File::open(data_dir.join("meta.properties")).ok()?;
     let bytes = declared::read_limited(file, MAX_META_FILE_BYTES).ok()??;

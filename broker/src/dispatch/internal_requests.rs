@@ -63,7 +63,8 @@ pub(crate) async fn handle_internal_request(
         EncodedOutcome::Deferred(chunks) => uncontained(chunks).await,
         EncodedOutcome::NoResponse | EncodedOutcome::Close => return None,
     };
-    // The caller may retain the response, so it stays charged to the budget.
+    // Join the chunks into one buffer. The caller may hold it for a long time, so `concat_chunks` charges the copy to
+    // the broker's memory budget, or spills it to a file.
     let mut response = match <[Bytes; 1]>::try_from(chunks) {
         Ok([whole]) => whole,
         Err(chunks) if chunks.is_empty() => return None,

@@ -110,7 +110,7 @@ fn validate_reassignment(
     Ok(Some(Reassignment { partition, replicas: requested.replicas }))
 }
 
-/// The topic and partition positions in the request and response.
+/// The index of a topic, and of a partition within it, in the lists of both the request and the response.
 type ResponseIndex = (usize, usize);
 
 /// Proposes the reassignments and returns the rejected ones.

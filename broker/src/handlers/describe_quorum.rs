@@ -23,7 +23,7 @@ const UNKNOWN: i64 = -1;
 
 /// Describes the quorum. Only its leader knows the members' progress, so other nodes forward the request.
 pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> DescribeQuorumResponse {
-    // A forwarding broker has already authorized its client.
+    // Skip authorization for a request that another broker forwarded, because that broker has authorized the client.
     if !context.is_from_broker()
         && let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Describe)
     {

@@ -26,9 +26,10 @@ pub(crate) trait Routes: Send + Sync + 'static {
     fn policy(&self, method: &str, path: &str, query: &str) -> RoutePolicy;
 
     /// Handles a request that satisfies its policy. The server applies no timeout, so a route that could wait
-    /// indefinitely needs its own. Box `async` blocks: `Box::pin(async move { … })`.
+    /// indefinitely needs its own. Return an `async` block as `Box::pin(async move { … })`.
     ///
-    /// A panic fails only this request (`panics.rs`). This method may be called twice for one GET or HEAD request.
+    /// A panic fails only this request (`panics.rs`). This method may be called twice for one GET or HEAD request: if
+    /// the response exceeds the free response memory, the server drops it and builds it again later.
     fn handle(&self, request: Request) -> ResponseFuture<'_>;
 
     /// Formats the response to a request that the server rejects itself, such as for an invalid body or failed
@@ -46,7 +47,7 @@ pub(crate) struct RoutePolicy {
     /// Larger bodies are rejected. 0 allows no body.
     pub(crate) body_max_bytes: usize,
     pub(crate) guard: Guard,
-    /// The limit on concurrent requests that applies, if any.
+    /// The concurrency limit that this request counts against, if any.
     pub(crate) pool: Option<Pool>,
 }
 
@@ -61,9 +62,10 @@ impl RoutePolicy {
 pub(crate) enum AuthRequirement {
     /// No authentication.
     Public,
-    /// Authentication, if the listener requires it. The route does its own authorization with [`HttpClient::authorize`].
+    /// The client must authenticate if the listener requires it. The route does its own authorization with
+    /// [`HttpClient::authorize`].
     Authenticated,
-    /// Like `Authenticated`, plus this operation on the cluster resource.
+    /// Like `Authenticated`, and the client must also be authorized for this operation on the cluster resource.
     Cluster(Operation),
 }
 

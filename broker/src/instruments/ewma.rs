@@ -2,7 +2,8 @@
 
 /// The time constant: a sample's weight decays to 1/e over this period.
 const TIME_CONSTANT_SECONDS: f64 = 15.0 * 60.0;
-/// Reads within this interval return the cached rate, because the sample would be too short.
+/// An update within this interval of the previous one returns the previous rate, because the interval is too short to
+/// measure.
 const MIN_INTERVAL_MS: u64 = 1000;
 
 /// The EWMA rate of a counter. It is computed on read, so it costs nothing between reads.
@@ -25,7 +26,7 @@ impl EwmaRate {
             return cached;
         }
         let seconds = elapsed_ms.max(MIN_INTERVAL_MS) as f64 / 1e3;
-        // A total below the previous one means that the counter was reset.
+        // If the total has decreased, the counter was reset, so the whole total is new.
         let sample = total.checked_sub(self.total).unwrap_or(total) as f64 / seconds;
         let decay = (-seconds / TIME_CONSTANT_SECONDS).exp();
         let rate = self.per_second.map_or(sample, |before| before * decay + sample * (1.0 - decay));

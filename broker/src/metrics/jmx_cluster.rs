@@ -77,7 +77,8 @@ fn write_controller(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.single("kafka_controller_controllerstats_uncleanleaderelectionspersec", Untyped, help, unclean);
 }
 
-/// One worker pool handles both sockets and requests, so both of Kafka's idle ratios have the same value.
+/// Writes Kafka's idle ratios for network threads and request handlers. They have the same value, because one worker
+/// pool does both jobs.
 fn write_idle(out: &mut Exposition<'_>) {
     let [idle, minute] = window_rotation::idle_ratios();
     let name = "kafka_server_kafkarequesthandlerpool_requesthandleravgidlepercent_oneminuterate";

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 
 use tracing::{error, info};
 
-/// The most that may be appended between two free space checks.
+/// The maximum number of bytes that may be appended between two checks of the free space.
 const CREDIT_MAX_BYTES: i64 = 64 << 20;
 
-/// Deleted files are removed without delay while free space is below both 1/`SCARCE_DIVISOR` of the volume and
-/// `SCARCE_BYTES`.
+/// Deleted files are removed without delay while the free space beyond the reserve is below both 1/`SCARCE_DIVISOR` of
+/// the volume and `SCARCE_BYTES`.
 const SCARCE_DIVISOR: u64 = 8;
 const SCARCE_BYTES: u64 = 4 << 30;
 
@@ -34,12 +34,14 @@ impl DiskSpace {
         DiskSpace { path, reserve_bytes, credit_bytes: AtomicI64::new(0), rejected_bytes: AtomicUsize::new(0) }
     }
 
-    /// Returns the free space that producers may not use, in bytes, and whether they are being rejected.
+    /// Returns the size in bytes of the reserve (the space that producers may not use), and whether produce requests
+    /// are being rejected.
     pub(crate) fn reserve(&self) -> (u64, bool) {
         (u64::try_from(self.reserve_bytes).unwrap_or(0), self.rejected_bytes.load(Ordering::Acquire) > 0)
     }
 
-    /// Whether producers are being rejected. Rechecks the file system after a rejection.
+    /// Whether produce requests are being rejected for lack of space. If the last append was rejected, checks whether
+    /// it would fit now.
     pub(crate) fn is_rejecting_writes(&self) -> bool {
         match self.rejected_bytes.load(Ordering::Acquire) {
             0 => false,

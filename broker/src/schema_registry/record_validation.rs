@@ -125,7 +125,8 @@ impl SchemaRegistry {
         match response.status {
             200 => Ok(serde_json::from_str(&response.body).unwrap_or_default()),
             404 => Ok(Vec::new()),
-            // Return NOT_LEADER_OR_FOLLOWER, because producers retry after that error.
+            // The registry could not respond. Fail with NOT_LEADER_OR_FOLLOWER, because producers retry after that
+            // error.
             _ => Err(AppendFailure::code(ErrorCode::NOT_LEADER_OR_FOLLOWER)),
         }
     }

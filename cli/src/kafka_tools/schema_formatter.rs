@@ -16,7 +16,7 @@ use crate::schema::{Decoder, Part, RegistryClient};
 pub(crate) struct SchemaFormat {
     format: RecordFormat,
     decoder: RefCell<Decoder>,
-    /// Whether keys use a non-Confluent deserializer instead of a schema.
+    /// Whether `key.deserializer` names a non-Confluent class, in which case keys are not decoded with a schema.
     has_plain_keys: bool,
     /// The separator before the schema ID, if `print.schema.ids` is set.
     id_separator: Option<String>,

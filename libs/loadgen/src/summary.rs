@@ -87,7 +87,8 @@ pub struct IntervalStats {
     pub records: f64,
     /// Megabytes (1,000,000 bytes) per second.
     pub megabytes: f64,
-    /// The 99th percentile of the produce, end-to-end or fetch latency, in milliseconds.
+    /// The 99th percentile latency in milliseconds: end-to-end if that was measured, or else of the produce or fetch
+    /// requests.
     pub p99: f64,
     /// The number of errors since the start of the run.
     pub errors: u64,

@@ -24,7 +24,7 @@ api! {
         resource_pattern_type: i8 [since 1] = 3,
         principal: String,
         host: String,
-        /// Numbered as in DescribeAcls.
+        /// The ACL operation, with the same codes as in DescribeAcls.
         operation: i8,
         /// 2 deny, 3 allow.
         permission_type: i8,

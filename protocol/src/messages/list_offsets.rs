@@ -29,7 +29,7 @@ api! {
 
     struct ListOffsetsPartition {
         partition_index: i32,
-        /// −1 when the client does not know.
+        /// The leader epoch that the client knows, or −1 if it knows none.
         current_leader_epoch: i32 [since 4] = -1,
         /// A time in ms, or −1 latest, −2 earliest, −3 maximum timestamp, −4 earliest local, −5 latest tiered, −6
         /// earliest pending upload.

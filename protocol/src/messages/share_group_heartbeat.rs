@@ -10,10 +10,10 @@ api! {
     request ShareGroupHeartbeatRequest {
         group_id: String,
         member_id: String,
-        /// 0 joins, −1 leaves.
+        /// The member's current epoch; 0 to join the group, −1 to leave it.
         member_epoch: i32,
         rack_id: Option<String> [nullable 0],
-        /// Null if unchanged.
+        /// Null if the subscription has not changed since the last heartbeat.
         subscribed_topic_names: Option<Vec<String>> [nullable 0],
     }
 

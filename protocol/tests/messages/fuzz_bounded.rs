@@ -18,7 +18,7 @@ const MESSAGES: Range<u64> = 0..60_000;
 /// The longest input, in bytes.
 const MAX_BYTES: usize = 16 * 1024;
 
-/// Prints the input if a check panics.
+/// One fuzz input. If it is dropped during a panic, it prints its seed and bytes.
 struct Case {
     seed: u64,
     input: Vec<u8>,

@@ -44,7 +44,7 @@ impl Origin {
     }
 }
 
-/// The pending handshakes.
+/// The inbound connections that have not completed the handshake yet.
 #[derive(Default)]
 pub(crate) struct PendingHandshakes(Mutex<Slots>);
 
@@ -92,7 +92,7 @@ impl Slots {
 }
 
 impl HandshakeSlot {
-    /// Waits until this slot is evicted.
+    /// Waits until a newer connection evicts this one because a limit on pending handshakes was reached.
     pub(crate) async fn evicted(&mut self) {
         let _ = (&mut self.evicted).await;
     }

@@ -218,8 +218,8 @@ impl WalState {
         (plan, u32::try_from(offset).expect("a file ends soon after FILE_BYTES_MAX"), seed)
     }
 
-    /// Builds the first records of a file: the header, plus the vote and purge point, which must outlive earlier
-    /// files.
+    /// Builds the first records of a new file: the header, the current vote and the id of the last purged entry. The
+    /// latter two are repeated so that they survive the deletion of earlier files.
     pub(super) fn file_prologue(&mut self, number: u64) -> Vec<u8> {
         let mut prologue = Vec::new();
         record::encode_file_header(&mut prologue, number, self.checksum);
@@ -238,7 +238,8 @@ impl WalState {
         self.files.back().map_or(0, |file| file.number)
     }
 
-    /// Evicts the oldest entries while the cache is over its limits, but never an entry that is not written yet.
+    /// Evicts the oldest entries while the cache is over its limits. Entries from index `written_end` on are kept,
+    /// because they are not in a file yet.
     fn shrink_cache(&mut self, written_end: u64) {
         while self.cache.len() > CACHED_ENTRIES_MAX || self.cached_bytes > CACHED_BYTES_MAX {
             if self.cache.front().is_none_or(|(entry, _)| entry.log_id.index >= written_end) {
@@ -249,7 +250,7 @@ impl WalState {
         }
     }
 
-    // Recovery also uses the methods below.
+    // The methods below are also used when the log is recovered from its files.
 
     /// The index after the last entry in the log.
     pub(super) fn end_index(&self) -> Option<u64> {

@@ -102,7 +102,8 @@ pub(crate) struct SchemaValue {
     pub(crate) id: u32,
     pub(crate) definition: Definition,
     pub(crate) is_deleted: bool,
-    /// Whether Karapace wrote the record, detected by `schemaType` following `schema`.
+    /// Whether Karapace, another registry implementation, wrote the record. Its records are recognized by their JSON
+    /// field order: `schemaType` comes after `schema`.
     pub(crate) is_from_karapace: bool,
 }
 
@@ -171,7 +172,7 @@ pub(crate) fn ids(scope: &str, record: IdRecord) -> Record {
         .with_value(object.optional("exactProtobufFrom", record.exact_protobuf_from).finish())
 }
 
-/// The reverse of [`ids`].
+/// Parses the value of a record built by [`ids`], which stores a context's highest schema ID.
 pub(crate) fn read_ids(fields: Fields<'_>) -> IdRecord {
     IdRecord {
         last_id: read_id(fields, "lastId").unwrap_or(0),

@@ -68,7 +68,8 @@ impl ClaimRules {
         if late_ms >= self.skew_ms {
             return Err(format!("it expired {} s ago", late_ms / 1000));
         }
-        // As in Kafka, an issue time in the future is accepted, because clocks differ.
+        // Compare the issue time only with the expiration time. As in Kafka, an issue time in the future is accepted,
+        // because clocks differ.
         if issued > expires {
             return Err("its expiration time (exp) is before its issue time (iat)".into());
         }

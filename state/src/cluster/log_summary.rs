@@ -54,7 +54,7 @@ impl LogSummary {
         self.position_at(self.high_watermark)
     }
 
-    /// The end of the log without the records of `epoch` and later epochs.
+    /// The position at which the log would end if the records of `epoch` and later epochs were removed.
     pub(super) fn end_before_epoch(&self, epoch: i32) -> LogPosition {
         let first_excluded = self.epochs.iter().find(|entry| entry.epoch >= epoch);
         self.position_at(first_excluded.map_or(self.end, |entry| entry.start))
@@ -67,7 +67,8 @@ impl LogSummary {
         }
         match self.position_at(position.end).epoch {
             _ if position.epoch < 0 => true,
-            // The position is older than every epoch in this summary, so check only that the epochs are in order.
+            // This summary does not reach back to the position, so the epoch there is unknown. Require only that the
+            // position's epoch is not newer than the summary's oldest epoch.
             -1 => self.epochs.first().is_none_or(|first| first.epoch >= position.epoch),
             epoch => epoch == position.epoch,
         }

@@ -61,9 +61,9 @@ use call_context::CallContext;
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
 
-/// Once one `expire` call has produced this many bytes of records, it leaves the remaining groups with expired timers
-/// to the next call. The last group can exceed this limit by about `max_record_bytes`, and the total still fits in one
-/// batch at the log's smallest batch size limit.
+/// The limit on the record bytes that one `expire` call produces. Once it is exceeded, the remaining groups with
+/// expired timers wait for the next call. The last group handled can overshoot by about `max_record_bytes`; even then
+/// the records fit in one batch at the log's smallest batch size limit.
 const EXPIRY_BYTES_MAX: usize = 32 * 1024;
 
 /// All groups of one partition of `__consumer_offsets`.
@@ -75,7 +75,8 @@ pub struct GroupCoordinator {
     groups: GroupRegistry,
     /// The IDs of the groups that have pending transactional offsets, keyed by the transaction's producer ID.
     open_transactions: BTreeMap<i64, BTreeSet<Arc<str>>>,
-    /// The number of records applied so far. Used to order a partition's offset commits by log position.
+    /// The number of records applied so far. Each offset commit is stored with this number, which tells which of two
+    /// commits for a partition is later in the log.
     sequence: u64,
     skipped_records: u64,
     sweep: Sweep,
@@ -342,8 +343,8 @@ impl GroupCoordinator {
         let compile = self.compile_pattern.unwrap_or(reject_all_patterns);
         let response = consumer_heartbeat::consumer_heartbeat(&mut self.groups, request, compile, &mut ctx)
             .unwrap_or_else(heartbeat_error_response);
-        // A response that repeats the member's epoch and has no assignment need not wait for the log to commit, because
-        // it reports only state that was committed before the member first received it.
+        // Respond without waiting for the log to commit if the response only repeats the member's epoch and has no
+        // assignment. That epoch was already committed when the member first received it.
         let is_unchanged = ctx.out.records.is_empty()
             && !response.error.is_error()
             && response.assignment.is_none()

@@ -31,8 +31,8 @@ pub(super) fn validate(request: &InitProducerIdRequest, config: &TransactionConf
     }
 }
 
-/// Initializes an unknown transactional ID. A producer that sends an existing epoch is accepted, because its
-/// transactional ID may have expired.
+/// Initializes an unknown transactional ID. The request is accepted even if it carries a producer ID and epoch, because
+/// they may date from before the transactional ID expired.
 pub(super) fn create(request: &InitProducerIdRequest, wall_ms: i64) -> Result<InitOutcome, Rejection> {
     let producer_id = request.fresh_producer_id.ok_or(Rejection::NeedsProducerId)?;
     Ok(InitOutcome::Granted(TransactionMetadata::new(producer_id, request.timeout_ms, wall_ms)))

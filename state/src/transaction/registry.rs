@@ -24,7 +24,7 @@ pub(crate) fn partitions_bytes(partitions: &Partitions) -> usize {
 /// The state of one transactional ID. There may be very many idle IDs, so the state of an open transaction is boxed
 /// separately.
 pub(crate) struct TransactionEntry {
-    /// The logged state.
+    /// The state as recorded in the transaction log.
     pub(crate) metadata: TransactionMetadata,
     /// Present while a transaction is open. [`TransactionRegistry::open_transaction_mut`] creates it on demand,
     /// including for transactions loaded from the log.
@@ -36,18 +36,19 @@ pub(crate) struct TransactionEntry {
 pub(crate) struct OpenTransaction {
     /// The monotonic time of the next timeout check or marker retry.
     wake_ms: Option<u64>,
-    /// The marker write attempt in flight.
+    /// The current attempt to write the transaction's commit or abort markers, if one is in flight.
     pub(crate) attempt: Option<MarkerAttempt>,
     /// The partitions whose markers are not written yet.
     pub(crate) unwritten: Partitions,
-    /// The number of consecutive attempts that failed for at least one partition.
+    /// The number of consecutive attempts to write the markers that failed for at least one partition.
     pub(crate) failures: u32,
 }
 
-/// All ids of one coordinator.
+/// The state of all transactional IDs of one coordinator.
 #[derive(Default)]
 pub(crate) struct TransactionRegistry {
-    /// The state of each transactional ID. Entries are boxed, because the map's B-tree nodes may be half empty.
+    /// The state of each transactional ID. Entries are boxed so that unused slots in the map's B-tree nodes, which may
+    /// be half empty, waste only a pointer each.
     entries: BTreeMap<Arc<str>, Box<TransactionEntry>>,
     /// The `wake_ms` and transactional ID of each transaction that has a timeout check or marker retry scheduled,
     /// earliest first.

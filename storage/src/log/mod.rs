@@ -87,7 +87,7 @@ pub struct LogAppendInfo {
     pub base_offset: i64,
     /// Offset of the last record.
     pub last_offset: i64,
-    /// The broker's time in ms, on topics with LogAppendTime.
+    /// The timestamp that the broker gave the records, in ms, if the topic uses LogAppendTime.
     pub log_append_time_ms: Option<i64>,
     /// Whether the batch was a duplicate, in which case nothing was written (KIP-98).
     pub duplicate: bool,
@@ -117,10 +117,10 @@ pub struct PartitionLog {
     log_start_offset: AtomicI64,
     log_end_offset: AtomicI64,
     flushed_offset: AtomicI64,
-    /// The log end offset at the last journal commit.
+    /// The log end offset when this log was last committed to the log directory's write-ahead journal.
     journaled_offset: AtomicI64,
-    /// The position up to which the journal must be discarded to remove all of this log's entries: just after the start
-    /// of the last frame that holds the log's records. Lock order: after `flush_lock`.
+    /// The position in the write-ahead journal just after the start of the last frame that holds this log's records.
+    /// Discarding the journal up to here removes all of this log's entries. Lock order: after `flush_lock`.
     journal_entries_end: Mutex<u64>,
     /// Bytes that were appended since the log was opened, plus the bytes that recovery had to read when opening it.
     appended_bytes: AtomicU64,
@@ -150,7 +150,7 @@ pub struct PartitionLog {
     high_watermark: AtomicI64,
 }
 
-/// The high watermark of a log that is not replicated.
+/// The high watermark of a log that is not replicated. It is above every offset, so all records count as committed.
 pub(crate) const ALL_COMMITTED: i64 = i64::MAX;
 
 /// State guarded by the writer lock.
@@ -160,7 +160,7 @@ pub(crate) struct WriterState {
     role: WriterRole,
     /// Whether the partition directory exists.
     has_dir: bool,
-    /// Whether the log was opened with the intact files of a clean shutdown.
+    /// Whether the log was opened after a clean shutdown and found its files intact.
     was_opened_sealed: bool,
     idle_timer: IdleTimer,
 }
@@ -423,7 +423,8 @@ impl PartitionLog {
         self.tail.trim_below(offset);
     }
 
-    /// Whether a read at `offset` is served from memory: the end of the log, or its cached tail.
+    /// Whether a read at `offset` needs no disk access, because the offset is outside the log or in the cache of recent
+    /// batches.
     pub fn is_in_memory(&self, offset: i64) -> bool {
         offset >= self.log_end_offset() || offset < self.log_start_offset() || self.tail.covers(offset)
     }
@@ -564,8 +565,8 @@ impl PartitionLog {
         self.deleted.load(Ordering::Acquire)
     }
 
-    /// Closes the log for deletion. The log is flushed only if it has entries in the journal. Returns whether the log
-    /// has a directory.
+    /// Closes the log for deletion, and returns whether it has a directory. Skips the flush, unless one is needed to
+    /// remove the log's entries from the write-ahead journal.
     pub(crate) fn close_without_flush(&self) -> bool {
         // This flag aborts a running compaction and prevents later ones, which would write into the directory of the
         // next topic with this name.

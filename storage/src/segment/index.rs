@@ -31,7 +31,7 @@ pub(crate) const OFFSET_ENTRY_BYTES: usize = 8;
 /// Bytes of an entry of the time index: a timestamp of 8 bytes and a relative offset of 4.
 pub(crate) const TIME_ENTRY_BYTES: usize = 12;
 
-/// The length and last entry of an index.
+/// An index's entry count and last entry at some moment. `open_to_mark` uses it to reopen the index as it was then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct IndexMark<const N: usize> {
     /// The number of entries.
@@ -40,18 +40,19 @@ pub(crate) struct IndexMark<const N: usize> {
     pub(crate) last: [u8; N],
 }
 
-/// One index file: fixed-size entries, ascending.
+/// One index file, with entries of `N` bytes in ascending order.
 #[derive(Debug)]
 pub(crate) struct IndexFile<const N: usize> {
     path: PathBuf,
     /// The number of entries in the file.
     written: usize,
-    /// Later entries that are only in memory.
+    /// The entries that follow the `written` ones and are still only in memory.
     pending: Vec<[u8; N]>,
     last: Option<[u8; N]>,
     /// Whether the file may contain stale entries after `written`, such as those of an earlier process.
     has_stale_tail: bool,
-    /// The file, held open for current readers because a replacement index is about to take over its name.
+    /// An open handle to the file, set by `pin` before a replacement index takes over the file's name, so that current
+    /// readers still find the old entries. If `None`, each lookup opens the file by its path.
     pinned: Option<Arc<dyn DiskFile>>,
 }
 
@@ -80,9 +81,9 @@ impl<const N: usize> IndexFile<N> {
         Ok(Some(index))
     }
 
-    /// Opens the index as it was at `mark`, which holds an earlier entry count and last entry. Returns `None` unless
-    /// the file has all those entries in order; a mark with no entries accepts any file. The file's entries after the
-    /// mark are kept only as long as they match the entries pushed from now on.
+    /// Opens the index as it was when `mark` was taken. Returns `None` unless the file starts with `mark.count` ordered
+    /// entries that end with `mark.last`; a mark with no entries accepts any file. Any further entries in the file are
+    /// kept only as long as they match the entries pushed from now on.
     pub(crate) fn open_to_mark(
         disk: &dyn Disk,
         path: PathBuf,
@@ -174,7 +175,8 @@ impl<const N: usize> IndexFile<N> {
         if self.has_pending() { self.write(disk) } else { Ok(()) }
     }
 
-    /// Truncates stale entries from the file. Called after recovery has pushed all its entries.
+    /// Removes any old entries that remain in the file after the index's last entry. Called after recovery has pushed
+    /// all its entries.
     pub(crate) fn truncate_stale_tail(&mut self, disk: &dyn Disk) -> Result<(), StorageError> {
         if !self.has_stale_tail {
             return Ok(());
@@ -190,8 +192,8 @@ impl<const N: usize> IndexFile<N> {
         Ok(())
     }
 
-    /// Truncates the file's old entries beyond `written`, unless they equal the buffered entries that will overwrite
-    /// them.
+    /// Compares the buffered entries with the old entries that they are about to overwrite in the file. If they differ,
+    /// truncates the file to its first `written` entries.
     fn check_stale_tail(&mut self, file: &dyn DiskFile) -> Result<(), StorageError> {
         let pending = self.pending.as_flattened();
         let mut found = vec![0; pending.len()];
@@ -274,8 +276,9 @@ impl<const N: usize> IndexFile<N> {
         Ok(self.search_file(&*self.open_file(disk, false)?, is_before)?.1)
     }
 
-    /// Like `last_where`, for a caller that supplies its own non-blocking `read`. `fraction` estimates the entry's
-    /// position as a fraction of the index. Returns `None` if the read fails.
+    /// Like `last_where`, but reads the file through the caller's non-blocking `read`. `fraction`, from 0 to 1,
+    /// estimates how far into the index the entry is. Returns `None` if a read fails, and `Some(None)` if no entry
+    /// matches.
     pub(crate) fn last_where_near(
         &self,
         fraction: f64,
@@ -294,7 +297,8 @@ impl<const N: usize> IndexFile<N> {
         self.is_on_disk().then(|| self.open_file(disk, false).ok()?.os_file())?
     }
 
-    /// Calls `visit` with each entry after those that satisfy `is_before`, until `visit` breaks.
+    /// Skips the leading entries that satisfy `is_before`, then calls `visit` with each remaining entry until `visit`
+    /// breaks.
     pub(crate) fn for_each_from(
         &self,
         disk: &dyn Disk,
@@ -350,7 +354,7 @@ impl<const N: usize> IndexFile<N> {
         }
         match disk.open(&self.path, false) {
             Ok(file) => self.drop_stale_tail(&*file),
-            // The index never had entries.
+            // The file was never created, so there is nothing to truncate.
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
             Err(error) => Err(StorageError::io("open", &self.path)(error)),
         }

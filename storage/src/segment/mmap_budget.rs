@@ -18,7 +18,7 @@ pub(crate) const COPY_MAX_BYTES: usize = 256 * 1024;
 /// system call cost more than the copy.
 pub(crate) const SEND_MIN_BYTES: u64 = 32 * 1024;
 
-/// The budget of mapped bytes. When it is exhausted, reads fall back to small copies.
+/// Tracks and limits the total bytes that readers have memory-mapped. At the limit, reads fall back to small copies.
 #[derive(Debug)]
 pub(crate) struct MapBudget {
     mapped_bytes: Arc<AtomicUsize>,

@@ -52,7 +52,8 @@ impl Segment {
         self.truncation_lock.try_read().ok()
     }
 
-    /// Records that mapped file memory up to position `until` has been handed out.
+    /// Records that a reader was given a memory mapping of the file up to position `until`. A truncation below that
+    /// position must then copy the file instead of shortening it.
     pub(crate) fn record_mapped(&self, until: u64) {
         self.mapped_until.fetch_max(until, Ordering::AcqRel);
     }
@@ -65,7 +66,8 @@ impl Segment {
             let is_before = |relative: u32| self.base_offset + i64::from(relative) < offset;
             (
                 indexes.offset.count_where(disk, |entry| is_before(parse_offset_entry(entry).0))?,
-                // A retained batch's time index entry remains valid, because no earlier record has a later timestamp.
+                // Keep the time index entries of retained batches. Each one describes only the records up to its
+                // offset, so dropping later batches does not invalidate it.
                 indexes.time.count_where(disk, |entry| is_before(parse_time_entry(entry).1))?,
                 indexes.aborted.count_below(disk, offset)?,
             )
@@ -92,7 +94,8 @@ impl Segment {
         }
     }
 
-    /// Extends `plan` with the batches from `plan.position` on that end before `offset`.
+    /// Scans the batches from `plan.position` on, and adds those that end before `offset` to the part that `plan`
+    /// retains.
     fn extend_plan(
         &self,
         disk: &dyn Disk,
@@ -122,7 +125,8 @@ impl Segment {
         // batch, that entry is wrong.
         let is_index_wrong = from > 0 && scan_end.position == from;
         match scan_end.invalid {
-            // Damage after the retained batches is not an error, because it is truncated too.
+            // Report an invalid batch only if the index is wrong or the batch lies in the part to retain. Damage after
+            // the retained batches is truncated with the rest.
             Some(reason) if is_index_wrong || (!is_reached && plan.end_offset < offset) => {
                 Err(StorageError::Corrupt { path: self.path.clone(), position: scan_end.position, reason })
             }

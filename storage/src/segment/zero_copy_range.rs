@@ -20,15 +20,18 @@ use crate::disk::zero_copy::SendMapping;
 use crate::file_io::read_exact;
 use crate::mutex::lock;
 
-/// The size of one read of batch headers. All headers within that many bytes are fetched together.
+/// The number of bytes read at once when looking for batch headers, so that one read covers the headers of several
+/// small batches.
 const BLOCK_BYTES: usize = 1024;
 /// The maximum number of headers to inspect. The index has an entry every few kilobytes, so few are needed.
 const HEADERS_MAX: usize = 256;
 
-/// The number of concurrent sequential readers that can resume without an index lookup.
+/// The number of recent read ends that a segment remembers. This many concurrent sequential readers can continue
+/// without an index lookup.
 const READ_ENDS_MAX: usize = 64;
 
-/// The ends of recent reads, as next offset and file position.
+/// Where recent reads ended: the next offset and its file position. A read that continues from there needs no index
+/// lookup.
 #[derive(Debug, Default)]
 pub(super) struct ReadEnds(VecDeque<(i64, u64)>);
 
@@ -118,8 +121,8 @@ impl Segment {
             _ => self.read_ends.try_lock().ok()?.position_for(request.offset)?,
         };
         let limit = start.saturating_add(request.max_bytes as u64).min(self.size());
-        // Also require the following batch's header to be in the page cache, because it is read to learn that this
-        // batch exceeds the limit.
+        // Require one block beyond `limit` to be in the page cache too. The header of the first batch that does not fit
+        // is also read, and may extend past `limit`.
         let end = limit.saturating_add(BLOCK_BYTES as u64).min(self.size());
         if !mapping.is_resident(&(usize::try_from(start).ok()?..usize::try_from(end).ok()?)) {
             return None;
@@ -214,8 +217,8 @@ struct HeaderReader<'a> {
     /// The segment's size as visible to readers.
     size: u64,
     headers_remaining: usize,
-    /// The size of the last inspected batch, which predicts whether one read can fetch several headers. Neighboring
-    /// batches are rarely much smaller.
+    /// The size of the last inspected batch. If it exceeds `BLOCK_BYTES`, the next read fetches a single header:
+    /// neighboring batches are rarely much smaller, so a whole block would hold no second header.
     last_bytes: u64,
     block: [u8; BLOCK_BYTES],
     block_range: Range<u64>,

@@ -151,7 +151,7 @@ fn reads_during_truncation_never_mix_old_and_new_batches() {
     }
 }
 
-/// Reading first ensures that parts of the file are mapped when it is truncated.
+/// Bytes that a read returned, including memory-mapped ones, must not change when the log is truncated and rewritten.
 #[test]
 fn returned_bytes_are_unchanged_by_truncation() {
     let path = tempdir();

@@ -9,7 +9,8 @@ use super::files;
 use super::plan::VoterList;
 use crate::workload::{BUSY_TOPIC, SETTINGS, metadata_changes, metadata_image};
 
-/// How long the cloned node runs. This exceeds the broker session timeout, after which a clone could replace a node.
+/// How long the cloned node runs. It is longer than the broker session timeout, because only after that timeout could a
+/// clone take the original node's place.
 const DRILL_DURATION: Duration = Duration::from_secs(4);
 const DRILL_TOPIC: &str = "made-in-the-drill";
 

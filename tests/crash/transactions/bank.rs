@@ -116,7 +116,7 @@ pub(crate) async fn transfer(context: ClientContext, mut random: fastrand::Rng) 
                 }
             }
             last_committed = state.transfers;
-            // Abandon the transaction.
+            // With `ending` 0, `transact` left the transaction open. Abandon it and start a new producer instance.
             if ending == 0 {
                 break;
             }
@@ -135,7 +135,7 @@ async fn transact(producer: &mut Producer, statements: &[Statement; 2], ending: 
     Ok(ending > 1)
 }
 
-/// Reads all committed statements. No producer may be active.
+/// Reads all committed `Statement` records from the bank topic. No producer may be running meanwhile.
 async fn statements(context: &ClientContext) -> Vec<Statement> {
     let mut partitions = Vec::new();
     for partition in 0..PARTITIONS {

@@ -33,7 +33,8 @@ pub struct WrittenRecord {
 #[derive(Clone, Debug, Default)]
 pub struct CompactionModel {
     pub written: BTreeMap<i64, WrittenRecord>,
-    /// For each tombstone, the time of the first pass that may have set its delete horizon.
+    /// For each tombstone's offset, the time of the first compaction pass that may have set its delete horizon, which
+    /// starts the tombstone's retention period.
     horizon_set_ms: BTreeMap<i64, i64>,
     /// Tombstones that compaction may have removed.
     removable: BTreeMap<i64, bool>,
@@ -42,7 +43,8 @@ pub struct CompactionModel {
 }
 
 impl CompactionModel {
-    /// Appends random records under random keys; `producer` is id, epoch and first sequence.
+    /// Appends one batch of random records to the log and the model. Keys are drawn from `keys` distinct values.
+    /// `producer` is the producer ID, epoch and first sequence number.
     pub fn append(&mut self, rng: &mut Rng, log: &PartitionLog, keys: u32, producer: (i64, i16, i32), now_ms: i64) {
         let codec = Codec::ALL[rng.usize(..Codec::ALL.len())];
         let mut builder = BatchBuilder::new(0).codec(codec, None);
@@ -89,8 +91,8 @@ impl CompactionModel {
         self.removable.split_off(&end_offset);
     }
 
-    /// Compares the log with the model. Set `is_exact` if every pass so far succeeded; superseded records must then be
-    /// gone too.
+    /// Compares the log with the model and returns the log's records. Set `is_exact` if every compaction pass so far
+    /// succeeded: the check then also requires that superseded records were removed.
     pub fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, WrittenRecord> {
         let (start, compacted_end) = (log.log_start_offset(), log.log_end_offset());
         assert_eq!(

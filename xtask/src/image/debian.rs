@@ -33,7 +33,7 @@ const CA_PACKAGE: &str = "ca-certificates";
 pub(crate) struct PackagedFile {
     pub(crate) package: &'static str,
     pub(crate) version: String,
-    /// The display name.
+    /// The name under which the image's metadata lists this file's version.
     pub(crate) name: &'static str,
     /// The path in the image.
     pub(crate) path: String,
@@ -135,8 +135,8 @@ fn download(package: &str, target: Target, cache: &Path) -> Result<(), String> {
     })
 }
 
-/// Checks that busybox has every applet that the image links to. The check is skipped if the binary cannot run, even
-/// under emulation, because all architectures share one source and configuration.
+/// Checks that busybox has every applet that the image links to. If the binary cannot run here, even under emulation,
+/// the check is skipped. That is safe because busybox has the same source and configuration on all architectures.
 fn check_applets(target: Target, busybox: &Path) -> Result<(), String> {
     let mut list = match target.emulator() {
         None => Command::new(busybox),

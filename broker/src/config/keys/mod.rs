@@ -1,5 +1,5 @@
-//! The definitions of all config keys, and the handling of names that are not in the table. `key_table.rs` joins the
-//! lists.
+//! The definitions of all config keys, and the handling of unknown and unsupported names. `key_table.rs` joins the
+//! modules' key lists into one table.
 
 mod authz;
 mod broker;

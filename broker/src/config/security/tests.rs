@@ -143,7 +143,7 @@ fn incomplete_security_setup_is_rejected_naming_the_missing_key() {
     assert!(error.contains("set KAFKA_LISTENER_NAME_SASL__PLAINTEXT_PLAIN_SASL_JAAS_CONFIG="), "{error}");
 }
 
-/// Kafka starts with these redundant settings, so this broker does too.
+/// Kafka starts despite these redundant settings, so Ottla must only warn about them.
 #[test]
 fn redundant_security_settings_only_warn() {
     let directory = tempfile::tempdir().unwrap();
@@ -257,7 +257,7 @@ fn nodes_authenticate_with_jaas_credentials_or_the_cluster_secret() {
     assert_eq!(membership.secret, Some(Secret::new("admin:admin-secret")));
     assert!(!format!("{:?}", loaded.config).contains("-secret"));
 
-    // A shared cluster secret is sufficient.
+    // With `ottla.cluster.secret`, the JAAS configs need no inter-broker user name and password.
     let file = format!("{CLUSTER}{}ottla.cluster.secret=x-secret\n", jaas("inner", ""));
     let loaded = load(&format!("{file}{}", jaas("controller", "")), &[]).unwrap();
     assert_eq!(loaded.config.inter_broker_security.get("sasl.username"), None);

@@ -51,7 +51,7 @@ const NON_KEY_VARIABLES: &[&str] = &[
 ];
 const NON_KEY_PREFIXES: &[&str] = &["KAFKA_CONFLUENT_", "KAFKA_EXPORTER_", "KAFKA_REST_"];
 
-/// The JVM options variable.
+/// The variable with Kafka's JVM options. Only the path of the JAAS file is read from it.
 const JVM_OPTIONS_VARIABLE: &str = "KAFKA_OPTS";
 
 /// The variables that Kafka container images use for the cluster id.
@@ -95,7 +95,7 @@ pub(crate) fn special_variables() -> impl Iterator<Item = &'static str> {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct EnvSettings {
     pub(crate) settings: Vec<EnvSetting>,
-    /// One message for each value that was altered.
+    /// One message for each value that was changed while reading it, such as by removing its quotes.
     pub(crate) warnings: Vec<String>,
     /// One message for each invalid variable.
     pub(crate) problems: Vec<String>,
@@ -272,7 +272,8 @@ fn to_dotted_key(rest: &str) -> Option<String> {
             underscores += 1;
             continue;
         }
-        // Read a run of underscores from the left, up to three at a time. For example, four become a hyphen and a dot.
+        // One underscore becomes `.`, two become `_` and three become `-`. A longer run is split from the left, so four
+        // become `-.`.
         while underscores > 0 {
             let run = underscores.min(3);
             key.push(['.', '_', '-'][run - 1]);

@@ -24,7 +24,8 @@ pub(super) use max_lag::max_lag_by_topic;
 pub(super) use overview::{list, list_for_topic};
 pub(super) use reset_offsets::reset_offsets;
 
-/// `GET /api/groups/ID`. With `behind=true`, also reports the age of the next unread records.
+/// `GET /api/groups/ID`. With `behind=true`, also reports the lag as a time: the age of the next record that the group
+/// has to read in each partition.
 pub(super) async fn describe(session: &ConsoleSession, id: &str, query: &Query) -> Result<Value, ApiError> {
     let with_times = query.flag("behind")?;
     let coordinator = coordinator(session, id).await?;
@@ -85,8 +86,8 @@ pub(super) async fn delete_offsets(session: &ConsoleSession, id: &str, query: &Q
     }
 }
 
-/// Returns the id of the group's coordinator. FindCoordinator is unsuitable because it returns an address on the
-/// client's Kafka listener, and a browser has none.
+/// Returns the broker id of the group's coordinator. FindCoordinator is not used, because it returns an address for the
+/// Kafka listener that the request arrived on, and console requests arrive over HTTP.
 async fn coordinator(session: &ConsoleSession, id: &str) -> Result<i32, ApiError> {
     session.require(Operation::Describe, Resource::group(id))?;
     session.broker().groups().coordinator_broker(id).await.map_err(|code| ApiError::from_code(code, None))

@@ -32,7 +32,7 @@ struct NewRecord {
     value: Option<String>,
     #[serde(default)]
     headers: Vec<NewHeader>,
-    /// The ids of the schemas with which the given JSON key and value are encoded.
+    /// Schema ids for the key and the value. If one is set, that part is given as JSON and is encoded with the schema.
     key_schema: Option<u32>,
     value_schema: Option<u32>,
     /// Selects one of the message types that a Protobuf schema defines; the first by default.

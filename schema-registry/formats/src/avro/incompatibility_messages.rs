@@ -80,7 +80,7 @@ impl MismatchFormatter<'_> {
         Difference { error_type, description, additional_info: Some(info), advice: Some(self.advice(mismatch)) }
     }
 
-    /// The detail message of Avro's Java library.
+    /// Returns the detail message that Avro's Java library gives for this mismatch.
     fn info(&self, mismatch: &Mismatch) -> String {
         let (reader, writer) = (&self.reader[mismatch.reader], &self.writer[mismatch.writer]);
         match &mismatch.kind {

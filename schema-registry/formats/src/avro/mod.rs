@@ -35,7 +35,8 @@ pub struct Schema {
     types: Types,
     root: TypeId,
     text: String,
-    /// The root types of the imports. The import texts are kept too, because normalization parses the schema again.
+    /// The root type of each schema in `imports`. `imports` keeps their texts, because normalization parses the schema
+    /// again.
     imported: Vec<TypeId>,
     imports: Vec<Import>,
     strictness: Strictness,

@@ -36,7 +36,8 @@ impl Name {
         (self.simple_start > 0).then(|| &self.full[..self.simple_start - 1])
     }
 
-    /// Returns the name as written inside `namespace`.
+    /// Returns the name to print inside `namespace`: the simple name if that is unambiguous there, or else the full
+    /// name.
     pub(super) fn relative_to(&self, namespace: Option<&str>) -> &str {
         let is_same_namespace = self.namespace().is_some() && self.namespace() == namespace;
         if is_same_namespace && !TYPE_KEYWORDS.contains(&self.simple()) { self.simple() } else { self.full() }

@@ -74,8 +74,8 @@ impl Group {
         }
     }
 
-    /// Checks that no member has at least two more partitions than another member that subscribes to the topic of one
-    /// of those partitions.
+    /// Checks that no partition could move to improve the balance: its owner has at most one partition more than any
+    /// other subscriber of its topic.
     fn check_balanced(&self) {
         for ((topic, _), owner) in self.owners() {
             for (other, (topics, _)) in &self.members {

@@ -17,8 +17,8 @@ pub(super) fn assign(input: &GroupSpec<'_>) -> Vec<Assignment> {
         (0..quotas.len()).filter(|&member| table.counts[member] < quotas[member]).collect();
     for &topic in subscribed.iter() {
         for owner in table.owners[topic].iter_mut().filter(|owner| owner.is_none()) {
-            // The members' quotas (target partition counts) sum to the number of partitions, so every partition is
-            // assigned and every quota is met.
+            // `below_quota` is never empty here, because the members' quotas (target partition counts) sum to the
+            // number of partitions.
             let Some(member) = below_quota.pop_front() else { continue };
             *owner = Some(member);
             table.counts[member] += 1;

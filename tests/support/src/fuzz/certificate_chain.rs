@@ -47,7 +47,7 @@ pub fn check(mut bytes: &[u8]) -> bool {
         contains_tbs(&chain[0], &genuine[0])
             && genuine[1..].iter().all(|issuer| chain[1..].iter().any(|der| contains_tbs(der, issuer)))
     };
-    // A CA certificate may itself be presented as the client certificate.
+    // Accept any suffix of a genuine chain, because a CA certificate may itself be presented as the client certificate.
     let mut genuine = VALID.into_iter().chain([CA_PEM]).map(certificates);
     assert!(genuine.any(|genuine| (0..genuine.len()).any(|start| is_presented(&genuine[start..]))), "a forged chain");
     true
@@ -57,7 +57,7 @@ fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().collect()
 }
 
-/// The `tbsCertificate`.
+/// Returns the signed part of a DER certificate (`tbsCertificate` in RFC 5280).
 fn tbs_certificate(der: &[u8]) -> &[u8] {
     let element = |der: &[u8]| match der[1] {
         0x81 => 3..3 + usize::from(der[2]),

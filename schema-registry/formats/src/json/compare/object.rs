@@ -127,7 +127,7 @@ impl Comparison<'_> {
         }
     }
 
-    /// Whether unlisted properties may have any value.
+    /// Whether properties that `properties` does not list may have any value.
     fn is_open(&self, rule: &ObjectRule, unevaluated: Option<NodeRef>) -> bool {
         rule.allows_additional
             && rule.additional.is_none()
@@ -135,7 +135,8 @@ impl Comparison<'_> {
             && unevaluated.is_none_or(|schema| accepts_everything(self.node(schema)))
     }
 
-    /// Returns the schema that applies to an unlisted property, if any.
+    /// Returns the schema that constrains the property `name`, which `properties` does not list: a matching entry of
+    /// `patternProperties`, or else `additionalProperties`, or else `unevaluatedProperties`.
     fn covering_schema(
         &mut self,
         side: &SidedRule<'_, ObjectRule>,

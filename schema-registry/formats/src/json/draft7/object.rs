@@ -44,7 +44,7 @@ const FORMATS: [(&str, Draft); 13] = [
 /// The `type` that accompanies a schema's numeric keywords.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum NumberType {
-    /// The keywords constrain numbers, and values of other types are accepted.
+    /// No numeric `type` is given. The keywords still constrain numbers, but values of other types are accepted.
     Unspecified,
     Number,
     Integer,
@@ -56,7 +56,7 @@ struct ObjectParser<'a, 'r> {
     members: &'a [(String, Value)],
     scope: &'r Scope,
     location: &'r Location<'r>,
-    /// The keywords consumed so far.
+    /// The keywords that `take` has already returned.
     consumed: Vec<&'static str>,
 }
 
@@ -101,7 +101,8 @@ impl<'a> ObjectParser<'a, '_> {
         keywords.iter().any(|keyword| !self.consumed.contains(keyword) && self.get(keyword).is_some())
     }
 
-    /// Reads a keyword's value with one of the [`Location`] accessors.
+    /// Converts a keyword's value with `read`, a typed accessor of [`Location`] such as `text`. Returns `None` if the
+    /// keyword is absent.
     fn read<T>(
         &self,
         keyword: &str,
@@ -171,7 +172,8 @@ impl<'a> ObjectParser<'a, '_> {
         Ok(rules.pop().unwrap_or(Rule::Empty).into())
     }
 
-    /// Adds rules for type-specific keywords whose type is not listed in `type`.
+    /// Adds rules for the keywords of types that the schema's `type` does not list, such as `minLength` without
+    /// `"type": "string"`.
     fn rules_without_type(&mut self, rules: &mut Vec<Rule>) -> Result<(), SchemaError> {
         let is_at_least_six = self.scope.draft > Draft::Four;
         if self.has_unconsumed(ARRAY_KEYWORDS) || is_at_least_six && self.has_unconsumed(&["contains"]) {

@@ -73,7 +73,7 @@ pub(super) fn annotations_bytes(node: &Node) -> usize {
     boxed_bytes(annotations) + texts + default + vec_bytes(&annotations.unprocessed) + unprocessed.sum::<usize>()
 }
 
-/// The nodes that a recursive walk enters from this one. Such walks do not follow references.
+/// Returns the subschemas nested directly in `node`. The target of a `$ref` is not included.
 pub(super) fn children(node: &Node) -> Vec<NodeId> {
     let unprocessed = node.annotations.iter().flat_map(|annotations| &annotations.unprocessed);
     let mut children: Vec<NodeId> = unprocessed
