@@ -65,7 +65,7 @@ pub(crate) fn with_warm_up_time(mut measurements: Measurements, warm_up: Duratio
 #[derive(Default)]
 struct SteadyStateDetector {
     best: f64,
-    /// Consecutive intervals without improvement.
+    /// The number of consecutive intervals that did not beat `best` by `IMPROVEMENT_FACTOR`.
     flat_intervals: usize,
 }
 

@@ -132,7 +132,7 @@ pub(crate) struct SessionRequest {
 
 /// The partitions that a fetch reads, and the session that filters its response.
 pub(crate) struct FetchPlan {
-    /// The id for the response, or [`NO_SESSION`].
+    /// The session id to put in the response, or [`NO_SESSION`].
     pub(crate) session_id: i32,
     /// Partitions to read, in order.
     pub(crate) targets: Vec<FetchTarget>,
@@ -141,7 +141,8 @@ pub(crate) struct FetchPlan {
 }
 
 impl FetchPlan {
-    /// Whether the response must include this partition. Call once per partition, in response order.
+    /// Records a partition's result in the session, if there is one, and returns whether the response must include the
+    /// partition. Call once per partition, in response order.
     pub(crate) fn record_result(&self, topic: &TopicKey, partition: i32, summary: PartitionSummary) -> bool {
         let changed =
             self.session.as_ref().is_none_or(|session| lock(session).record_result(topic, partition, summary));
@@ -193,7 +194,8 @@ impl SessionCache {
         }
     }
 
-    /// Returns the session id for an empty, throttled response. An existing session continues; a new one is discarded.
+    /// Returns the session id for a response that is sent empty because the client is throttled. An existing session
+    /// continues, but a session that this request created is discarded.
     pub(crate) fn throttled_session_id(&self, plan: &FetchPlan) -> i32 {
         if plan.incremental {
             return plan.session_id;

@@ -18,9 +18,9 @@ pub(crate) enum Phase {
     Starting = 1,
     /// Opening and checking logs.
     Recovering = 2,
-    /// Serving.
+    /// The broker serves clients.
     Running = 3,
-    /// Flushing and closing.
+    /// The broker is shutting down: it flushes and closes its logs.
     Stopping = 6,
 }
 
@@ -46,7 +46,7 @@ impl Health {
         })
     }
 
-    /// Attaches the broker. Only the first call has an effect.
+    /// Gives the health probes access to the broker, once it exists. Only the first call has an effect.
     pub(crate) fn attach(&self, broker: &Arc<Broker>) {
         let _ = self.broker.set(Arc::downgrade(broker));
     }
@@ -71,7 +71,7 @@ impl Health {
         }
     }
 
-    /// The broker, from when its logs are being opened until it has stopped.
+    /// Returns the broker. It is available from the time it starts to open its logs until it has stopped.
     pub(crate) fn broker(&self) -> Option<Arc<Broker>> {
         self.broker.get().and_then(Weak::upgrade)
     }

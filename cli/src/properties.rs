@@ -16,7 +16,7 @@ const SECURITY_PROTOCOL_KEY: &str = "security.protocol";
 pub(crate) struct Properties(BTreeMap<String, String>);
 
 impl Properties {
-    /// Loads and resolves a client properties file.
+    /// Loads a client properties file and resolves its config provider references.
     pub(crate) fn load_client(path: Option<&str>) -> Result<Properties, Failure> {
         Properties::load(path)?.resolve()
     }
@@ -54,7 +54,7 @@ impl Properties {
         Ok(Properties(settings))
     }
 
-    /// Loads a properties file without resolving references. Returns an empty set if `path` is `None`.
+    /// Loads a properties file without resolving config provider references. Returns an empty set if `path` is `None`.
     pub(crate) fn load(path: Option<&str>) -> Result<Properties, Failure> {
         let mut properties = Properties::default();
         if let Some(path) = path {
@@ -144,7 +144,7 @@ impl Properties {
         }
     }
 
-    /// Returns the remaining properties.
+    /// Returns the properties that have not been taken yet.
     pub(crate) fn into_map(self) -> BTreeMap<String, String> {
         self.0
     }

@@ -1,6 +1,7 @@
 //! Java-compatible partitioning of record keys, group ids and transactional ids.
 
-/// Returns the partition for `key`: the positive murmur2 hash modulo `partitions` (at least 1).
+/// Returns the partition for `key`: its murmur2 hash without the sign bit, modulo `partitions`. A partition count below
+/// 1 is treated as 1.
 pub fn partition_for_key(key: &[u8], partitions: i32) -> i32 {
     (murmur2(key) & 0x7fff_ffff) as i32 % partitions.max(1)
 }

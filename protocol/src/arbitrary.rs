@@ -48,7 +48,8 @@ impl Source {
         }
     }
 
-    /// Returns bytes: usually few, sometimes none, and sometimes enough to be encoded as a separate chunk.
+    /// Returns random bytes: usually few, sometimes none, and sometimes at least `SHARED_MIN_BYTES`, which the encoder
+    /// shares instead of copying.
     fn bytes(&mut self) -> Vec<u8> {
         let length = if self.below(16) == 0 { 1000 + self.below(200) } else { self.below(40) };
         (0..length).map(|_| self.bits() as u8).collect()
@@ -60,8 +61,8 @@ pub trait Fill {
     /// Generates a value with every field set, regardless of version.
     fn fill(source: &mut Source) -> Self;
 
-    /// Converts the value to what a round trip in this version yields: missing fields get their defaults, and null
-    /// becomes empty where null is not allowed.
+    /// Changes the value to what encoding and decoding it in the given protocol version would yield: fields that the
+    /// version lacks get their defaults, and null becomes empty where null is not allowed.
     fn fit(&mut self, _: Layout) {}
 }
 

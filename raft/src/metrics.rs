@@ -20,7 +20,7 @@ pub struct QuorumMetrics {
     pub appended_entries: u64,
     /// The number of entries proposed by this node that were committed and applied.
     pub commits: u64,
-    /// The total latency of those commits, in microseconds.
+    /// The total latency of the entries counted in `commits`, in microseconds.
     pub commit_us: u64,
     /// The highest commit latency.
     pub commit_max: Duration,
@@ -41,7 +41,7 @@ impl LatencyMetrics {
 
     /// Records how long this node's election took.
     pub(crate) fn record_election(&self, elapsed: Duration) {
-        // A single node is elected only once.
+        // Only the first election is recorded; later calls have no effect.
         let _ = self.election.set(elapsed);
     }
 

@@ -12,15 +12,15 @@ pub struct QuorumStatus {
     pub node_id: i32,
     /// The leader, if there is one.
     pub leader_id: Option<i32>,
-    /// The term of the last vote.
+    /// The Raft term of this node's latest vote.
     pub term: u64,
     /// The last entry in the log.
     pub last_log_index: Option<u64>,
-    /// The last entry in the image.
+    /// The index of the last entry that was applied to the metadata image.
     pub last_applied_index: Option<u64>,
     /// The last entry in the newest snapshot.
     pub snapshot_index: Option<u64>,
-    /// The last entry that was removed from the log.
+    /// The index of the last entry that was purged from the start of the log.
     pub purged_index: Option<u64>,
     /// The voters, sorted by node id.
     pub voters: Vec<QuorumMember>,
@@ -52,11 +52,12 @@ impl QuorumStatus {
                 last_log_index: if *id == metrics.id { metrics.last_log_index } else { replicated_index() },
             }
         };
-        // During a voter change, only members of both configurations count as voters.
+        // While the voter set is changing, only nodes in both the old and the new set count as voters.
         let configs = membership.get_joint_config();
         let is_voter = |id: &RaftId| !configs.is_empty() && configs.iter().all(|voters| voters.contains(id));
         let (voters, observers): (Vec<_>, Vec<_>) = membership.nodes().partition(|(id, _)| is_voter(id));
-        // Sort by node id, because Raft ids sort by generation first.
+        // Sort by node id. The members arrive in Raft id order, which differs for a node that has rejoined with an
+        // empty disk (see `RaftId`).
         let sorted = |members: Vec<_>| {
             let mut members: Vec<QuorumMember> = members.into_iter().map(member).collect();
             members.sort_by_key(|member| member.node_id);

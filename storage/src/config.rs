@@ -45,7 +45,7 @@ pub struct LogConfig {
     pub timestamp_after_max_ms: Option<u64>,
     /// `compression.type` and its level; `None` keeps the producer's codec.
     pub compression: Option<(Codec, Option<i32>)>,
-    /// `preallocate`: reserve whole segments at once instead of in growing steps.
+    /// `preallocate`: reserve the disk space for a whole segment at once instead of in growing steps.
     pub preallocate: bool,
     /// `producer.id.expiration.ms`: the state of a producer that is idle for this long is removed.
     pub producer_id_expiration_ms: u64,

@@ -52,8 +52,8 @@ async fn a_node_whose_flushes_hang_gives_up_leadership_and_rejoins() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The active controller's disk hangs. The new controller fences that node's broker before the broker's lease expires
-/// and before it detects the disk stall. The broker must still reject writes.
+/// The active controller's disk hangs, and a new controller fences the broker on that node. This happens before that
+/// broker's lease expires and before that broker detects the disk stall. The broker must reject writes nevertheless.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replaced() {
     let nodes = TestCluster::start(3, &SETTINGS);
@@ -65,7 +65,7 @@ async fn a_controller_whose_metadata_log_hangs_acknowledges_nothing_once_replace
     let leader = ReplicaClient::connect(&nodes.up[&hung], TOPIC, index).await;
     assert_eq!(leader.produce(ACKS_ALL, b"kept").await, ErrorCode::NONE);
     let Some(_fault) = InjectedFault::inject(&nodes.up[&hung], HUNG_FLUSH, None) else { return };
-    // Any change of the metadata makes the controller flush its log.
+    // Create a topic so that the controller flushes its metadata log, which then hangs.
     let change = tokio::spawn(async move { create_topic(&cluster, "change", 1, 1).await });
     until_out_of_isr(&nodes, hung).await;
     change.abort();
@@ -121,7 +121,7 @@ async fn slow_disk_is_not_reported_as_stalled() {
     load.await_progress().await;
     let slow = &nodes.up[&(nodes.controller().await % 3 + 1)];
     let Some(_fault) = InjectedFault::inject(slow, "fsync,fdatasync:delay_enter=1s", None) else { return };
-    // Together these flushes take longer than the stall timeout.
+    // Wait until the slow flushes add up to more than the stall timeout.
     let flush_seconds = || metric(slow, "ottla_flush_seconds_sum");
     let before = flush_seconds();
     eventually("the slow node has flushed for a while", async || flush_seconds() > before + 18.0).await;

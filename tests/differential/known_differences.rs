@@ -6,7 +6,8 @@ use crate::known_cluster_differences::CLUSTER;
 use crate::known_consumer_differences::CONSUMERS;
 use crate::known_security_differences::SECURITY;
 
-/// An intentional difference.
+/// An intentional difference between Ottla's and Apache Kafka's responses. It excuses each observed difference that
+/// matches its fields.
 #[derive(Debug)]
 pub(crate) struct KnownDifference {
     /// A prefix of the difference's label, which has the form "scenario: request". An empty prefix matches all labels.
@@ -14,7 +15,7 @@ pub(crate) struct KnownDifference {
     /// The API name; empty matches all.
     pub(crate) api: &'static str,
     pub(crate) versions: RangeInclusive<i16>,
-    /// Substring of the field path.
+    /// A substring of the path of the response field that differs.
     pub(crate) path: &'static str,
     /// Substring of Apache Kafka's value.
     pub(crate) kafka: &'static str,

@@ -313,6 +313,6 @@ async fn stored_client_metrics_stay_within_memory_budget() {
     let grown = broker.anonymous_bytes().saturating_sub(before);
     let (series, clients) = (samples.value("ottla_telemetry_series"), samples.value("ottla_telemetry_clients"));
     println!("{series} series of {clients} clients count as {used} bytes; the process grew by {grown}");
-    // Allow for the memory of connections, requests and the scrape.
+    // The limit exceeds `BUDGET` to allow for the memory of connections, requests and the metrics scrape.
     assert!(grown <= BUDGET * 2 + (6 << 20), "{grown}");
 }

@@ -23,7 +23,7 @@ const MIB: u64 = 1 << 20;
 const LIMIT_KEY: &str = "ottla.log.retention.total.bytes";
 /// Two values fill a segment of the minimum size.
 const VALUE_BYTES: usize = 500_000;
-/// Segments of two records each.
+/// A segment size that holds two records of `VALUE_BYTES`.
 const SMALL_SEGMENTS: (&str, &str) = ("segment.bytes", "1048576");
 
 fn topic_partition(topic: &str) -> TopicPartition {

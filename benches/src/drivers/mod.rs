@@ -27,7 +27,7 @@ pub(crate) struct DriverJob {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tool {
-    /// `confluent-kafka`.
+    /// librdkafka, through the Python package `confluent-kafka`.
     Librdkafka,
     /// `kafka-producer-perf-test` and `kafka-consumer-perf-test`.
     JavaTools,

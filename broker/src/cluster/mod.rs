@@ -204,7 +204,7 @@ impl Cluster {
     /// Applies the newest metadata image to all components. Requests see the new state once this returns.
     pub(crate) async fn apply_latest_image(self: &Arc<Self>) {
         let cluster = Arc::clone(self);
-        // The panic hook has already reported any panic.
+        // An error here means that the closure panicked. It is ignored, because the panic hook has already reported it.
         let any_deleted =
             disk_pool::run(WriterClass::Administrators, move || cluster.apply_latest_image_blocking()).await;
         if any_deleted.unwrap_or(false) {
@@ -257,7 +257,8 @@ impl Cluster {
                 Arc::clone(&self.config())
             }
         };
-        // Rebuilding the authorizer takes memory in proportion to the ACLs.
+        // Rebuilding the authorizer allocates memory for every ACL. `will_allocate` first releases unused pages if the
+        // process is near its memory limit.
         self.memory.will_allocate(image.acl_count() * size_of::<AclBinding>());
         self.access_control.update(&image, config.authorizer.as_ref());
         let any_deleted = self.partitions.apply_image(Arc::clone(&image), config);

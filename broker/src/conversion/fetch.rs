@@ -76,7 +76,7 @@ impl Conversions {
 /// Returns the empty result for a consumer at the end of the partition.
 fn empty_read(target: &FetchTarget, resolved: PartitionRead) -> PartitionRead {
     match resolved.partition {
-        // Do a zero-byte read, because the offset may have gone out of range since it was checked.
+        // Read zero bytes only to check the offset again: it may have gone out of range since the first check.
         Some(partition) => {
             let read = partition.log().read(target.fetch_offset, 0, target.fetch_offset, false);
             let read = read.map_err(|error| fetch_error_code(&partition, &error));
@@ -114,7 +114,8 @@ struct DownConverter {
 
 impl DownConverter {
     /// Reads messages from the fetch offset. Transaction markers convert to no messages, so this keeps reading past
-    /// them, however many there are in a row. A consumer that receives nothing would never advance.
+    /// them, however many there are in a row. Otherwise the consumer would receive nothing and fetch the same offset
+    /// forever.
     fn read_partition(
         &self,
         target: &FetchTarget,

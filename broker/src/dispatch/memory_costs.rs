@@ -13,23 +13,23 @@ use crate::memory::StateKind;
 /// How much broker state a response includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum StateUsage {
-    /// No more than the request's own size.
+    /// The response holds no more broker state than the size of the request.
     Negligible,
-    /// Up to this many bytes for each listed item.
+    /// The response holds up to this many bytes of state for each item that the request lists.
     PerItem(usize),
-    /// One group or transaction for each listed item.
+    /// The response holds one group or transaction for each item that the request lists.
     PerEntity(StateKind),
-    /// An offset for each listed partition, or all offsets of a group.
+    /// The response holds a committed offset for each partition that the request lists, or all offsets of a group.
     Offsets,
-    /// The producers of each listed partition.
+    /// The response holds the producers of each partition that the request lists.
     Producers,
-    /// Every partition of every topic, if the request's topic list is null.
+    /// The response holds every partition of every topic if the request's topic list is null.
     Topics,
-    /// Up to all state of a kind, whatever the request lists.
+    /// The response may hold all of the broker's state of this kind, whatever the request lists.
     All(StateKind),
 }
 
-/// The memory profile of an API.
+/// What an API's requests cost in memory, and how a large one can be split into smaller ones.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MemoryProfile {
     /// The names of the request's lists, at any depth, that can be split across sub-requests because their items are
@@ -79,7 +79,8 @@ impl MemoryProfile {
             DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY => {
                 paged(&["groups", "group_ids"], &["groups"], StateUsage::PerEntity(StateKind::Groups))
             }
-            // Deleting a group writes a tombstone for each of its offsets.
+            // DeleteGroups needs memory in proportion to the group, because it writes a tombstone for each of the
+            // group's offsets.
             DeleteGroupsRequest::KEY => {
                 paged(&["groups_names"], &["results"], StateUsage::PerEntity(StateKind::Groups))
             }
@@ -127,7 +128,7 @@ impl MemoryProfile {
         }
     }
 
-    /// Whether the cost depends on the request alone.
+    /// Whether the API's memory cost depends on the request alone, and not on how much state the broker has.
     pub(super) fn reads_no_state(&self) -> bool {
         self.state_usage == StateUsage::Negligible
     }
@@ -144,7 +145,7 @@ impl MemoryProfile {
                 null_bytes: 2 * state.largest_bytes(StateKind::Groups),
                 ..zero
             },
-            // A partition has at most 10,000 producers, each taking about 100 bytes in the response.
+            // The 1 MiB cap covers a partition's maximum of 10,000 producers, at about 100 bytes each in the response.
             StateUsage::Producers => {
                 ResponseCosts { item_bytes: (state.used_bytes(StateKind::Producers) / 4).min(1 << 20), ..zero }
             }

@@ -133,7 +133,8 @@ async fn create(context: &Context, valid: Vec<NewTopic>) -> Vec<CreatableTopicRe
     responses
 }
 
-/// Builds a success result. The topic's details require `DescribeConfigs`.
+/// Builds the result for a created topic. Its partition count, replication factor and configs are included only if the
+/// client has the `DescribeConfigs` permission on the topic.
 fn success_result(context: &Context, new: &NewTopic) -> CreatableTopicResult {
     if !context.authorize_quietly(Operation::DescribeConfigs, Resource::topic(&new.name)) {
         let (name, topic_id, topic_config_error_code) =

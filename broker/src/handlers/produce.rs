@@ -39,9 +39,9 @@ use schema_validation::check_schemas;
 /// The first version that supports zstd.
 const FIRST_ZSTD_VERSION: i16 = 7;
 
-/// From this version on a client knows TRANSACTION_ABORTABLE.
+/// The first Produce version whose clients understand TRANSACTION_ABORTABLE.
 const FIRST_ABORTABLE_VERSION: i16 = 11;
-/// From this version on writing to a partition makes it part of the transaction.
+/// From this Produce version on, writing to a partition adds it to the transaction, without AddPartitionsToTxn.
 const FIRST_IMPLICIT_ADD_VERSION: i16 = 12;
 
 const ACKS_ALL: i16 = -1;
@@ -52,7 +52,7 @@ const ACKS_LEADER: i16 = 1;
 struct PendingCommit {
     response_index: ResponseIndex,
     committed: oneshot::Receiver<DurabilityResult>,
-    /// Whether the commit depends on followers, which may take indefinitely.
+    /// Whether the commit waits for followers, in which case it may never complete.
     is_replicated: bool,
 }
 
@@ -363,7 +363,8 @@ fn transactional_header(batch: &[u8]) -> Option<Batch<'_>> {
     Batch::parse(batch).ok().filter(|header| header.is_transactional() && header.has_producer_id())
 }
 
-/// Up-converts old producers' message sets. An empty set succeeds without an offset.
+/// Converts the legacy message set of each job to a record batch. A job whose set is empty or cannot be converted is
+/// removed from `jobs` and answered here: an empty set succeeds without an offset.
 async fn up_convert_all(context: &Context, response: &mut ProduceResponse, jobs: &mut Vec<AppendJob>) {
     if jobs.is_empty() {
         return;
@@ -402,8 +403,9 @@ fn verification_failure(code: ErrorCode, txn_support: TxnSupport) -> AppendFailu
     }
 }
 
-/// Reports a rejected append. Includes the log start offset, so that an idempotent producer can tell whether its
-/// records were deleted, unless the batch was never checked against the log.
+/// Reports a rejected append. The response includes the log start offset, so that an idempotent producer can tell
+/// whether its earlier records were deleted. The offset is omitted if the batch was rejected before it was checked
+/// against the log.
 fn reject_append(entry: &mut PartitionProduceResponse, partition: &Partition, failure: AppendFailure) {
     let log_start_offset = match failure.code {
         ErrorCode::CORRUPT_MESSAGE
@@ -444,7 +446,7 @@ fn commit_error(outcome: Option<CommitOutcome>) -> Option<ErrorCode> {
         Some(Ok(durable)) => durable.err(),
         // The partition was dropped: it was deleted, or the broker is stopping.
         Some(Err(_)) => Some(ErrorCode::NOT_LEADER_OR_FOLLOWER),
-        // Timed out, but the records may still be committed.
+        // The wait for the commit timed out. The records may still be committed later.
         None => Some(ErrorCode::REQUEST_TIMED_OUT),
     }
 }

@@ -44,7 +44,8 @@ const TRAFFIC_FAMILIES: &[(&str, TrafficMetric, &str)] = &[
 const EWMA_METRICS: [(&str, TrafficMetric); 2] =
     [("BytesInPerSec", TrafficMetric::BytesIn), ("BytesOutPerSec", TrafficMetric::BytesOut)];
 type EwmaRates = [EwmaRate; EWMA_METRICS.len()];
-/// EWMA state for the broker total and for each topic in the previous scrape.
+/// The moving averages (EWMA) of `EWMA_METRICS`, kept between scrapes: for the whole broker, and for each topic that
+/// the previous scrape reported.
 static RATES: Mutex<(EwmaRates, BTreeMap<Arc<str>, EwmaRates>)> =
     Mutex::new(([EwmaRate::new(); EWMA_METRICS.len()], BTreeMap::new()));
 

@@ -5,10 +5,12 @@ use state::cluster::ApiError;
 
 use super::QuotaAccount;
 
-/// The mutation quota state of one request.
+/// Charges the partitions that one request creates or deletes to the client's controller mutation quota, and tracks the
+/// resulting throttle time.
 pub(crate) struct MutationQuota {
     account: Option<QuotaAccount>,
-    /// Whether the client knows to retry a rejected mutation. Older clients are served and throttled afterwards.
+    /// Whether a request over the quota is rejected, which requires a client that knows to retry. Older clients are
+    /// served and throttled afterwards.
     is_strict: bool,
     throttle_ms: i32,
 }

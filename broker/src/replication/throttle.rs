@@ -28,8 +28,8 @@ pub(crate) struct ReplicaThrottle<'a> {
 }
 
 impl ReplicaThrottle<'_> {
-    /// Returns the throttle, if any, that this broker applies as leader or as follower to `follower`'s replication of a
-    /// partition.
+    /// Returns this broker's throttle for replicating `partition` to the broker `follower`, or `None` if that
+    /// replication is not throttled. `side` says whether this broker is the leader or the follower.
     pub(crate) fn find<'a>(
         cluster: &'a Cluster,
         side: ReplicationSide,

@@ -1,5 +1,5 @@
-//! Keeps the registry's CPU work off the async workers, and limits how many requests run, and so hold memory, at a
-//! time.
+//! Keeps the Schema Registry's CPU work off the async workers. Limits how many requests run at a time, which bounds the
+//! memory that they hold.
 
 use std::collections::HashSet;
 use std::sync::Mutex;
@@ -13,19 +13,19 @@ use super::loaded_state::LoadedState;
 use crate::mutex::lock;
 use crate::panics::{self, Panicked};
 
-/// A request with a larger body or response counts as large.
+/// A request whose body or response exceeds this size goes to the `large` queue.
 const SMALL_BODY_MAX_BYTES: usize = 64 << 10;
 const LARGE_RESPONSE_PATHS_MAX: usize = 1024;
 
 /// One queue per kind of request, so that a cheap request never waits behind an expensive kind.
 pub(super) struct WorkQueues {
     reads: Semaphore,
-    /// Registrations, lookups and compatibility checks of ordinary schemas.
+    /// The queue for requests other than GET that are not large: registrations, lookups and compatibility checks.
     submissions: Semaphore,
-    /// Large schemas, and listings of all schemas.
+    /// The queue for requests with a large body or response, such as a listing of all schemas.
     large: Semaphore,
-    /// Hashes of the request paths that have had a large response. A response's size cannot be predicted in any other
-    /// way.
+    /// Hashes of the request paths that have had a large response. Later requests for these paths use the `large`
+    /// queue, because there is no other way to predict a response's size.
     large_response_paths: Mutex<HashSet<u32>>,
 }
 

@@ -112,7 +112,7 @@ impl AsyncWrite for TlsStream {
         ready!(this.poll_send(context))?;
         let count = data.len().min(PIECE_BYTES);
         this.encrypt(&[&data[..count]])?;
-        // Anything unsent now is sent before the next write.
+        // Try to send at once. Whatever the socket does not accept now is sent before the next write.
         let _ = this.poll_send(context)?;
         Poll::Ready(Ok(count))
     }

@@ -37,8 +37,8 @@ pub(super) async fn register(
     log_dir: &LogDir,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
-    // The stored incarnation ids reveal a data directory that is out of date. Only a cluster member stores them,
-    // because no other replica depends on a single node's records.
+    // Each start stores its incarnation id in the data directory. If the last registered id is missing there, the
+    // directory is out of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
     let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
     if is_cluster_member {
@@ -125,7 +125,8 @@ async fn report_power_loss(
     Ok(())
 }
 
-/// Whether the data directory predates the broker's last registered run, as a restored backup does.
+/// Whether the data directory is older than the broker's last registration with the controller, as a restored backup
+/// is.
 fn is_stale_data_dir(last: &BrokerRegistration, incarnations: &[Uuid], log_dir: &LogDir) -> bool {
     let is_unknown = !incarnations.is_empty() && !incarnations.contains(&last.incarnation_id);
     // If the last run shut down cleanly but the directory lacks the clean shutdown marker, the directory may be a copy

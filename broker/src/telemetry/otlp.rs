@@ -24,7 +24,7 @@ pub(super) struct Point<'a> {
     pub(super) attributes: &'a [(&'a str, Attribute<'a>)],
 }
 
-/// The semantics of a data point's value.
+/// How to interpret a data point's value: whether it can decrease, and whether it is a delta.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ValueKind {
     /// The value never decreases.

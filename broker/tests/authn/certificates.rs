@@ -109,8 +109,8 @@ async fn setting_keystore_location_again_reloads_immediately() {
     let request = IncrementalAlterConfigsRequest { resources: vec![resource], validate_only: false };
     assert_eq!(open_connection.send(&request).await.unwrap().responses[0].error_code, ErrorCode::NONE);
     while fixture.connect(Protocol::Ssl, &[]).await.is_err() {
-        // The periodic reload takes two checks ten seconds apart, so an earlier reload must come from the config
-        // change.
+        // The periodic reload needs two checks ten seconds apart. A reload within ten seconds therefore proves that the
+        // config change caused it.
         assert!(started.elapsed() < Duration::from_secs(10), "the new certificate was not loaded");
         sleep(Duration::from_millis(20)).await;
     }

@@ -18,7 +18,8 @@ pub(super) async fn exists(cluster: &Cluster, name: &str) -> Result<bool, Failur
     Ok(matches!(describe_user(cluster, name).await?, Some((_, Ok(_)))))
 }
 
-/// Describes one user's credentials.
+/// Describes one user's SCRAM credentials. A "not found" error is returned inside the result; any other error fails the
+/// call.
 pub(super) async fn describe_user(cluster: &Cluster, name: &str) -> Result<Option<UserCredentials>, Failure> {
     let found = scram::describe(&*cluster.any().await?, Some(&[name])).await?.into_iter().next();
     match found {
@@ -37,7 +38,7 @@ pub(super) async fn set(
 ) -> Outcome {
     let connection = cluster.any().await?;
     for mechanism in mechanisms {
-        // Kafka accepts only one change per user in a request.
+        // Send one request per mechanism, because Kafka accepts only one change per user in a request.
         let password = NewCredential { mechanism: *mechanism, password: password.clone(), iterations };
         scram::alter(&connection, name, &[password], &[]).await?;
     }

@@ -17,7 +17,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 /// The maximum number of records per statistics update.
 const RECORDS_PER_UPDATE: usize = 512;
 
-/// A group member that has not started yet.
+/// A member of a consumer group. It does nothing until `run` is called.
 pub(crate) struct GroupMember {
     pub(crate) consumer: GroupConsumer,
     /// Publishes the number of assigned partitions once their start offsets are known.

@@ -32,7 +32,7 @@ versioned! {
 }
 
 versioned! {
-    /// Key of a group's latest generation.
+    /// The key of a classic group's metadata record, whose value is a `GroupMetadataValue`.
     GroupMetadataKey, versions 2..=2;
     {
         group: String,

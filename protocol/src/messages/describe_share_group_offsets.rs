@@ -41,7 +41,7 @@ api! {
 
     struct DescribeShareGroupOffsetsResponsePartition {
         partition_index: i32,
-        /// −1 when nothing was read yet.
+        /// The share group's start offset in this partition, or -1 if the group has not read from it yet.
         start_offset: i64,
         leader_epoch: i32,
         lag: i64 [since 1] = -1,

@@ -109,11 +109,11 @@ fn control_type(record: &Record<'_>) -> Option<ControlType> {
 /// The offset, leader epoch and timestamp with which a transaction marker is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MarkerPosition {
-    /// The offset that the marker takes.
+    /// The log offset at which the marker is written.
     pub offset: i64,
     /// The epoch of the partition's leader.
     pub leader_epoch: i32,
-    /// The time in ms.
+    /// The marker's timestamp in ms.
     pub timestamp: i64,
 }
 

@@ -13,7 +13,8 @@ use super::{Batch, BatchError, Codec, TimestampType};
 pub struct Record<'a> {
     /// The offset in the log.
     pub offset: i64,
-    /// The producer's timestamp in ms, or the batch's with LogAppendTime; -1 if the producer set none.
+    /// The timestamp in ms that the producer set, or -1 if it set none. If the batch uses LogAppendTime, this is the
+    /// batch's timestamp instead.
     pub timestamp: i64,
     /// The key. `None` is a null key, which differs from an empty key.
     pub key: Option<&'a [u8]>,
@@ -167,7 +168,7 @@ impl RecordSet<'_> {
         self.data.len()
     }
 
-    /// The records, in order. An error is the last item.
+    /// Iterates over the records in order. The iteration ends after the first error.
     pub fn iter(&self) -> RecordIter<'_> {
         RecordIter { cursor: Cursor { rest: &self.data }, base: self.base, count: self.count, next: Some(0) }
     }

@@ -30,7 +30,7 @@ pub(super) const MISMATCHES_MAX: u32 = 5;
 /// The result of comparing this node's metadata image with its peers'.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ImageComparison {
-    /// The controller or a majority has the same image.
+    /// This node's image equals the controller's, or that of a majority of the voters.
     Equal,
     /// Too few peers had applied exactly the same log entries as this node, so the images could not be compared.
     Unknown,

@@ -50,7 +50,8 @@ impl Replicator {
         Replicator { link, leader_lease, batch: None, heartbeat: None, last_reply_at: Instant::now() }
     }
 
-    /// Sends a batch, or waits for the one in flight. Returns before `timeout` elapses.
+    /// Sends a batch of entries to the member, or waits for the reply to the batch already in flight. Returns before
+    /// `timeout` elapses.
     pub(super) async fn append(&mut self, request: Request, timeout: Duration) -> Response {
         let (vote, prev_log_id) = (request.vote, request.prev_log_id);
         let response = self.exchange(request, timeout).await?;
@@ -88,8 +89,8 @@ impl Replicator {
             let Some((sent, reply)) = wait_for_reply(&mut self.batch, timeout).await else {
                 return self.send_heartbeat(&request, timeout).await;
             };
-            // Use the reply only if it is for the same batch and is not a failure. Otherwise the current request is
-            // sent, and its reply shows the member's state.
+            // Use the earlier batch's reply only if that batch started at the same entry with the same vote, and did
+            // not fail. Otherwise send the current request below; its reply shows the member's state.
             if let Ok(PeerReply::AppendEntries(Ok(response))) = reply
                 && (sent.vote, sent.prev_log_id) == (vote, prev_log_id)
             {
@@ -114,7 +115,7 @@ impl Replicator {
         }
     }
 
-    /// Sends a heartbeat to the member while a batch is in flight.
+    /// Sends the member a heartbeat (an empty AppendEntries request) while a batch of entries still awaits its reply.
     async fn send_heartbeat(&mut self, request: &Request, timeout: Duration) -> Response {
         let (vote, prev_log_id) = (request.vote, request.prev_log_id);
         if self.last_reply_at.elapsed() > REPLY_TIMEOUT {

@@ -13,7 +13,8 @@ use crate::json::{Fields, ObjectBuilder, items, string_array, text};
 /// The property in which clients find a schema's version number.
 pub(crate) const CONFLUENT_VERSION: &str = "confluent:version";
 
-/// Tags by path, properties, and the names of sensitive properties.
+/// The metadata that a user attaches to a schema: tags keyed by the path of a schema element, free-form properties, and
+/// the names of the properties that are sensitive.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
     pub(crate) tags: BTreeMap<String, BTreeSet<String>>,
@@ -89,7 +90,7 @@ impl fmt::Display for Metadata {
     }
 }
 
-/// Builds a JSON object from names that need escaping and already serialized values.
+/// Builds a JSON object from (name, value) pairs. Names are quoted and escaped here; values must already be JSON.
 pub(crate) fn json_object<'a>(members: impl Iterator<Item = (&'a String, String)>) -> String {
     let members: Vec<String> = members.map(|(name, value)| format!("{}:{value}", Quoted(name))).collect();
     format!("{{{}}}", members.join(","))

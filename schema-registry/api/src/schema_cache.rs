@@ -11,14 +11,15 @@ use crate::subject::{QualifiedName, qualify_relative_to};
 
 /// The maximum number of transitive references of a schema.
 const REFERENCES_MAX: usize = 1000;
-/// The size of each of the cache's two generations. The cache also keeps one schema that exceeds this size, because
-/// consecutive records of a topic usually need the same schema.
+/// The size limit of each generation of `TwoGenerationCache`. The cache also keeps one schema that exceeds this size,
+/// because consecutive records of a topic usually need the same schema.
 const GENERATION_BYTES: usize = 3 * 1024 * 1024;
-/// The overhead per entry: its share of the table, and its `Arc`.
+/// The memory that a cache entry needs besides its schema: its share of the hash table, and its `Arc`.
 const ENTRY_BYTES: usize = 256;
 
 type ParseResult = Result<Arc<Schema>, SchemaError>;
-/// A schema's GUID and its context, because references resolve differently in each context.
+/// A schema's GUID and its registry context (a namespace of subjects). The context is part of the key because the same
+/// references resolve to different schemas in different contexts.
 type CacheKey = (Guid, Box<str>);
 
 /// A two-generation cache. When the younger generation is full, the older one is dropped. A hit in the older generation

@@ -29,7 +29,7 @@ fn tagged_entity_json(tagged: &TaggedEntity) -> String {
 }
 
 impl Registry {
-    /// Applies tag changes to the submitted text.
+    /// Rewrites the schema text in `submission`, adding and removing the tags in `changes`.
     pub(crate) fn change_tags(
         &self,
         subject: &str,

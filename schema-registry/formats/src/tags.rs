@@ -8,7 +8,7 @@ use crate::json_parser::Value;
 
 /// The property that holds tags in Avro and JSON Schema.
 pub(crate) const TAGS_PROPERTY: &str = "confluent:tags";
-/// The maximum number of changes per request, because each requires a search.
+/// The maximum number of tag changes per request. Each change requires a search of the schema for its element.
 const CHANGES_MAX: usize = 4096;
 /// The maximum total size of the listed paths and tags. The limit is needed because a long name is repeated in the path
 /// of every element below it.
@@ -64,7 +64,7 @@ impl fmt::Display for TagPathNode<'_> {
     }
 }
 
-/// Collects tagged elements within a size limit.
+/// Collects the records and fields of a schema that have tags. Fails if their paths and tags exceed `PATHS_MAX_BYTES`.
 #[derive(Default)]
 pub(crate) struct TagCollector {
     tagged: Vec<TaggedEntity>,
@@ -112,12 +112,12 @@ impl TagChange {
         SchemaError(format!("No matching path '{}' found in the schema", self.path))
     }
 
-    /// Returns the resulting tags. A tag that is both added and removed is removed.
+    /// Returns an element's `earlier` tags with this change applied. A tag that is both added and removed is removed.
     pub(crate) fn apply(&self, earlier: impl Iterator<Item = String>) -> Vec<String> {
         dedup(earlier.chain(self.add.iter().cloned()).filter(|tag| !self.remove.contains(tag)))
     }
 
-    /// Applies the change to an object that holds its tags in a property.
+    /// Applies the change to a JSON object of a schema, which holds its tags in `confluent:tags`.
     pub(crate) fn apply_to(&self, target: &mut Value) -> Result<(), SchemaError> {
         let Value::Object(members) = target else { return Err(self.error()) };
         let index = members.iter().position(|(name, _)| name == TAGS_PROPERTY);

@@ -189,7 +189,8 @@ fn offset_value(
 /// Kafka's topic name limit. Used here only to bound the record size; the request handlers check that topics exist.
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 
-/// Counts a new offset against the group's offset limit.
+/// Increments `offset_count` if the group has no offset for this partition yet. Fails with `POLICY_VIOLATION` if that
+/// would exceed the group's limit.
 fn count_new_offset(
     entry: Option<&GroupEntry>,
     topic: &CommitTopic,

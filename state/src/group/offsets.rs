@@ -177,7 +177,7 @@ fn remove(offsets: &mut Offsets, topic: &str, partition: i32, bytes: &mut usize)
     removed.is_some()
 }
 
-/// The bytes that committing one offset adds to `offsets`, excluding the map entry for its topic.
+/// Returns by how many bytes `offsets` grows if this offset is committed, not counting a new map entry for its topic.
 pub(super) fn offset_growth(offsets: Option<&GroupOffsets>, topic: &str, partition: &CommitPartition) -> usize {
     let old = offsets.and_then(|offsets| offsets.get(topic, partition.partition_index));
     let new_bytes = offset_bytes(partition.committed_metadata.as_deref().unwrap_or_default());

@@ -9,7 +9,8 @@ use std::sync::LazyLock;
 use rustix::fs::sendfile;
 use rustix::io::Errno;
 
-/// `/dev/null`, if it is a character device. A regular file with that name would store the data.
+/// `/dev/null`, the destination for bytes that are read only to load them into the page cache. `None` unless it is a
+/// character device, because a regular file with that name would store the data.
 static DEV_NULL: LazyLock<Option<File>> = LazyLock::new(|| {
     let file = File::options().write(true).open("/dev/null").ok()?;
     file.metadata().ok()?.file_type().is_char_device().then_some(file)

@@ -119,7 +119,8 @@ impl SendMapping {
         let range = start..end;
         if !self.is_resident(&range) {
             if !page_in(&self.file, start as u64..end as u64)? {
-                // Use a temporary mapping, so that the pages do not stay in this process's page tables.
+                // `page_in` is not available, so load the pages by mapping them. The mapping is temporary, so that the
+                // pages do not stay in this process's page tables.
                 drop(self.disk_file.map(start as u64, range.len())?);
             }
             self.read_ahead(end as u64..size.min(end as u64 + READ_AHEAD_BYTES));
@@ -154,7 +155,7 @@ impl SendMapping {
         if self.index.get().is_none()
             && let Some(index) = open()
         {
-            // Another reader may have opened the same file meanwhile.
+            // Ignore a failure: it means that another reader has cached the same index file meanwhile.
             let _ = self.index.set(index);
         }
     }
@@ -210,12 +211,13 @@ impl AsRef<[u8]> for Window {
     }
 }
 
-/// A segment's weak reference to its mapping.
+/// A segment's weak reference to the memory mapping of its file.
 #[derive(Debug, Default)]
 pub(crate) struct MappingSlot(Mutex<Weak<SendMapping>>);
 
 impl MappingSlot {
-    /// Returns a mapping of at least `size` bytes, creating it from `open` if necessary.
+    /// Returns a mapping of at least `size` bytes. If there is none, maps the file that `open` returns. Returns `None`
+    /// if the file cannot be mapped.
     pub(crate) fn get<E>(
         &self,
         size: u64,
@@ -235,7 +237,8 @@ impl MappingSlot {
         Ok(Some(mapping))
     }
 
-    /// Returns the existing mapping, if it has at least `size` bytes and the lock is free.
+    /// Returns the existing mapping without blocking. Returns `None` if there is none of at least `size` bytes, or if
+    /// another thread holds this slot's lock.
     pub(crate) fn try_get(&self, size: u64) -> Option<Arc<SendMapping>> {
         self.0.try_lock().ok()?.upgrade().filter(|mapping| mapping.map.length() as u64 >= size)
     }

@@ -35,8 +35,8 @@ impl Commit<'_> {
     /// Adds the bytes of `segment` from `destination.segment_position` up to `end` as a journal entry. Returns false if
     /// the journal's ring buffer is full or the bytes cannot be read.
     ///
-    /// On success, sets `entries_end` to a ring position just after the start of the frame that holds the new entry.
-    /// Discarding the journal up to that position discards the entry.
+    /// On success, sets `entries_end` to the ring position up to which the journal must be discarded to get rid of the
+    /// new entry. That position is one byte past the start of the frame that holds the entry.
     pub(crate) fn add(
         &mut self,
         segment: &Arc<Segment>,

@@ -33,7 +33,7 @@ pub(crate) struct InventoryEntry {
 /// The entry for a partition whose directory the broker removed on purpose.
 const REMOVED: InventoryEntry = InventoryEntry { topic_id: Uuid::ZERO, epochs_checksum: 0 };
 
-/// The inventory of one data directory.
+/// The record of which partitions have a directory in one data directory, kept in memory and in a file.
 #[derive(Debug)]
 pub(crate) struct Inventory {
     path: PathBuf,
@@ -56,7 +56,7 @@ impl Inventory {
         Ok(Inventory { path, state: Mutex::new(InventoryState { entries, is_saved }) })
     }
 
-    /// The entry of a partition that should have a directory.
+    /// Returns the partition's entry, or `None` if the partition was never recorded or has been removed.
     pub(crate) fn get(&self, partition: &TopicPartition) -> Option<InventoryEntry> {
         lock(&self.state).entries.get(partition).copied().filter(|entry| *entry != REMOVED)
     }
@@ -87,14 +87,17 @@ impl Inventory {
         }
     }
 
-    /// Records that the broker has removed a directory, or has accepted its loss.
+    /// Records that a partition is no longer expected to have a directory: the broker has removed the directory, or has
+    /// accepted its loss.
     pub(crate) fn mark_removed(&self, disk: &dyn Disk, partition: &TopicPartition) {
         self.record(disk, partition, REMOVED);
     }
 
-    /// Rewrites the file durably if it has changed. A removed partition stays marked as removed while the offset
-    /// checkpoints may list it. Otherwise its checkpoint entry would make the next topic with that name appear to have
-    /// lost its directory.
+    /// Rewrites the file durably if it has changed.
+    ///
+    /// A removed partition keeps its `REMOVED` entry for as long as the offset checkpoint files may list it. Without
+    /// that entry, a new topic with the same name would seem to have lost its directory, because a checkpoint shows
+    /// that it had one.
     pub(crate) fn save(&self, disk: &dyn Disk, checkpoints: &Checkpoints) -> Result<(), StorageError> {
         let mut state = lock(&self.state);
         if !state.is_saved {

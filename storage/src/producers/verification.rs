@@ -54,14 +54,14 @@ pub(super) struct Verifications {
     limit: usize,
 }
 
-/// A producer's request to append to a transaction.
+/// Identifies the producer and batch for which a verification is started.
 #[derive(Clone, Copy, Debug)]
 pub struct VerificationRequest {
     /// The producer ID.
     pub producer_id: i64,
     /// The producer epoch.
     pub epoch: i16,
-    /// The first sequence of the waiting batch, or −1 for a coordinator's batch.
+    /// The base sequence of the batch that awaits verification, or -1 if a coordinator writes the batch.
     pub sequence: i32,
     /// Whether each transaction bumps the producer epoch (transaction version 2).
     pub supports_epoch_bump: bool,

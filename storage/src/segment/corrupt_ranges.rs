@@ -13,7 +13,7 @@ use crate::mutex::lock;
 pub struct Damage {
     /// The segment's file.
     pub path: PathBuf,
-    /// The byte range that is not served.
+    /// The corrupt byte range in the file. It is never served to readers.
     pub bytes: Range<u64>,
     /// The offsets that cannot be read.
     pub offsets: Range<i64>,

@@ -1,5 +1,6 @@
-//! An fsync fails, the process restarts, and later the power fails. The restart finds the unflushed bytes in the page cache,
-//! marked clean; whatever it reports as durable must survive.
+//! Tests this sequence: an fsync fails, the process restarts, and later the power fails. After the restart, the
+//! unflushed bytes are still in the page cache, but the kernel has marked them clean. Everything that the reopened log
+//! reports as durable must still survive the power failure.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! A transactional producer built from raw requests. It supports both protocol versions and records its history.
+//! A transactional producer built from raw requests. It supports the transaction protocol before and after KIP-890, and
+//! records what it does in a history that the test checks.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -50,7 +51,7 @@ pub(crate) enum StopReason {
 pub(crate) struct Producer {
     context: ClientContext,
     config: ProducerConfig,
-    /// Index of this instance in the history.
+    /// The index of this producer instance in the history that the test records.
     instance: usize,
     producer_id: i64,
     epoch: i16,
@@ -288,7 +289,6 @@ fn add_partitions_error(response: &AddPartitionsToTxnResponse) -> ErrorCode {
     errors.min_by_key(|code| is_retriable(*code)).unwrap_or(ErrorCode::NONE)
 }
 
-/// Whether the error is retriable.
 fn is_retriable(code: ErrorCode) -> bool {
     matches!(
         code,

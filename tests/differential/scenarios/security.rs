@@ -38,7 +38,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
     tokens(pair);
 }
 
-/// An ACL for a principal that the test does not use.
+/// Builds an ACL that allows Read on a resource for a principal that the test never connects as.
 pub(crate) fn acl(resource_type: i8, name: &str) -> AclCreation {
     AclCreation {
         resource_type,
@@ -64,7 +64,7 @@ fn invalid_acls(pair: &mut BrokerPair) {
         ("of a principal without a type", AclCreation { principal: "somebody".into(), ..good() }),
     ];
     for (label, creation) in cases {
-        // Version 1 can express all of these cases.
+        // Start at version 1, which can express all of these cases.
         for version in 1..=pair.latest_version::<CreateAclsRequest>() {
             pair.compare(&format!("create an ACL {label}"), version, |_| CreateAclsRequest {
                 creations: vec![creation.clone()],

@@ -28,7 +28,7 @@ pub(super) async fn list_state(cluster: &Cluster) -> Vec<String> {
     for topic in cluster.topics(None).await.unwrap() {
         let topic = topic.unwrap();
         lines.push(format!("topic {} id={} partitions={}", topic.name, topic.id, topic.partition_count()));
-        // Internal topics are listed through their coordinators.
+        // Skip the records of internal topics: their content is already listed through the coordinators' APIs.
         for partition in topic.partitions.iter().filter(|_| !topic.is_internal) {
             partition_lines(cluster, &topic, partition.index, &mut lines).await;
         }

@@ -134,7 +134,7 @@ pub(crate) fn directories() -> impl Iterator<Item = &'static str> {
     WORLD_WRITABLE_DIRS.iter().chain(&USER_OWNED_DIRS).chain(&EMPTY_DIRS).chain(&["tmp"]).copied()
 }
 
-/// The applets that the layer links to; busybox must have them.
+/// The busybox commands (applets) for which the image has symlinks. The bundled busybox must provide them all.
 pub(crate) fn applets() -> impl Iterator<Item = &'static str> {
     APPLETS.split_whitespace()
 }

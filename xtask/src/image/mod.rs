@@ -111,7 +111,7 @@ fn cross_toolchain(triple: &str, compiler: String, target: Target) -> Result<Vec
     Ok(vec![(compiler, gcc.to_owned()), (linker, gcc.to_owned())])
 }
 
-/// Path of the shipped binary for this architecture, once built.
+/// The path at which the build leaves the image's `ottla` binary for the host architecture.
 pub(crate) fn program() -> PathBuf {
     musl_build::output_dir(Target::host(), SHIPPED_PROFILE).join("ottla")
 }
@@ -133,7 +133,7 @@ pub(crate) fn build_with_image_settings(package: &str) -> Result<PathBuf, String
 #[derive(Default)]
 struct ImageOptions {
     target: Option<Target>,
-    /// Output path for the bare layer, used by the Dockerfile.
+    /// Where to write only the image's file system layer, for a Dockerfile to build on.
     layer: Option<PathBuf>,
     profile: Option<String>,
     /// Whether to build only the binary.

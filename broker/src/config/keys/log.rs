@@ -5,7 +5,7 @@ use super::key::{Check, ConfigKey as Key};
 use super::topic::{CLEANUP_POLICIES, CODECS, MIN_SEGMENT_BYTES, TIMESTAMP_TYPES};
 
 const FOREVER: &str = "9223372036854775807";
-/// The error message for a retention of 0, under any of its three names.
+/// The error message for a retention time of 0, whether it is set in milliseconds, minutes or hours.
 pub(in crate::config) const RETENTION_RANGE: &str =
     "log.retention.ms must be unlimited (-1) or, greater than or equal to 1";
 

@@ -13,7 +13,8 @@ pub(in crate::config) type Account = (String, Secret);
 pub(crate) struct Accounts {
     /// Passwords by user name, for password-based mechanisms.
     pub(in crate::config) users: BTreeMap<String, Secret>,
-    /// Whether the users come from `ottla.users`, which also turns on secure defaults unless they are overridden.
+    /// Whether the users come from `ottla.users`. That setting also makes other settings default to secure values, such
+    /// as a SASL_SSL listener.
     pub(in crate::config) enables_secure_defaults: bool,
     /// The account for inter-broker authentication, if no JAAS config provides one.
     pub(in crate::config) inter_broker: Option<Account>,

@@ -1,4 +1,4 @@
-//! Resolves a key's values in order of precedence, each with its source (KIP-226).
+//! Finds the values that a config key has in each source (dynamic, static, default), in order of precedence (KIP-226).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -113,7 +113,8 @@ impl Layers {
         layers.into_iter().filter_map(|(text, source)| Some((text?.clone(), source))).collect()
     }
 
-    /// Returns all values set for `key` under its own name, the effective one first.
+    /// Returns the values that the sources have for `key`, in order of precedence. Values set under a synonym of the
+    /// key are not included.
     pub(crate) fn values(&self, key: &'static ConfigKey) -> Vec<(Value, ValueSource)> {
         // The metadata may hold values that an older release accepted. Values that are now invalid are ignored.
         let dynamic = |map: &BTreeMap<String, String>| match key.update {
@@ -143,7 +144,7 @@ impl Layers {
         key_table::broker_key(name).map(|key| self.values(key)).unwrap_or_default()
     }
 
-    /// Returns the effective value, or `None` where Kafka has null.
+    /// Returns the effective value of a broker key, or `None` if the key is not set and has no default (null in Kafka).
     pub(crate) fn value(&self, name: &'static str) -> Option<Value> {
         let key = key_table::broker_key(name).expect("the key is in the table of broker keys");
         self.values(key).into_iter().next().map(|(value, _)| value)

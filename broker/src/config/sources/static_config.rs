@@ -17,25 +17,27 @@ use super::setting::Setting;
 pub struct ConfigSource {
     /// Settings of known keys, each with a valid value.
     pub(in crate::config) settings: BTreeMap<&'static str, Setting>,
-    /// Settings under `listener.name.`. Only the security keys take effect; other keys always apply to all listeners.
+    /// Settings whose names start with `listener.name.`. Only security keys can be set for one listener; any other key
+    /// has no effect with this prefix.
     pub(in crate::config) listener_settings: BTreeMap<String, Setting>,
     pub(in crate::config) mode: NodeMode,
     /// This node's entry in the controller list, and its machine's host name. Both are empty on a single node.
     pub(in crate::config) own_node: Option<MemberAddress>,
     pub(in crate::config) hostname: String,
-    /// The quorum listener of a member that is not in the controller list.
+    /// Where this node accepts quorum connections from the controllers, if it is not in the controller list.
     pub(in crate::config) unlisted_endpoint: Option<UnlistedEndpoint>,
     /// The accounts defined in the configuration.
     pub(in crate::config) accounts: Accounts,
     /// The entries of the JAAS file.
     pub(in crate::config) jaas_entries: Arc<BTreeMap<String, Vec<JaasModule>>>,
-    /// Unknown names. They appear in DescribeConfigs and have no other effect.
+    /// The names of settings that Ottla does not know. They appear in DescribeConfigs and have no other effect.
     pub(in crate::config) unknown_keys: BTreeSet<String>,
     /// The topics listed in `create.topics`.
     pub(crate) initial_topics: Vec<InitialTopic>,
     /// The cgroup memory limit, if any.
     pub(crate) cgroup_bytes: Option<u64>,
-    /// Whether this member authenticates other nodes only by address. Set at startup, for DescribeConfigs.
+    /// Whether this cluster member authenticates other nodes only by their address. It is set during startup, so that
+    /// DescribeConfigs can report it.
     pub(crate) checks_node_addresses: bool,
 }
 
@@ -44,7 +46,7 @@ impl ConfigSource {
         self.settings.get(name)
     }
 
-    /// Formats `name` for a message, with its origin if it is set.
+    /// Formats the key `name` for an error or log message. If the key is set, appends where it was set.
     pub(crate) fn name_with_origin(&self, name: &str) -> String {
         match self.get(name) {
             Some(setting) => format!("{name} ({})", setting.origin),

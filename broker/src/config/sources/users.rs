@@ -11,7 +11,7 @@ use super::static_config::ConfigSource;
 /// The maximum size of a users file.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Comment markers of other file formats.
+/// Comment markers of various file formats. An account name that starts with one is rejected as a probable comment.
 const COMMENT_MARKS: [&str; 9] = ["#", ";", "!", "//", "/*", "--", "<!--", "REM ", "rem "];
 
 impl ConfigSource {
@@ -99,8 +99,8 @@ fn add_entries<'a>(
     Ok(())
 }
 
-/// Returns why an entry was probably not meant as an account. The check matters because accounts are super users by
-/// default.
+/// Returns a reason to reject an entry that was probably not meant as an account, such as a comment. Such an entry
+/// would otherwise become an account, and accounts are super users by default.
 fn invalid_account_reason(name: &str, password: &str) -> Option<&'static str> {
     let is_sentence = name.contains(' ') && password.starts_with(' ');
     if COMMENT_MARKS.iter().any(|mark| name.starts_with(mark)) || is_sentence {

@@ -42,7 +42,7 @@ pub(super) fn compress(data: &[u8]) -> Vec<u8> {
     encoder.finish().expect("writing into memory does not fail")
 }
 
-/// Compresses into `out`.
+/// Returns an encoder that appends an LZ4 frame to `out`.
 pub(super) fn encoder(out: Vec<u8>) -> FrameEncoder<Vec<u8>> {
     let info = FrameInfo::new().block_size(BlockSize::Max64KB).block_mode(BlockMode::Independent);
     FrameEncoder::with_frame_info(info, out)
@@ -52,7 +52,8 @@ pub(super) fn encoder(out: Vec<u8>) -> FrameEncoder<Vec<u8>> {
 /// 0.9 expect (KIP-57).
 pub(super) fn compress_with_old_checksum(data: &[u8]) -> Vec<u8> {
     let mut frame = compress(data);
-    // The checksum follows the magic number, flags and block descriptor, because the header has no content size.
+    // The header checksum is at a fixed position, because this header has no content size field: it follows the magic
+    // number (4 bytes), the flags and the block descriptor.
     const CHECKSUM_AT: usize = 6;
     frame[CHECKSUM_AT] = (xxh32(&frame[..CHECKSUM_AT]) >> 8) as u8;
     frame
@@ -62,10 +63,10 @@ pub(super) fn compress_with_old_checksum(data: &[u8]) -> Vec<u8> {
 pub(super) struct Lz4Decoder<'a> {
     input: Input<'a>,
     frame: Option<FrameHeader>,
-    /// The undecoded rest of the current block. `block_left` is the most output that it may still produce.
+    /// The part of the current block that is not decoded yet. It may decode to at most `block_left` bytes.
     block: &'a [u8],
     block_left: usize,
-    /// The number of output bytes that the next sequence may refer to.
+    /// How far back in the output a match of the next LZ4 sequence may reach, in bytes.
     referable_bytes: usize,
     content_hasher: Xxh32,
     content_bytes: u64,
@@ -98,7 +99,8 @@ impl<'a> Lz4Decoder<'a> {
         self.frame_count == 1 && !self.has_trailing_bytes && !self.is_linked && !self.has_old_checksum
     }
 
-    /// Returns how many trailing output bytes the next blocks may refer back to.
+    /// Returns how many bytes at the end of the output must be kept, because matches that are still to be decoded may
+    /// copy from them.
     pub(super) fn history_bytes(&self) -> usize {
         if self.is_linked || !self.block.is_empty() { WINDOW_BYTES } else { 0 }
     }
@@ -311,7 +313,7 @@ impl BlockPart {
             if !is_last {
                 let _offset: [u8; 2] = input.array()?;
                 output_bytes += MIN_MATCH + length(&mut input.rest, token & 0xf).ok_or(CORRUPT)?;
-                // The last sequence ends with its literals.
+                // A block must not end after a match: its last sequence has only literals.
                 if input.rest.is_empty() {
                     return Err(CORRUPT);
                 }

@@ -23,7 +23,7 @@ use super::CodecError;
 pub enum MessageFormat {
     /// Kafka 0.8 and 0.9: no timestamps, and LZ4 frames with an incorrect header checksum (KIP-57).
     V0 = 0,
-    /// Kafka 0.10.
+    /// Kafka 0.10: adds timestamps.
     V1 = 1,
 }
 
@@ -52,7 +52,7 @@ pub enum MessageError {
         /// The limit in bytes.
         max_bytes: usize,
     },
-    /// A wrapper's value fails to decompress, or exceeds the size limit.
+    /// The value of a compressed message fails to decompress, or exceeds the size limit.
     Compression(CodecError),
     /// The timestamp or timestamp type is not allowed from a producer.
     InvalidTimestamp(&'static str),

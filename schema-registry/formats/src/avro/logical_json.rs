@@ -113,7 +113,7 @@ impl Temporal {
         })
     }
 
-    /// Parses the readable form. The error describes the expected format.
+    /// Parses an ISO 8601 date or time into the number that Avro stores. The error describes the expected format.
     pub(super) fn parse(self, text: &str) -> Result<i64, String> {
         let timestamp_units =
             |time: NaiveDateTime, digits| to_units(time.and_utc().timestamp(), time.nanosecond(), digits);
@@ -142,7 +142,8 @@ impl Temporal {
     }
 }
 
-/// A time in units of 10^-`digits` seconds; `None` for a leap second, on overflow, or if it would have to be rounded.
+/// Converts a time to a count of 10^-`digits` seconds, such as milliseconds for 3 digits. Returns `None` for a leap
+/// second, on overflow, or if the time would have to be rounded.
 fn to_units(seconds: i64, nanos: u32, digits: u32) -> Option<i64> {
     let unit_nanos = 10_u32.pow(9 - digits);
     let to_units = i128::from(seconds) * 10_i128.pow(digits) + i128::from(nanos / unit_nanos);
@@ -162,8 +163,9 @@ impl Binary {
         }
     }
 
-    /// Parses a value in readable form into its bytes. The error describes the expected format. Returns `None` if the
-    /// value is not in readable form.
+    /// Converts the readable JSON form of a value, such as a UUID with hyphens, to the bytes that Avro stores. Returns
+    /// `None` if the JSON does not use the readable form, and an error that describes the expected format if it does
+    /// but is invalid.
     pub(super) fn parse(self, value: &Value) -> Option<Result<Vec<u8>, String>> {
         Some(match (self, value) {
             (Binary::Decimal { precision, scale, fixed_bytes }, Value::Number(number)) => {

@@ -14,8 +14,8 @@ use std::collections::{HashMap, HashSet};
 /// Java's maximum array length. Java rejects larger `fixed` types.
 const FIXED_MAX_BYTES: usize = 2_147_483_639;
 
-/// In the location that an error message gives, names are truncated to this length, because a location is built for
-/// every field and symbol.
+/// The length to which names are truncated in error locations. The limit keeps parsing cheap, because a location is
+/// built for every field and enum symbol even if there is no error.
 const LOCATION_NAME_MAX_BYTES: usize = 200;
 
 /// The attributes that Avro defines for types. All others are custom properties.
@@ -23,13 +23,13 @@ const TYPE_ATTRIBUTES: [&str; 10] =
     ["doc", "fields", "items", "name", "namespace", "size", "symbols", "values", "type", "aliases"];
 const FIELD_ATTRIBUTES: [&str; 6] = ["default", "doc", "name", "order", "type", "aliases"];
 
-/// Parses texts in sequence. Each may use the types of the earlier ones.
+/// Parses several Avro schema texts in sequence. Each text may use the named types that the earlier ones define.
 pub(super) struct Parser {
     types: Types,
     /// Named types by full name. The first definition wins.
     named_types: HashMap<String, TypeId>,
     strictness: Strictness,
-    /// The enclosing fields, for error messages.
+    /// The path of fields that leads to the part being parsed, for error messages.
     location: Vec<String>,
     /// Unions and field defaults that involve forward references. They are checked again once those references are
     /// resolved.

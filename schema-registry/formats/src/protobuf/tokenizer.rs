@@ -5,7 +5,8 @@ use crate::{Budget, SchemaError};
 
 pub(super) type ParseResult<T> = Result<T, SchemaError>;
 
-/// A position in a text. The tokenizer accepts what protoc accepts, and what Java's library accepts.
+/// Reads tokens from the text of a `.proto` file. It accepts everything that either protoc or Confluent's Java parser
+/// accepts.
 pub(super) struct Tokenizer<'a> {
     text: &'a str,
     position: usize,
@@ -14,7 +15,8 @@ pub(super) struct Tokenizer<'a> {
     line_end: char,
     dialect: Dialect,
     budget: &'a Budget,
-    /// The length of the full name of the package or message that is being read.
+    /// The length of the full name of the package or message that is being read. The parser uses it to charge `budget`
+    /// for the full names of the elements inside.
     pub(super) scope_bytes: usize,
 }
 
@@ -80,7 +82,7 @@ impl<'a> Tokenizer<'a> {
         Ok(())
     }
 
-    /// Returns the next significant byte without consuming it.
+    /// Skips whitespace and comments, and returns the next byte without consuming it.
     pub(super) fn peek(&mut self) -> ParseResult<u8> {
         if self.is_at_end()? {
             return self.error("unexpected end of input");
@@ -225,7 +227,8 @@ impl<'a> Tokenizer<'a> {
         Ok(bytes)
     }
 
-    /// Appends the bytes of the escape sequence whose backslash was read.
+    /// Reads an escape sequence and appends the bytes that it stands for. The caller has already consumed the
+    /// backslash.
     fn escape(&mut self, bytes: &mut Vec<u8>) -> ParseResult<()> {
         let Some(letter) = self.text[self.position..].chars().next() else {
             return self.error("unexpected end of input");
@@ -237,7 +240,7 @@ impl<'a> Tokenizer<'a> {
                     bytes.push(code as u8);
                     return Ok(());
                 }
-                // Java's library treats the escaped value as a code point instead of a byte.
+                // Unlike protoc, Confluent's Java parser treats the escaped value as a code point instead of a byte.
                 char::from_u32(code).unwrap_or_default()
             }
             _ => {
@@ -277,7 +280,8 @@ impl<'a> Tokenizer<'a> {
         Ok(digits.iter().fold(0, |code, digit| code * radix + digit))
     }
 
-    /// The code point after `\u` or `\U`, joined with a following low surrogate. `None` if no valid digits follow.
+    /// Reads the code point after `\u` or `\U`. If it is a high surrogate that is followed by an escaped low surrogate,
+    /// combines the two. Returns `None` if no valid digits follow.
     fn unicode_escape(&mut self, letter: char) -> Option<u32> {
         let text = self.text;
         let code_at = |position: usize, length: usize| {

@@ -105,7 +105,7 @@ pub(super) fn read<'a>(
     if dynamic.is_some() { keywords.join(dynamic, node) } else { Ok(node) }
 }
 
-/// An `allOf` without branches that is not written in the schema.
+/// Returns an implicit `allOf` (one that the schema text does not contain) with no branches, which accepts any value.
 fn empty_all_of() -> Node {
     Rule::Combined(Combined { criterion: Criterion::All, schemas: Vec::new(), is_implicit: true }).into()
 }
@@ -129,7 +129,7 @@ impl<'a> KeywordParser<'a, '_> {
         }
     }
 
-    /// Joins all constraints of the schema.
+    /// Parses each keyword of the schema object into a node, and combines the nodes into one.
     fn join_all_keywords(&mut self) -> Result<Node, SchemaError> {
         let mut join_all_keywords = None;
         for (name, value) in self.ordered(self.members) {
