@@ -103,7 +103,7 @@ fn start_disk_load(address: &str, tasks: &mut JoinSet<()>) {
             }
         });
     }
-    // Deleting a topic flushes the directory; a partition's first use must not wait for that.
+    // Delete topics, which flushes the data directory. The first use of a partition must not wait for that flush.
     let delete_address = address.to_string();
     tasks.spawn(async move {
         let cluster = Cluster::connect(&delete_address, "press").await.unwrap();

@@ -147,8 +147,9 @@ pub trait Field: Sized {
     /// Writes a value.
     fn write(&self, encoder: &mut Encoder, layout: Layout);
 
-    /// Reads a nullable value. A struct is preceded by a marker byte (KIP-893); types with a length encode null in the
-    /// length instead. A null tagged struct consists only of the marker 0.
+    /// Reads a nullable value. This default implementation is for structs, which start with a marker byte (KIP-893): -1
+    /// for null, or 1 if the struct follows. In a tagged field, a lone 0 also means null. Types with a length prefix
+    /// encode null in the length instead.
     fn read_nullable(decoder: &mut Decoder, layout: Layout) -> Result<Option<Self>, DecodeError> {
         match decoder.i8()? {
             -1 => Ok(None),
@@ -306,7 +307,7 @@ impl Field for String {
     }
 }
 
-/// A string that can be stored or echoed in a response without copying.
+/// Encoded like `String`. An `Arc<str>` can be stored or echoed in a response without copying.
 impl Field for Arc<str> {
     const KIND: Kind = String::KIND;
 

@@ -30,7 +30,7 @@ pub struct RecoveryPlan {
     pub cluster_id: String,
     /// The node that becomes the only voter.
     pub node_id: i32,
-    /// The other members, which are fenced.
+    /// The node ids of the other quorum members, which the recovery fences.
     pub fenced: Vec<i32>,
     /// The index of the last metadata entry that is kept.
     pub last_entry: u64,
@@ -59,7 +59,8 @@ pub struct RecoveredPartition {
     pub start_offset: i64,
     /// The offset after the last record that this directory keeps.
     pub end_offset: i64,
-    /// The offset that the log is known to have reached.
+    /// The offset that the log is known to have reached before the failure. If it is above `end_offset`, the records in
+    /// between are missing from this directory.
     pub known_end_offset: i64,
     /// Bytes that are damaged or out of sequence, and are moved out of the log.
     pub set_aside_bytes: u64,
@@ -149,7 +150,8 @@ impl SalvagedMetadata {
         for topic in self.image.topics() {
             for (partition, state) in (0..).zip(&topic.partitions) {
                 let name = format!("{}-{partition}", topic.name);
-                // A partition log with another topic id belongs to an earlier or later topic of the same name.
+                // Use the log on disk only if it has this topic's id or is empty. A log with another topic id belongs
+                // to an earlier or later topic of the same name.
                 let is_same_topic =
                     logs.get(&name).is_some_and(|log| log.topic_id == Some(topic.id) || log.end_offset == 0);
                 let log = if is_same_topic { logs.remove(&name) } else { None };

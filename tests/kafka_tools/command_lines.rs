@@ -7,7 +7,7 @@ pub(crate) struct Step<'a> {
     pub(crate) arguments: &'a str,
     /// Standard input.
     pub(crate) input: String,
-    /// Whether Kafka's tool prints lines in the order of a hash map.
+    /// Whether the order of output lines is ignored, because Kafka's tool prints them in hash map order.
     pub(crate) is_unordered: bool,
 }
 
@@ -571,7 +571,8 @@ pub(crate) const COMMAND_LINES: &[&str] = &[
     "storage feature-dependencies",
     "storage nonsense",
     "storage",
-    // Transactions; `transaction ID TOPIC` leaves one open.
+    // Transactions. The step `transaction ID TOPIC` is not a Kafka tool: it makes the test start a transaction and
+    // leave it open.
     "topics @ --create --topic tx --partitions 2",
     "transactions @ list",
     "transactions @ describe-producers --topic tx --partition 0",

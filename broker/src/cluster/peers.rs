@@ -111,7 +111,7 @@ impl Peers {
         };
         let envelope = EnvelopeRequest {
             request_data,
-            // A broker's own request carries no principal.
+            // Omit the principal if the caller is itself a broker.
             request_principal: (!caller.principal.is_broker).then(|| caller.principal.name().to_owned().into()),
             client_host_address: host.into(),
         };

@@ -131,7 +131,7 @@ impl GroupCoordinators {
         Ok(self.coordinators.for_partition(&topic, index)?.submit_marker(marker).await)
     }
 
-    /// Submits a request to every local coordinator that has state.
+    /// Submits a request to every local coordinator that is running or has a non-empty log.
     pub(crate) async fn submit_to_all(
         &self,
         request: impl Fn() -> GroupRequest,
@@ -146,7 +146,7 @@ impl GroupCoordinators {
     }
 
     /// Starts and stops coordinators to match the leadership in `image`, which must already be visible to requests.
-    /// Returns false if the caller must retry.
+    /// Returns false if the caller must retry, because this broker has no leadership lease from the controller yet.
     pub(super) fn apply_image(&self, image: &Image) -> bool {
         self.coordinators.apply_image(image)
     }

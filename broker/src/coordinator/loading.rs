@@ -54,8 +54,8 @@ pub(crate) trait RecordCodec<R>: Send + Sync + 'static {
     /// Returns the key and value; a missing value is a tombstone. Returns `None` for a record that is not stored as a
     /// key and value.
     fn encode(&self, record: &R) -> Option<(Bytes, Option<Bytes>)>;
-    /// Returns `None` for a record unknown to this release, which is skipped. `producer` is the id and epoch of a
-    /// transactional batch.
+    /// Decodes a record. Returns `None` if this release does not know the record, which is then skipped. `producer` is
+    /// the producer id and epoch if the record is in a transactional batch.
     fn decode(&self, key: &[u8], value: Option<&[u8]>, producer: Option<(i64, i16)>) -> Option<R>;
     /// The record to apply for a transaction marker, if any.
     fn transaction_end(&self, _producer_id: i64, _committed: bool) -> Option<R> {

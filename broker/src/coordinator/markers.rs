@@ -48,14 +48,15 @@ impl TransactionCoordinators {
         let remote_sends: Vec<_> = by_leader.into_iter().map(send).collect();
         results.extend(self.write_local_markers(marker, &local).await.into_iter().map(|(topic, index, code)| {
             let result = match code {
-                // This error comes from this broker's current metadata, so the partition really was deleted.
+                // For a local write, this error comes from this broker's own current metadata, so the partition really
+                // was deleted.
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION => MarkerResult::PartitionDeleted,
                 code => MarkerResult::Response(code),
             };
             (topic, index, result)
         }));
         for response in remote_sends {
-            // The panic hook has already reported any panic.
+            // If the task panicked, the panic hook has already reported it. Its partitions are left out of the results.
             let written = response.await.unwrap_or_default();
             results
                 .extend(written.into_iter().map(|(topic, index, code)| (topic, index, MarkerResult::Response(code))));

@@ -24,7 +24,7 @@ use crate::partition::{Partition, begin_verifications};
 pub(crate) enum TxnSupport {
     /// Adds partitions explicitly and treats INVALID_TXN_STATE as a signal to abort.
     Legacy,
-    /// Also understands TRANSACTION_ABORTABLE.
+    /// Like `Legacy`, but the client also understands the TRANSACTION_ABORTABLE error.
     Abortable,
     /// Adds partitions implicitly by writing, and uses a new epoch for each transaction.
     ImplicitAdd,
@@ -36,7 +36,7 @@ pub(crate) struct TxnProducer {
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,
     pub(crate) txn_support: TxnSupport,
-    /// Selects the share of blocking threads on which disk I/O for this producer runs.
+    /// The class whose blocking-thread limit applies to this producer's disk I/O.
     pub(crate) writer_class: WriterClass,
 }
 

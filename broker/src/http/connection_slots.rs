@@ -48,7 +48,7 @@ pub(super) enum Phase {
     Idle,
     Head,
     Body,
-    /// Waiting for a resource.
+    /// Waiting for a `Resource`: a memory budget or a concurrency permit.
     Queued,
     /// Waiting for the broker. A connection is never closed in this phase, so that routes need not be cancel-safe.
     Working,
@@ -84,7 +84,7 @@ pub(super) struct Slot {
 
 struct SlotState {
     phase: Phase,
-    /// When the phase began, or a body last made progress.
+    /// When the current phase began or, while a request body is being received, when the body last made progress.
     since: Instant,
     received_bytes: usize,
     write_blocked_since: Option<Instant>,
@@ -128,8 +128,8 @@ impl Slots {
         self.is_contended.swap(false, Ordering::Relaxed)
     }
 
-    /// Awaits `share`, the future that acquires a part of `resource`. Returns `None` after [`QUEUE_TIMEOUT`], or when a
-    /// new connection needs the slot.
+    /// Awaits `share`, the future that acquires a part of `resource`, and meanwhile evicts stalled connections that
+    /// hold the resource. Returns `None` after [`QUEUE_TIMEOUT`], or if this connection is evicted to admit a new one.
     pub(super) async fn queue<T>(&self, slot: &Slot, resource: Resource, share: impl Future<Output = T>) -> Option<T> {
         let mut share = pin!(share);
         let granted = match now_or_never(share.as_mut()).await {
@@ -174,7 +174,7 @@ impl Slots {
         let oldest = lock(&self.open).iter().filter_map(Weak::upgrade).filter_map(stalled).min_by_key(|found| found.0);
         let Some((since, slot)) = oldest.filter(|(since, _)| since.elapsed() >= grace) else { return false };
         let mut state = lock(&slot.state);
-        // The chosen connection may have made progress since the search above.
+        // Evict the connection only if it has made no progress since the search above.
         state.is_evicted |= state.stalled_since() == Some(since);
         state.wake();
         state.is_evicted
@@ -211,7 +211,8 @@ impl Slot {
         lock(&self.state).enter(phase)
     }
 
-    /// Starts the timeout for the rest of a TLS handshake. Called from outside the connection's task.
+    /// Restarts the client's timeout, which was paused while the broker computed the TLS handshake signature. Called
+    /// from outside the connection's task, so it wakes that task.
     pub(super) fn resume_handshake(&self) {
         let mut state = lock(&self.state);
         state.enter(Phase::New);
@@ -241,8 +242,9 @@ impl Slot {
         };
     }
 
-    /// Records that the client has half-closed the connection, and returns whether hyper may see the EOF yet. On EOF
-    /// hyper drops the current request, but some clients half-close after sending and still wait for the response.
+    /// Records that the client has half-closed the connection, and returns whether the EOF may be passed on to hyper
+    /// now. The EOF is withheld while a request is in progress: hyper would drop the request, but some clients
+    /// half-close after sending and still wait for the response.
     pub(super) fn on_end_of_input(&self) -> bool {
         let mut state = lock(&self.state);
         state.peer_closed_at.get_or_insert_with(Instant::now);
@@ -321,7 +323,8 @@ impl SlotState {
             Phase::Closing => Some(self.since + CLOSE_TIMEOUT),
             // In these phases the request applies its own timeouts, so that the client still gets a response.
             Phase::Body | Phase::Queued | Phase::Working => None,
-            // A stream of new records (`Pool::Tails`) never ends, so treat a half-close as a disconnect.
+            // A console stream that follows a topic (`Pool::Tails`) never ends by itself, so time out at once if the
+            // client has closed its side of the connection.
             Phase::Responding if self.peer_closed_at.is_some() && self.held.contains(&Resource::Pool(Pool::Tails)) => {
                 Some(self.since)
             }

@@ -237,7 +237,7 @@ async fn commit_waits_for_the_leaders_flush() {
     for id in [2, 3, 2, 3] {
         brokers.fetch(id).await;
     }
-    // The append already requested the flush.
+    // No explicit flush is needed here, because the append has already requested one.
     assert_eq!(timeout(DEADLINE, committed).await.unwrap(), Ok(Ok(())));
     let flushed = |id| brokers.partition(id).log().flushed_offset();
     assert_eq!((flushed(1), flushed(2), flushed(3)), (1, 1, 1));

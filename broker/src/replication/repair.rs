@@ -48,7 +48,8 @@ fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> 
     image.topic_by_id(key.0)?.partition(key.1)
 }
 
-/// Takes corrupt replicas offline if their partition can spare them. The last in-sync replica keeps serving.
+/// Takes this broker's corrupt replicas offline, if another replica can serve the partition. The last in-sync replica
+/// keeps serving.
 async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
     let node_id = cluster.node_id();
     for key in cluster.partitions().corrupt_replicas() {

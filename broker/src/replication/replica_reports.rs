@@ -7,14 +7,15 @@ use state::cluster::{Command, PartitionId, ReplicaReport};
 use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
 
-/// Bounds the size of a command.
+/// The maximum number of reports in one metadata command, which bounds the command's size.
 pub(crate) const REPORTS_PER_COMMAND: usize = 200;
 
 pub(super) fn partition_id(key: PartitionKey) -> PartitionId {
     PartitionId { topic_id: key.0, partition: key.1 }
 }
 
-/// Proposes the reports and returns the partitions whose report was accepted. The caller retries the others.
+/// Proposes the reports to the controller, and returns the partitions whose report was accepted. The caller retries the
+/// others.
 pub(super) async fn send_reports(cluster: &Arc<Cluster>, reports: &[ReplicaReport]) -> Vec<PartitionKey> {
     let mut accepted = Vec::new();
     for reports in reports.chunks(REPORTS_PER_COMMAND) {

@@ -18,7 +18,8 @@ use crate::instruments::ListenerTraffic;
 
 /// Chunks per system call; Linux allows up to 1024.
 pub(super) const MAX_SLICES: usize = 64;
-/// Smaller chunks are not checked for file backing, because the log never returns a memory-mapped range that small.
+/// The minimum size of a chunk that is checked for being part of a mapped file, and so sendable with `sendfile`. The
+/// log never returns a smaller memory-mapped range.
 pub(super) const FILE_MIN_BYTES: usize = 4096;
 
 /// The write half of a connection.

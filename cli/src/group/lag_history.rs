@@ -46,8 +46,8 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome 
     read_commits(cluster, &args.group, sample_times_ms[0] - 5 * MINUTE_MS, &mut history).await?;
     let mut ends = Vec::with_capacity(sample_times_ms.len());
     for sample_ms in &sample_times_ms {
-        // The end offset at a past time is the offset of the first later record. The sample for the current time uses
-        // the actual end offset, which clock skew cannot affect.
+        // The end offset at a past time is the offset of the first record written after that time. For the current
+        // time, request the latest offset instead, because a lookup by timestamp would be affected by clock skew.
         let start = if *sample_ms == now_ms { StartOffset::Latest } else { StartOffset::Time(*sample_ms) };
         ends.push(list_offsets(cluster, &partitions, start).await?);
     }

@@ -1,4 +1,4 @@
-//! `ottla perf rebalance`.
+//! `ottla perf rebalance`: measures how long a consumer group takes to rebalance when members join and leave.
 
 use client::Target;
 use load::{RebalanceBenchmark, RebalanceResults};

@@ -37,7 +37,7 @@ pub struct Finding {
     /// The one-word name of the check, such as `disk`, `cluster` or `partitions`.
     pub check: &'static str,
     pub level: Level,
-    /// The checked resource and the result.
+    /// A message that names the checked resource and states the result.
     pub what: String,
     /// The remedy; `None` if the check passed.
     pub cure: Option<String>,

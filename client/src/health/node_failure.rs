@@ -35,7 +35,7 @@ pub struct Topology<'a> {
 enum Impact {
     OnlyReplica,
     OnlyInSyncReplica,
-    /// The partition has no leader, and this node is one of its offline replicas.
+    /// The partition has no leader, and this node is one of its offline replicas, so it may hold the only complete log.
     MaybeOnlyCompleteReplica,
     BelowMinIsr,
     UnknownMinIsr,

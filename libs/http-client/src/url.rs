@@ -9,7 +9,7 @@ pub struct HttpUrl {
     pub is_tls: bool,
     /// The host name or IP address, without IPv6 brackets.
     pub host: String,
-    /// The port, or the scheme's default.
+    /// The port given in the URL, or else the scheme's default port.
     pub port: u16,
     /// Path and query.
     pub target: String,

@@ -35,7 +35,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The retry backoff, and the number of consecutive errors after which the reader fails.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const ERRORS_MAX: u32 = 300;
-/// The error count key for undecodable records.
+/// The reason under which undecodable records are counted as fetch errors.
 const UNREADABLE: &str = "records cannot be read";
 /// The maximum decompressed size of a batch.
 const BATCH_MAX_BYTES: usize = 256 << 20;
@@ -207,8 +207,8 @@ impl Reader {
             );
         }
         self.drop_finished();
-        // The broker fills a response in request order. Without a session, the client must rotate the partitions for
-        // fairness.
+        // Rotate the partitions so that none is starved: the broker fills a response in request order, and rotates the
+        // order itself only within a fetch session.
         if self.positions.len() > 1 {
             self.positions.rotate_left(1);
         }

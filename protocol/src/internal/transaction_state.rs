@@ -23,7 +23,7 @@ versioned! {
         /// Replaces the producer ID once the current transaction completes; −1 for none.
         next_producer_id: i64 [since 1, tag 1] = -1,
         producer_epoch: i16,
-        /// The epoch for the next producer ID (KIP-939). Not written yet.
+        /// The epoch for the next producer ID (KIP-939). Ottla does not set this field yet.
         next_producer_epoch: i16 [since 1, tag 3] = -1,
         transaction_timeout_ms: i32,
         /// The transaction's state, such as Ongoing or PrepareCommit, as Kafka's numeric ID.

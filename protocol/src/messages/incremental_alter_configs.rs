@@ -26,7 +26,7 @@ api! {
 
     struct AlterableConfig {
         name: String,
-        /// 0 set, 1 delete, 2 append, 3 subtract; the last two for lists.
+        /// 0 = set, 1 = delete, 2 = append, 3 = subtract. Append and subtract apply only to list values.
         config_operation: i8,
         value: Option<String> [nullable 0],
     }

@@ -78,7 +78,7 @@ api! {
         name: String,
         /// 0 if no specific partition count is required.
         partitions: i32,
-        /// 0 is the broker's default.
+        /// 0 selects the broker's default replication factor.
         replication_factor: i16,
         topic_configs: Vec<KeyValue>,
     }

@@ -86,7 +86,7 @@ async fn change_membership(handles: &RaftHandles, make_change: impl Fn() -> Chan
     Err(last_error)
 }
 
-/// Reconciles the membership whenever this node is the leader.
+/// Keeps the voter set in line with the configured list of nodes whenever this node is the leader.
 pub(crate) async fn run(node: Arc<Node>, handles: RaftHandles, mut stop: watch::Receiver<bool>) {
     let work = async {
         let mut settled = None;
@@ -227,7 +227,7 @@ async fn listed_voters(
     let ids: BTreeSet<RaftId> =
         others.chain(round.is_self_listed.then_some(Some(handles.id))).collect::<Option<_>>()?;
     let is_complete = ids.len() == own_list.len() && ids.iter().all(|id| has_caught_up(metrics, *id));
-    // An empty list must not remove all voters.
+    // Never return an empty set, because applying it would remove all voters.
     (is_complete && !ids.is_empty()).then_some(ids)
 }
 

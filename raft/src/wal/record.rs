@@ -30,7 +30,7 @@ pub(crate) enum Record {
     FileHeader { version: u16, number: u64, previous_checksum: u32 },
     /// This node's vote.
     Vote(Vote),
-    /// An entry with this id.
+    /// A Raft log entry, represented by its id alone.
     Entry(LogId),
     /// Entries from this index on are discarded.
     TruncateFrom(u64),
@@ -120,7 +120,7 @@ pub(crate) fn decode(kind: u8, payload: &[u8]) -> Result<Record, &'static str> {
     if input.0.is_empty() { Ok(record) } else { Err("a record is too long for its type") }
 }
 
-/// Decodes a complete entry.
+/// Decodes an entry record including its payload, unlike `decode`, which reads only the entry's id.
 pub(crate) fn decode_entry(payload: &[u8]) -> Result<Entry, String> {
     let mut input = Input(payload);
     let log_id = input.log_id()?;

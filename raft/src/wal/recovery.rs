@@ -26,7 +26,8 @@ pub(super) struct RecoveredWal {
     pub(super) state: WalState,
     pub(super) active: ActiveFile,
     pub(super) checkpoint_file: Arc<dyn DiskFile>,
-    /// The end of the log, unless the log is new and its header has not been flushed.
+    /// The position up to which the log is flushed. This is the end of a recovered log, or zero for a new log, whose
+    /// header has not been flushed yet.
     pub(super) durable: WalPosition,
     /// The number of bytes truncated from the end.
     pub(super) truncated_bytes: u64,
@@ -63,7 +64,7 @@ fn create(disk: &dyn Disk, dir: &Path, file_bytes_max: u64) -> Result<RecoveredW
     let prologue = state.file_prologue(number);
     let checkpoint_file = Checkpoint::default().open(disk, dir, true)?;
     let file = file_io::create_file(disk, &path).map_err(RaftError::io("create", &path))?;
-    // No flush is needed: the first real write flushes the prologue too.
+    // No flush is needed here: the flush after the first real write also covers these initial records.
     file.write_at(&prologue, 0).map_err(RaftError::io("write", &path))?;
     let bytes = prologue.len() as u64;
     state.add_file(number, bytes);
@@ -138,7 +139,8 @@ impl Replay<'_> {
             self.state.set_checksum(checksum);
             self.apply_record(path, record, at)?;
         }
-        // Report a file without a header. The caller tolerates that only for the last file.
+        // If no header was read, the file is empty. Report that as an error, which the caller tolerates only for the
+        // last file.
         let error = number.is_none().then_some("the file is empty");
         Ok(FileEnd { position: reader.position(), error })
     }
@@ -147,8 +149,9 @@ impl Replay<'_> {
         self.disk.open(path, false).map_err(RaftError::io("open", path))
     }
 
-    /// Registers a file from its first record. The inner `Err` means that the record is not this file's header, for
-    /// example because a crash exposed the blocks of a deleted file.
+    /// Adds a file to the recovered state, given its first record, and returns the file's sequence number. The inner
+    /// `Err` means that the record is not this file's header, for example because a crash exposed the blocks of a
+    /// deleted file.
     fn register_file(
         &mut self,
         path: &Path,
@@ -161,8 +164,9 @@ impl Replay<'_> {
         if number_in_name(path) != Some(number) {
             return Ok(Err("the sequence number in the header does not match the file name"));
         }
-        // A crash can undo the deletion of one purged file but not that of later ones, which leaves a gap in the file
-        // numbers. Checksums cannot be compared across such a gap, but the entry indexes reveal any missing data.
+        // After a crash, a purged file can reappear while later purged files stay deleted, which leaves a gap in the
+        // file numbers. So compare checksums only between consecutive files. Across a gap, the entry indexes reveal any
+        // missing data.
         let is_next = self.paths.last_key_value().is_some_and(|(last, _)| last + 1 == number);
         if is_next && previous_checksum != self.state.checksum() {
             return Ok(Err("the file does not continue the previous log file"));
@@ -206,7 +210,8 @@ impl Replay<'_> {
             file.truncate(bytes).map_err(RaftError::io("truncate", path))?;
         }
         if bytes == 0 {
-            // The crash happened between creating the file and flushing its prologue.
+            // The crash happened after the file was created but before its first records (the prologue) were flushed,
+            // so write them again.
             if is_first && number > 0 {
                 return Err(corrupt(path, 0, "the file is empty, and the earlier log files are missing"));
             }
@@ -230,8 +235,8 @@ impl Replay<'_> {
     fn check_only_unflushed_is_missing(&self, path: &Path, number: u64, end: &FileEnd) -> Result<(), RaftError> {
         let is_damaged = match self.checkpoint {
             Some(checkpoint) => WalPosition { file: number, offset: end.position } < checkpoint.durable,
-            // There is no checkpoint, as in data format 1. Look for a commit record after the bad record instead, which
-            // would prove that the bad record was flushed.
+            // There is no checkpoint to say how much was flushed (data format 1 has none). Instead, search the rest of
+            // the file for a commit record, which would prove that the bad record was flushed.
             None if end.error.is_some() => {
                 let bytes =
                     file_io::read_file(self.disk, path).map_err(RaftError::io("read", path))?.unwrap_or_default();

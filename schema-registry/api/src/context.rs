@@ -20,8 +20,9 @@ pub(crate) struct IdRecord {
     pub(crate) last_id: u32,
     /// The most recent ID that was assigned below `last_id`, as happens once the maximum ID is taken.
     pub(crate) wrapped_id: Option<u32>,
-    /// From this ID on, the stored text of a Protobuf schema means the same to protoc as the submitted source. Earlier
-    /// IDs may have the text of `schemas::protobuf::legacy_text`.
+    /// The first ID for which the stored text of a Protobuf schema means the same to protoc as the submitted source.
+    /// Earlier IDs may have the lossy text that Confluent's registry and earlier releases store
+    /// (`schemas::protobuf::legacy_text`).
     pub(crate) exact_protobuf_from: Option<u32>,
 }
 
@@ -40,7 +41,8 @@ type IdUserEntry = ((u32, Arc<str>, u32), Arc<Definition>);
 pub(crate) struct Context {
     /// The highest ID ever seen.
     last_id: u32,
-    /// The state in the context's ID record.
+    /// The ID state that is stored in this context's own record in `_schemas`. Its `last_id` may lag behind the field
+    /// above.
     recorded: IdRecord,
     id_users: BTreeMap<(u32, Arc<str>, u32), Arc<Definition>>,
     ids: BTreeSet<(Guid, u32)>,
@@ -61,9 +63,9 @@ impl Context {
 
     /// Returns the ID for a new schema, or `None` if all IDs are taken.
     ///
-    /// An import can take the maximum ID. Assignment then continues from the middle of the widest unused range. That
-    /// avoids reusing the ID of a permanently deleted schema: such a schema leaves no trace, but its ID was close to
-    /// IDs that are still in use.
+    /// This is normally the highest ID plus one, but an imported schema can take the maximum ID. Assignment then
+    /// continues from the middle of the widest unused range. A permanently deleted schema leaves no trace, but its ID
+    /// was close to IDs that are still in use, so starting far from those avoids reusing it.
     pub(crate) fn next_id(&self) -> Option<u32> {
         if self.last_id < ID_MAX {
             return Some(self.last_id + 1);
@@ -78,7 +80,7 @@ impl Context {
         })
     }
 
-    /// Returns the ID record for the current state.
+    /// Returns the `IdRecord` to store in `_schemas`, updated with the highest ID seen.
     pub(crate) fn id_record(&self) -> IdRecord {
         IdRecord { last_id: self.last_id, ..self.recorded }
     }
@@ -87,14 +89,15 @@ impl Context {
         self.last_id
     }
 
-    /// Whether the highest ID would survive a restart if the versions in `removed` were removed.
+    /// Whether `last_id` could still be recovered from `_schemas` after the subject versions in `removed` are deleted:
+    /// either the stored `IdRecord` covers it, or a remaining version uses that ID.
     pub(crate) fn remembers_last_id_without(&self, removed: &[(&str, u32)]) -> bool {
         let remains = |user: IdUser<'_>| !removed.contains(&(&**user.subject, user.version));
         self.recorded.last_id >= self.last_id || self.id_users(self.last_id).any(remains)
     }
 
-    /// Merges an `IdRecord` read from the topic. Earlier releases write only `last_id`, so an absent field keeps its
-    /// value.
+    /// Merges an `IdRecord` read from `_schemas` into `recorded`. Earlier releases write only `last_id`, so a field
+    /// that is absent from `record` keeps its current value.
     pub(crate) fn apply(&mut self, record: IdRecord) {
         self.recorded = IdRecord {
             last_id: self.recorded.last_id.max(record.last_id),
@@ -114,7 +117,7 @@ impl Context {
         tree_entry_bytes::<(Arc<str>, Context)>() + allocation_bytes(16 + name.len()) + trees
     }
 
-    /// The memory that a version takes in its context.
+    /// The memory that one subject version adds to its context's ID indexes.
     pub(crate) fn id_user_bytes() -> usize {
         tree_entry_bytes::<IdUserEntry>() + tree_entry_bytes::<(Guid, u32)>()
     }

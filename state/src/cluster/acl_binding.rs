@@ -87,7 +87,7 @@ pub struct AclFilter {
     pub name: Option<String>,
     /// The pattern types to match.
     pub pattern: PatternFilter,
-    /// Matched exactly: `User:*` selects only the wildcard ACLs.
+    /// The ACL's principal, matched exactly: `User:*` selects only the ACLs for `User:*`, not those of every user.
     pub principal: Option<String>,
     /// The ACL's host, matched exactly.
     pub host: Option<String>,

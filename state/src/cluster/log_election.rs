@@ -76,14 +76,15 @@ impl PartitionState {
         }
     }
 
-    /// Whether a replica is trusted: it is a candidate (a former ISR or ELR member without which nothing has been
-    /// committed) and has no known data loss. A trusted replica has all committed records, unless it lost some without
-    /// noticing.
+    /// Whether a replica can be assumed to have all committed records. It must be a candidate, meaning that it left the
+    /// ISR or ELR and nothing has been committed since, and it must have no known data loss. The assumption is wrong
+    /// only if the replica lost records without noticing.
     fn is_trusted(&self, broker_id: i32) -> bool {
         self.log_election.candidates.contains(&broker_id) && self.log_election.loss_of(broker_id).is_none()
     }
 
-    /// The end of a log without the records that are known to be uncommitted.
+    /// Returns where `log` would end without the records that are known to be uncommitted: those from
+    /// `uncommitted_epoch` on.
     fn end_without_uncommitted(&self, log: &LogSummary) -> LogPosition {
         self.log_election.uncommitted_epoch.map_or(log.end_position(), |epoch| log.end_before_epoch(epoch))
     }
@@ -139,7 +140,8 @@ impl Image {
         Some(BestLog { broker_id: best.broker_id, is_complete: trusted.is_some(), end: best.log.end })
     }
 
-    /// The replicas on registered brokers that are inactive or have not reported their logs.
+    /// The replicas without a usable log report: their broker is inactive or has not reported yet. Replicas on
+    /// unregistered brokers are left out.
     fn unreported_replicas(&self, partition: &PartitionState) -> Vec<i32> {
         let has_reported = |id: i32| self.active_reports(partition).any(|report| report.broker_id == id);
         partition.replicas.iter().copied().filter(|id| self.broker(*id).is_some() && !has_reported(*id)).collect()

@@ -23,7 +23,8 @@ impl Image {
             return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, message));
         }
         if let Some(other) = self.colliding_topic(&new.name) {
-            // Metric names do not distinguish '.' from '_'.
+            // Reject a name that differs from an existing one only in '.' versus '_', because metric names do not
+            // distinguish the two.
             let message = format!("Topic '{}' collides with existing topic: {other}", new.name);
             return Err(ApiError::new(ErrorCode::INVALID_TOPIC_EXCEPTION, message));
         }

@@ -58,8 +58,8 @@ impl PartitionLog {
     }
 
     fn is_restart_point_due(&self, restart_points: &RestartPoints) -> bool {
-        // Require at least one appended byte. Otherwise a restart point would replace the durable snapshot of a clean
-        // shutdown.
+        // Require at least one appended byte. Otherwise a restart point, which is not fsynced, would overwrite the
+        // durable snapshot that a clean shutdown wrote at the same offset.
         let due_bytes = self.shared.limits.restart_interval_bytes.max(restart_points.min_interval_bytes).max(1);
         restart_points.pending.is_none() && self.appended_bytes() - restart_points.taken_at_bytes >= due_bytes
     }

@@ -186,15 +186,16 @@ impl UnstableTxns {
         self.unreplicated.push_back((first_offset, txn.last_offset));
     }
 
-    /// Updates the state after the log was truncated to `end`. Transactions whose markers were truncated are open again
-    /// or gone.
+    /// Updates the state after the log was truncated to `end`. A transaction whose marker was truncated no longer
+    /// counts as completed: it is open again, or its records were truncated too.
     pub(crate) fn truncate(&mut self, first_open: Option<i64>, end: i64) {
         self.first_open = first_open;
         self.unreplicated.retain(|(_, last_offset)| *last_offset < end);
         self.last_marker = self.last_marker.filter(|offset| *offset < end);
     }
 
-    /// Returns the first unstable offset for `high_watermark`.
+    /// Returns the first offset of the earliest transaction that is open or whose marker is not below `high_watermark`.
+    /// Also forgets the transactions whose markers are now below it.
     fn first_unstable_offset(&mut self, high_watermark: i64) -> Option<i64> {
         while self.unreplicated.front().is_some_and(|(_, last_offset)| *last_offset < high_watermark) {
             self.unreplicated.pop_front();

@@ -83,8 +83,8 @@ impl LeaderEpochs {
     /// Records that the leader of `epoch` wrote a batch at `offset`, the log end offset. Returns true if an entry was
     /// added.
     ///
-    /// A later epoch that starts at `offset` has no records, and its entry is removed. That entry would imply that
-    /// `epoch` ended before this batch, and followers would truncate their records.
+    /// If a later epoch starts at `offset`, it has no records, and its entry is removed. Keeping that entry would imply
+    /// that `epoch` ended before this batch, and followers would truncate their records.
     pub(crate) fn assign(&mut self, epoch: i32, offset: i64) -> bool {
         self.assign_after_gap(offset, epoch, offset)
     }
@@ -92,7 +92,8 @@ impl LeaderEpochs {
     /// Like `assign`, but allows a compaction gap between `log_end` and `offset`.
     pub(crate) fn assign_after_gap(&mut self, log_end: i64, epoch: i32, offset: i64) -> bool {
         if self.epoch_for_offset(offset) == Some(epoch) {
-            // The epoch must be persisted before its first batch is flushed.
+            // If this is the epoch's first batch, mark the entries as unsaved: the epoch must be in the file before
+            // that batch is flushed.
             self.unsaved |= std::mem::take(&mut self.is_last_empty);
             return false;
         }
@@ -142,7 +143,8 @@ impl LeaderEpochs {
         self.entries.retain(|(_, start)| *start < offset);
         let removed = before - self.entries.len();
         if removed > 0 {
-            // An epoch without records is always the last entry and is not in the file.
+            // An epoch without records is always the last entry and need not be in the file, so removing only that
+            // entry requires no save.
             self.unsaved |= removed > usize::from(std::mem::take(&mut self.is_last_empty));
         }
         removed > 0
@@ -191,7 +193,8 @@ mod tests {
         assert_eq!((epochs.end_offset_for(3, 10), epochs.end_offset_for(7, 10)), (Some((3, 10)), Some((7, 10))));
         epochs.assign(3, 10);
         assert_eq!((epochs.end_offset_for(3, 15), epochs.end_offset_for(7, 15)), (Some((3, 15)), Some((3, 15))));
-        // Epoch 7 has no records, so it is also removed when the next batch is from epoch 5, which is new to this log.
+        // The empty epoch 7 is also removed when the next batch is from an older epoch (5) that this log has not seen
+        // before.
         epochs.begin_epoch(7, 15);
         epochs.assign(5, 15);
         assert_eq!((epochs.end_offset_for(3, 20), epochs.end_offset_for(7, 20)), (Some((3, 15)), Some((5, 20))));

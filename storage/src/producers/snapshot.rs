@@ -19,7 +19,7 @@ use crate::segment::RestartPoint;
 const SNAPSHOT_VERSION: i16 = 1;
 const SNAPSHOT_HEADER_BYTES: usize = 10;
 const SNAPSHOT_ENTRY_BYTES: usize = 46;
-/// Marks the start of the extension after Kafka's entries.
+/// Marks the start of Ottla's additional data in a snapshot file, which follows the entries in Kafka's format.
 const EXTENSION_MAGIC: &[u8; 4] = b"OTL1";
 /// Marks the start of the restart point in a snapshot file. An earlier restart point format, which did not cover the
 /// transaction index, used a different magic.

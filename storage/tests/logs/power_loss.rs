@@ -59,8 +59,8 @@ fn written_checkpoint_survives_power_loss() {
     }
 }
 
-/// Kills the process at each step of a roll, restarts and appends to the segment that it finds, and then cuts the
-/// power. The segment's name may have existed only in the page cache.
+/// Kills the process at each step of a segment roll, restarts it, appends to the recovered segment, and then cuts the
+/// power. The segment must survive, although at the kill its directory entry may have existed only in the page cache.
 #[test]
 fn segment_recovered_after_a_kill_survives_power_loss() {
     for (changes_before_kill, seed) in
@@ -185,7 +185,8 @@ fn shut_down(dir: LogDir, logs: [PartitionLog; 3], fsynced_logs_max: usize) -> R
     dir.close_clean(logs.iter())
 }
 
-/// Returns the indexes and snapshots of the three logs, which a start after a clean shutdown trusts.
+/// Returns the contents of the three logs' index and snapshot files. These are the files that startup trusts after a
+/// clean shutdown.
 fn trusted_files(disk: &SimDisk) -> Vec<Option<Vec<u8>>> {
     let mut contents = Vec::new();
     for index in 0..3 {
@@ -199,8 +200,9 @@ fn trusted_files(disk: &SimDisk) -> Vec<Option<Vec<u8>>> {
     contents
 }
 
-/// Fails the power, or one fsync, at each step of a shutdown in which two of three logs rely on a flush of the file
-/// system. Sometimes another process then starts and shuts down before the power fails.
+/// Fails the power, or one fsync, at each step of shutting down three logs. One log fsyncs its own files, and the other
+/// two share one flush of the whole file system. In some runs the logs are reopened and shut down again before the
+/// unflushed data is lost.
 #[test]
 fn clean_shutdown_marker_is_never_durable_before_the_files_of_any_log() {
     const STEPS: u64 = 100;

@@ -163,7 +163,7 @@ fn remove(pair: &mut BrokerPair) {
     pair.compare_all_versions("of all, when there are none", |_| DescribeClientQuotasRequest::default());
 }
 
-/// DescribeUserScramCredentials, which is requested along with user quotas.
+/// Compares DescribeUserScramCredentials. It is in this scenario because it is requested together with user quotas.
 fn credentials(pair: &mut BrokerPair) {
     let user = |name: &str| UserName { name: name.into() };
     let cases = [

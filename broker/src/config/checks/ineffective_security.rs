@@ -96,8 +96,8 @@ impl BrokerConfig {
         SecurityFindings { errors, warnings }
     }
 
-    /// Returns the message for a `sasl.jaas.config` without a listener prefix, and whether this listener has no JAAS
-    /// config of its own.
+    /// Returns the message that reports a `sasl.jaas.config` without a listener prefix, which has no effect. Also
+    /// returns true if `listener` has no JAAS config of its own for any of `mechanisms`.
     fn unprefixed_jaas_message(&self, listener: &Listener, mechanisms: &[Mechanism]) -> (String, bool) {
         let resolver = SecurityResolver { layers: &self.layers, certificates: None };
         let (listener_settings, origin) =

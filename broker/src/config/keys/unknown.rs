@@ -5,8 +5,8 @@ use super::key_table;
 use super::per_listener::listener_key;
 use super::unsupported::{self, Handling};
 
-/// Whether the broker stores `name` as an unknown key. This never applies to `ottla.` keys, which no plug-in could
-/// read.
+/// Whether `name` is an unknown key, which the broker stores as Kafka does for its plug-ins. An `ottla.` key never
+/// counts, because it cannot be meant for a plug-in.
 pub(in crate::config) fn is_unknown_key(name: &str) -> bool {
     let key = listener_key(name).unwrap_or(name);
     // `unsupported::handling` treats an empty value as unset, so pass an arbitrary non-empty value.

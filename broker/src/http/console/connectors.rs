@@ -84,8 +84,8 @@ pub(super) async fn apply_action(
     Ok(json!({ "name": name }))
 }
 
-/// Sends a request to the Connect cluster at index `cluster`. Returns null for a successful response without a JSON
-/// body.
+/// Sends a request to the Connect cluster at index `cluster` of `clusters.urls`, and returns the response's JSON body.
+/// Returns `Value::Null` for a successful response without one.
 async fn send(
     clusters: Arc<ConnectClusters>,
     cluster: usize,

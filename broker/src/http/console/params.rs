@@ -28,8 +28,9 @@ pub(super) fn check_body(body: &[u8]) -> Result<(), ApiError> {
     Err(ApiError::new(413, "INVALID_REQUEST", format!("the request body has more than {MAX_BODY_VALUES} JSON values")))
 }
 
-/// Parses the path segments and the query. Browsers remove `.` and `..` from paths, so a client can put `-` in place of
-/// a resource name and pass the name in the `name` query parameter.
+/// Parses the path segments and the query. Browsers remove `.` and `..` segments from paths, so a resource with such a
+/// name cannot be addressed directly. A client can instead put `-` in the path and pass the real name in the `name`
+/// query parameter.
 pub(super) fn parse_target(path: &str, query: &str) -> Result<(Vec<String>, Query), ApiError> {
     let (mut path, mut query) = (segments(path)?, Query::parse(query)?);
     if let Some(segment) = path.get_mut(1).filter(|part| *part == "-")

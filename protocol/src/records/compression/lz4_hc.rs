@@ -101,7 +101,7 @@ struct HashChains {
     heads: Vec<u32>,
     /// For each position, the distance to the previous position with the same hash, or 0 for none.
     previous_distances: Vec<u16>,
-    /// The number of leading positions that have been inserted.
+    /// The number of positions, from the start of the block, that have been inserted into the chains.
     inserted: usize,
     /// The maximum number of candidates to try per match.
     max_attempts: usize,
@@ -117,7 +117,7 @@ impl HashChains {
         }
     }
 
-    /// Appends the sequences of a block.
+    /// Compresses `block` into LZ4 sequences (literals followed by a match) and appends them to `out`.
     fn compress(&mut self, block: &[u8], out: &mut Vec<u8>) {
         self.heads.fill(0);
         self.inserted = 0;

@@ -5,8 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::CodecError;
 use super::lz77_copy::SLACK_BYTES;
 
-/// When streaming, the output that back-references still need is moved to the front of the buffer once the buffer
-/// exceeds this size.
+/// Once a streaming buffer exceeds this size, it is compacted: the recent output that back-references may still need is
+/// moved to the front, and the rest is discarded.
 const COMPACT_THRESHOLD_BYTES: usize = 192 * 1024;
 
 /// Only one thread at a time may use more memory than this for streaming decompression. Typical client batches need
@@ -97,7 +97,8 @@ impl Output {
         Ok((&mut self.bytes[self.filled - history..self.filled + length + SLACK_BYTES], history))
     }
 
-    /// Counts as output the `length` bytes that the caller wrote into the most recently returned space.
+    /// Adds to the output the `length` bytes that the caller wrote into the space from `spare_space` or
+    /// `space_with_history`.
     ///
     /// # Errors
     /// If the output would exceed its size limit.

@@ -201,7 +201,8 @@ impl Generator {
         if self.names.is_empty() {
             return text("int");
         }
-        // An index past the end produces a forward reference.
+        // Pick a known name or, for the one index past the end, the name of the next type to be defined (a forward
+        // reference).
         let name = match self.rng.below(self.names.len() + 1) {
             at if at < self.names.len() => self.names[at].clone(),
             _ => format!("T{}", self.count + 1),
@@ -212,7 +213,7 @@ impl Generator {
         }
     }
 
-    /// Generates a default value, which is valid unless the type is a reference.
+    /// Generates a default value for `field_type`. The value may be invalid if the type is a reference to a named type.
     fn default(&mut self, field_type: &Value) -> Value {
         let kind = match field_type {
             Value::Array(branches) => {

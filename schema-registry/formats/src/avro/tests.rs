@@ -51,7 +51,8 @@ fn canonical_texts_match_java() {
     }
 }
 
-/// Only the root type of a reference is printed as a name. Types nested in it are inlined.
+/// When a schema references another, only the referenced schema's root type is printed as a name. Types nested in that
+/// root type are inlined.
 #[test]
 fn referenced_root_types_are_printed_by_name() {
     let imports = [import(

@@ -82,7 +82,8 @@ pub(super) fn parse(text: &str, dialect: Dialect, budget: &Budget) -> Option<Res
     }))
 }
 
-/// An upper estimate of the model's memory for a part of a descriptor.
+/// Returns an upper estimate of the memory that `json`, the descriptor member called `name`, takes once converted to a
+/// `File`.
 fn model_bytes(name: &str, json: &Json) -> usize {
     match json {
         Json::Array(items) => items.iter().map(|item| size_of::<ProtoOption>() + model_bytes(name, item)).sum(),
@@ -292,7 +293,8 @@ fn default(field: &Json, file_context: FileContext) -> Option<Value> {
     Some(bytes.map_or(Value::Text(written), Value::from_literal))
 }
 
-/// Returns a declaration's options in the order of `names`, followed by Confluent's `Meta` option.
+/// Returns the options of a declaration that are listed in `names`, in that order. Confluent's `Meta` option comes
+/// last, under the name `meta`; it is omitted if `meta` is empty.
 fn options(json: &Json, names: &[&str], meta: &str) -> Vec<ProtoOption> {
     let Some(options_json) = json.get("options") else { return Vec::new() };
     let mut options = Vec::new();

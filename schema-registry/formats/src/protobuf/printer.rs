@@ -25,7 +25,8 @@ pub(super) enum Style<'a> {
     Canonical,
     /// Omits extensions and custom options, except Confluent's own.
     WithoutExtensions,
-    /// Removes cosmetic differences.
+    /// Confluent's normalized form, which removes cosmetic differences, for example by using fully qualified type
+    /// names. Names are resolved in the given symbol table, starting from the given scope.
     Normalized(&'a SymbolTable<'a>, Scope),
 }
 
@@ -103,7 +104,8 @@ impl<'a> Printer<'a> {
         self.dialect == Dialect::Protoc
     }
 
-    /// Quotes a path or reserved name. Java's library escapes nothing here.
+    /// Quotes a path or reserved name. Special characters are escaped only when printing for protoc, because
+    /// Confluent's Java library does not escape them.
     fn quoted_name(&self, name: &str) -> String {
         let needs_escapes = self.is_protoc_dialect() && name.contains(['"', '\\', '\n', '\0']);
         format!("\"{}\"", if needs_escapes { escaped(name, self.dialect) } else { name.to_owned() })
@@ -198,7 +200,8 @@ impl<'a> Printer<'a> {
         }
     }
 
-    /// Prints messages, then enums. Normalization keeps their order, because records identify messages by index.
+    /// Prints messages, then enums. Normalization does not sort them, because a serialized Kafka record identifies its
+    /// message type by its index in the file.
     fn types(&mut self, types: &[Type], indent: usize) -> WriteResult {
         let is_entry = |item: &Type| self.is_normalized() && item.as_message().is_some_and(Message::is_map_entry);
         let types: Vec<&Type> = types.iter().filter(|item| !is_entry(item)).collect();
@@ -405,7 +408,8 @@ impl<'a> Printer<'a> {
         let mut options = field.options.clone();
         if let Some(default) = field.default.as_deref() {
             let value = match (type_name.rsplit('.').next(), default.as_text().map(str::to_owned)) {
-                // The protoc dialect keeps the quotes of a `bytes` default, which Java's library drops.
+                // When printing for protoc, keep the quotes around a `bytes` default. Confluent's Java library drops
+                // them.
                 (Some("bytes"), _) if self.is_protoc_dialect() && matches!(default, Value::Text(_)) => default.clone(),
                 (_, None) => default.clone(),
                 (Some("string"), Some(text)) => Value::Text(text),

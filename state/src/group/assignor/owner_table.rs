@@ -1,4 +1,4 @@
-//! The working state of an assignor.
+//! The table of partition owners that an assignor fills in while it computes an assignment.
 
 use super::GroupSpec;
 use crate::group::record::Assignment;

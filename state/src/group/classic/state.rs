@@ -41,7 +41,7 @@ pub(crate) struct ClassicGroup {
     pub(super) protocol_type: Option<String>,
     pub(super) protocol: Option<String>,
     pub(super) leader: Option<String>,
-    /// Wall-clock time of the last logged state change.
+    /// The wall-clock time of the last state change that was written to the coordinator's log.
     state_timestamp_ms: Option<i64>,
     /// Whether the log has a metadata record for this group, so that deleting the group needs a tombstone.
     is_logged: bool,

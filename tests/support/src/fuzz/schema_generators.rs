@@ -3,7 +3,7 @@
 
 use schemas::SchemaKind;
 
-/// A family of inputs that grows with `n`.
+/// Generates a schema and a payload that grow with a size parameter.
 pub struct Generator {
     pub name: &'static str,
     pub kind: SchemaKind,

@@ -72,8 +72,8 @@ async fn compute(session: &ConsoleSession, id: &str) -> Result<Value, ApiError> 
         if !is_complete {
             break;
         }
-        // The first record written after a sample time gives the end offset at that time. The last sample always uses
-        // the log end offset, regardless of clocks.
+        // The end offset at a sample time is the offset of the first record written after that time. The last sample
+        // (now) is not looked up here: it uses `latest`, which clock skew cannot affect.
         let offsets = session.offsets_by_topic(&topics, *sample_ms).await?;
         is_complete = has_all(&offsets);
         ends.push(offsets);
@@ -88,7 +88,8 @@ async fn compute(session: &ConsoleSession, id: &str) -> Result<Value, ApiError> 
     Ok(json!({ "id": id, "complete": is_complete, "moments": rows }))
 }
 
-/// Reads the commits in `__consumer_offsets` since `since_ms`. Returns the time from which the history is complete.
+/// Reads the group's commits since `since_ms` from `__consumer_offsets` into `commit_history`. Returns the time from
+/// which the history is complete, which is later than `since_ms` if `MAX_COMMITS` forced older records to be skipped.
 async fn read_commits(
     session: &ConsoleSession,
     id: &str,
@@ -130,7 +131,8 @@ async fn read_commits(
     Ok(known_since_ms.unwrap_or(since_ms))
 }
 
-/// Adds the commits in a batch to `commit_history`. The batch may be large once decompressed.
+/// Adds the commits in a batch to `commit_history`. This can block for a while, because the batch may be large once
+/// decompressed.
 fn add_commits(batch: &Batch<'_>, commit_history: &mut CommitHistory) -> Result<(), BatchError> {
     for record in batch.records(BATCH_MAX_BYTES)?.iter().filter_map(Result::ok) {
         if let (Some(key), Some(value)) = (record.key, record.value) {
