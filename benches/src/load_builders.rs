@@ -49,7 +49,7 @@ fn topic(partitions: i32) -> Topics {
     Topics { names: vec![TOPIC_NAME.to_owned()], create: Some(create), keep: false }
 }
 
-/// A workload that runs for `seconds` after a warm-up of half that time, which is the least that a JVM needs.
+/// A workload that runs for `seconds` after a warm-up of half that time. A JVM broker needs at least that much warm-up.
 pub(crate) fn timed(partitions: i32, seconds: f64) -> Workload {
     let length = Duration::from_secs_f64(seconds);
     Workload {

@@ -41,7 +41,8 @@ pub(crate) use internal_requests::{
 
 /// Responses up to this size are sent without being charged to a memory budget.
 const UNCHARGED_BYTES: usize = 4 * 1024;
-/// A Produce request up to this size names so few partitions and records that its response needs no budget.
+/// A Produce request up to this size names so few partitions and records that its response is small, and so is not
+/// charged to a memory budget.
 const SMALL_PRODUCE_BYTES: usize = 256;
 
 /// The outcome of a request, with the response encoded.
@@ -275,7 +276,7 @@ struct InFlightRequest {
     memory: Option<Arc<Memory>>,
     started: Instant,
     produce_latency: Option<Arc<ClientLatency>>,
-    /// Set only while quotas are configured.
+    /// Applies the client's quotas to the response. `None` if no quotas are configured.
     throttle: Option<Box<RequestThrottle>>,
     version: i16,
     correlation_id: i32,
@@ -310,7 +311,8 @@ impl InFlightRequest {
         }
     }
 
-    /// Continues after the handler has taken effect: records metrics and encodes the response.
+    /// Records metrics and encodes the response in the handler's `result`. For a deferred response, returns a future
+    /// that does both once the response is ready.
     fn finish<R, W>(self, result: HandlerOutcome<R::Response, W>) -> EncodedOutcome
     where
         R: Request,
@@ -395,7 +397,8 @@ fn record_produce_latency(produce_latency: Option<&Arc<ClientLatency>>, total: D
 /// The APIs allowed before authentication and after the SASL session has ended.
 const UNAUTHENTICATED_APIS: [i16; 3] =
     [ApiVersionsRequest::KEY, SaslHandshakeRequest::KEY, SaslAuthenticateRequest::KEY];
-/// The first byte of a Kerberos token. Clients before Kafka 0.10 send the token without a handshake.
+/// The first byte of a Kerberos token. It identifies clients before Kafka 0.10, which send the token without a
+/// SaslHandshake request.
 const KERBEROS_TOKEN_TAG: u8 = 0x60;
 
 /// Starts one request. Returns once it has taken effect, so that the connection's next request may start.

@@ -14,7 +14,7 @@ pub(crate) type CoordinatorLoadError = ReadError;
 /// Why an append was rejected.
 #[derive(Debug)]
 pub(crate) enum AppendRejection {
-    /// The remaining disk space is reserved for operations that free space.
+    /// The disk is nearly full, and the remaining space is reserved for operations that free space.
     DiskNearlyFull,
     /// The ISR is smaller than `min.insync.replicas` and the request has acks=all.
     NotEnoughReplicas,
@@ -34,7 +34,7 @@ impl AppendRejection {
 pub(crate) struct AppendFailure {
     pub(crate) code: ErrorCode,
     pub(crate) message: Option<String>,
-    /// The batch index and reason of each offending record.
+    /// For each invalid record, its index within the batch and the reason why it was rejected.
     pub(crate) records: Vec<(i32, Option<String>)>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) fn append_failure(partition: &impl Display, rejection: &AppendRejecti
         AppendError::OutOfOrderSequence { .. } => ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER,
         AppendError::InvalidTxnState { .. } => ErrorCode::INVALID_TXN_STATE,
         AppendError::TransactionCoordinatorFenced { .. } => ErrorCode::TRANSACTION_COORDINATOR_FENCED,
-        // Clients retry until another transaction has ended.
+        // CONCURRENT_TRANSACTIONS is retriable, so the client retries until one of the open transactions has ended.
         AppendError::TooManyTransactions { .. } => ErrorCode::CONCURRENT_TRANSACTIONS,
         AppendError::Storage(error) => storage_error_code(partition, "append", error),
         // Normally not returned to a client, because the append is retried on another thread.

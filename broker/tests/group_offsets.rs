@@ -57,7 +57,7 @@ struct Simulation {
     clock_ms: i64,
 }
 
-/// The state that exists between a startup and the next failure.
+/// The open log and its coordinator, which last from a startup until the next simulated power failure.
 struct OpenPartition {
     dir: LogDir,
     log: PartitionLog,

@@ -142,7 +142,7 @@ impl<'a> Resource<'a> {
         Resource { kind: ResourceType::TransactionalId, name }
     }
 
-    /// A user, written as a principal.
+    /// The resource for a user. `name` is a principal such as `User:alice`.
     pub const fn user(name: &'a str) -> Resource<'a> {
         Resource { kind: ResourceType::User, name }
     }

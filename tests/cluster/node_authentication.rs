@@ -89,7 +89,7 @@ async fn without_a_secret_only_the_configured_nodes_are_admitted() {
     let (fails, report) = doctor(nodes.node(1));
     assert!(fails && report.contains("FAIL  nodes       no cluster secret is set on broker 1, 2, 3"), "{report}");
 
-    // Node 3 is down, so that the last unknown node can claim its id and its address.
+    // Stop node 3, so that the last of the unknown nodes started below can claim its id and its address.
     nodes.node(3).stop();
     for (id, roles) in [(4, "broker,controller"), (5, "broker"), (3, "broker,controller")] {
         let mut unknown_node =

@@ -164,7 +164,7 @@ impl KeyedWriter {
     }
 }
 
-/// Reads the whole topic and checks it for every producer.
+/// Reads the whole topic and checks it against each writer's acknowledged records. Returns the number of records read.
 pub(crate) async fn check_compacted(cluster: &Cluster, writers: &mut [KeyedWriter]) -> u64 {
     let sentinel = OutgoingRecord { key: Some(SENTINEL_KEY.into()), timestamp_ms: now_ms(), ..Default::default() };
     let mut producer = Producer::new(cluster, client::Acks::All, Codec::None);

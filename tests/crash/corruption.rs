@@ -33,7 +33,7 @@ async fn start_with_records() -> BrokerProcess {
     broker
 }
 
-/// Forces a checkpoint: DeleteRecords also writes the recovery points.
+/// Makes the broker checkpoint its recovery points, which it does as a side effect of a DeleteRecords request.
 async fn checkpoint(cluster: &Cluster) {
     let partitions = vec![DeleteRecordsPartition { partition_index: 0, offset: 0 }];
     let topics = vec![DeleteRecordsTopic { name: "spared".into(), partitions }];

@@ -36,7 +36,8 @@ pub(crate) fn assert_logs_readable(data: &Path, was_clean: bool, expected: &Clie
     let dir = LogDir::open(Arc::new(OsDisk), data, SharedLimits::default()).unwrap();
     assert_eq!(dir.was_clean(), was_clean);
     let found = dir.partitions().unwrap();
-    // Aborted transactions must be recoverable from the log alone, without the transaction indexes.
+    // After an unclean shutdown, delete Kafka's transaction indexes to check that recovery rebuilds them from the log
+    // alone.
     let kafka_indexes = if was_clean { Vec::new() } else { take_transaction_indexes(data) };
     for topic in KAFKA_TOPICS {
         let stored = found.iter().find(|found| *found.partition.topic == *topic).unwrap();

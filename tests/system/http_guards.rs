@@ -84,7 +84,7 @@ fn pipelined_reads_of_a_large_schema_block_no_small_request() {
     let _connections: Vec<_> = (0..200).map(|_| open(&address, &reads)).collect();
     let started = std::time::Instant::now();
     assert_eq!(get(&address, "/subjects").status, 200);
-    // Queueing behind the other clients would take 10 s in an unoptimized build.
+    // If this request had queued behind the 200 pipelining clients, it would take 10 s in an unoptimized build.
     assert!(started.elapsed().as_secs() < 5, "{:?}", started.elapsed());
 }
 
@@ -158,8 +158,8 @@ fn http_rejects_credentials_that_kafka_listeners_reject() {
         let claims = base64::encode_url(format!(r#"{{"sub":"{subject}","iat":0,"exp":9999999999}}"#).as_bytes());
         format!("Authorization: Bearer {}.{claims}.", base64::encode_url(br#"{"alg":"none"}"#))
     };
-    // A request with `X-Forwarded-For` counts as remote. The local request goes first, so the remote one hits the
-    // credential cache.
+    // Sends the credentials twice: as a local request, then with `X-Forwarded-For`, which makes the request count as
+    // remote. In this order, the remote request finds the credentials already cached.
     let statuses = |authorization: String| {
         [&[&authorization[..]][..], &[&authorization, "X-Forwarded-For: 192.0.2.1"]]
             .map(|headers| request(&address, "GET /subjects", headers).status)

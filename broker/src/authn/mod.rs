@@ -78,7 +78,8 @@ fn tls_settings(config: &BrokerConfig) -> Result<Vec<(Listener, TlsSettings)>, S
 impl Authenticators {
     /// Reloads certificates whose settings or file contents have changed. Blocks on disk I/O.
     fn reload_certificates(&self, config: &BrokerConfig) {
-        // Any error was already reported to the client that changed the configuration.
+        // Ignore invalid TLS settings here, because the error was already returned to the client that changed the
+        // configuration.
         let listener_tls = tls_settings(config).unwrap_or_default();
         for certificates in &self.certificates {
             if let Some((_, settings)) =
@@ -90,7 +91,8 @@ impl Authenticators {
         }
     }
 
-    /// Creates authenticators for the listeners in the configuration of `partitions`, using the loaded `certificates`.
+    /// Creates an authenticator for each listener in the broker configuration, which is read from `partitions`. TLS
+    /// listeners use the already loaded `certificates`.
     pub(crate) fn new(
         certificates: Vec<Arc<ListenerCertificates>>,
         partitions: &Arc<Partitions>,
@@ -127,7 +129,8 @@ impl Authenticators {
         Arc::new(Authenticators { kafka_listeners, http, internal, certificates })
     }
 
-    /// Returns an authenticator without TLS or SASL, for requests that were authenticated elsewhere.
+    /// Returns the authenticator for requests that the broker dispatches to itself. It uses no TLS or SASL, because
+    /// those requests were authenticated elsewhere.
     pub(crate) fn internal(&self) -> &Arc<Authenticator> {
         &self.internal
     }

@@ -106,8 +106,9 @@ impl Cluster {
         }
     }
 
-    /// Assigns replicas for a new topic; −1 selects the broker's default. `preceding_partitions` counts the partitions that will be
-    /// created before this topic, so that topics created together do not all start on the same broker.
+    /// Assigns replicas for a new topic. A partition count or replication factor of −1 in `layout` selects the broker's
+    /// default. `preceding_partitions` counts the partitions that will be created before this topic, so that topics
+    /// created together do not all start on the same broker.
     ///
     /// # Errors
     /// Fails if `layout` is invalid.
@@ -138,8 +139,8 @@ impl Cluster {
     fn cap_replication_factor(&self, image: &Image, requested: i16, key: Option<&str>) -> i16 {
         let unfenced = image.brokers().filter(|broker| !broker.fenced).count();
         let brokers = if self.quorum.is_single_node() { unfenced } else { image.brokers().count() };
-        // Do not warn about a setting left at its default if the number of brokers is not known in advance: the default
-        // replication factor is then meant only as an upper bound.
+        // Clearing `key` suppresses the warning below. Do so if the user did not set the key and the number of brokers
+        // is not known in advance, because the default replication factor is then meant only as an upper bound.
         let key =
             key.filter(|key| self.config_source.expected_brokers().is_some() || self.config_source.get(key).is_some());
         let max_replicas = i16::try_from(brokers).unwrap_or(i16::MAX).max(1);
@@ -260,7 +261,8 @@ fn internal_topic_spec(
         }
         SCHEMAS_TOPIC => (
             layout(1, cap_replication_factor(SCHEMAS_REPLICATION_FACTOR, None)),
-            // Losing schemas would make records undecodable and let their schema ids be reused.
+            // Never elect an unclean leader: losing schemas would make records undecodable and let their schema ids be
+            // reused.
             vec![("cleanup.policy", "compact".to_owned()), ("unclean.leader.election.enable", "false".to_owned())],
         ),
         _ => return None,

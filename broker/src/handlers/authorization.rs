@@ -20,8 +20,8 @@ impl Context {
         if self.authorize(operation, resource) { Ok(()) } else { Err(authorization_error_code(resource.kind)) }
     }
 
-    /// Authorizes a topic by id, or by name if the id is zero. An unknown id passes and fails at lookup, because ids
-    /// are not secret.
+    /// Authorizes an operation on a topic given by id, or by name if the id is zero. An unknown id passes this check,
+    /// and the handler's lookup then reports it as unknown; topic ids are not secret.
     ///
     /// # Errors
     /// `TOPIC_AUTHORIZATION_FAILED`.

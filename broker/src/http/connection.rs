@@ -27,7 +27,8 @@ use crate::authn::{ListenerCertificates, principal_by_certificate, run_limited};
 use crate::mutex::lock;
 use crate::principal::Principal;
 
-/// Limit for the request line and headers, and for hyper's buffers. Browsers send the cookies of every service on a host.
+/// Limit for the request line and headers, and for hyper's buffers. It leaves room for large cookies, because browsers
+/// send the cookies of every service on a host.
 const HEAD_MAX_BYTES: usize = 16 << 10;
 /// Limit for encrypted output that the client has not read.
 const TLS_BUFFER_BYTES: usize = 16 << 10;
@@ -87,8 +88,8 @@ async fn handshake(
     }
     let started = LazyConfigAcceptor::new(Acceptor::default(), socket).await?;
     let config = certificates.tls().config_for(&started.client_hello());
-    // `into_stream_with` computes the TLS handshake signature, which is CPU-intensive, so it runs through
-    // `run_limited`. The client's timeout is paused meanwhile.
+    // `into_stream_with` computes the TLS handshake signature, which is CPU-intensive, so `run_limited` limits how many
+    // run at once. `Phase::Working` pauses the client's timeout meanwhile.
     slot.enter(Phase::Working);
     let slot = Arc::clone(slot);
     let finish = run_limited(async move {

@@ -76,8 +76,8 @@ impl CleanerState {
     fn run(&self, partitions: &Partitions) {
         // Corrupt logs, which are skipped until the broker restarts.
         let mut damaged = BTreeSet::new();
-        // Compaction pauses after a wall clock jump, which could remove tombstones before consumers have had time to
-        // read them.
+        // Detects wall clock jumps. Compaction pauses after one, because the wrong time could remove tombstones before
+        // consumers have had time to read them.
         let mut expiry_clock = ExpiryClock::new(partitions.clock());
         let throttle = IoThrottle { shared: self, partitions, debt: Mutex::new(IoDebt::new(Instant::now())) };
         loop {

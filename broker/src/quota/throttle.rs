@@ -23,10 +23,10 @@ pub(crate) struct RequestThrottle {
 }
 
 impl RequestThrottle {
-    /// Charges the size of a produce request.
+    /// Creates the throttling state for a request, and charges a Produce request's size to the produce quota.
     ///
-    /// The request is charged and the connection muted before the request is handled. Otherwise pipelined requests
-    /// would already be in progress by the time the response is sent.
+    /// A Produce request is charged and the connection muted before the request is handled. Otherwise pipelined
+    /// requests would already be in progress by the time the response is sent.
     pub(crate) fn new<R: Request>(account: QuotaAccount, request_bytes: usize) -> Box<RequestThrottle> {
         let mut produce_ms = 0;
         if R::KEY == ProduceRequest::KEY {
@@ -37,8 +37,8 @@ impl RequestThrottle {
         Box::new(RequestThrottle { account, api_key: R::KEY, produce_ms })
     }
 
-    /// Sets the response's throttle time and mutes the connection, taking into account any throttle time that the
-    /// handler set.
+    /// Sets the response's throttle time to the longest of the request quota's delay, the produce quota's delay and any
+    /// delay that the handler set. The connection is muted for that time.
     pub(crate) fn apply(&self, response: &mut impl Message) {
         let account = &self.account;
         let request_ms = match self.api_key {

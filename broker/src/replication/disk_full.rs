@@ -1,5 +1,5 @@
 //! Moves leadership away from a broker that rejects producers for lack of disk space, since other brokers may have free
-//! space. The broker keeps following while data fits, and rejoins the ISR.
+//! space. The broker then rejoins the ISR as a follower, and keeps replicating as long as the data fits on its disk.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +34,8 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
         }
         let partitions_to_move = movable_leaderships(&cluster);
         if partitions_to_move.is_empty() {
-            // No leadership has returned to this broker, so leadership is not circulating among full brokers.
+            // Reset the backoff. It only keeps leadership from circulating among full brokers, and no leadership has
+            // returned to this broker.
             next_backoff = INITIAL_BACKOFF;
         }
         let mut moved = 0;
@@ -61,7 +62,8 @@ fn movable_leaderships(cluster: &Cluster) -> Vec<PartitionId> {
     led
 }
 
-/// Returns how many partitions moved. The next check retries the rest.
+/// Transfers the leadership of `partitions` to other brokers, and returns how many moved. The next check for a full
+/// disk retries the rest.
 async fn transfer_leadership(cluster: &Arc<Cluster>, partitions: &[PartitionId]) -> usize {
     let open = partitions.iter().filter_map(|id| cluster.partitions().get_open(id.topic_id, id.partition)).collect();
     let Some(_transfer) = LeadershipTransfer::start(open).await else { return 0 };

@@ -150,7 +150,8 @@ async fn accept(
         CONNECTION_STATS.accepted.add(1);
         let socket = socket2::SockRef::from(&stream);
         let _ = socket.set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE));
-        // Limit only unsent data. Limiting in-flight data too (SO_SNDBUF) halves the throughput with many consumers.
+        // Apply the configured send buffer size only to unsent data (TCP_NOTSENT_LOWAT). SO_SNDBUF would limit
+        // in-flight data too, which halves the throughput with many consumers.
         if let Some(bytes) = broker.config().socket_send_buffer_bytes {
             let _ = socket.set_tcp_notsent_lowat(bytes.saturating_mul(2));
         }

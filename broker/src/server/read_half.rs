@@ -49,6 +49,6 @@ pub(crate) enum ReadError {
         limit: usize,
     },
     Io(io::Error),
-    /// The request fits neither in memory nor in a spill file.
+    /// The request did not fit in memory, and writing it to a temporary spill file failed.
     Spill(io::Error),
 }

@@ -24,7 +24,7 @@ pub(super) fn bind_all(config: &BrokerConfig) -> Result<Vec<BoundListener>, Brok
     config.listeners.iter().map(bind).collect()
 }
 
-/// Binds the controller listeners. `certificates` covers all listeners.
+/// Binds the controller listeners. `certificates` holds the certificates of all TLS listeners, not only these.
 ///
 /// # Errors
 /// Fails if binding fails or a client listener uses the same port.

@@ -15,7 +15,7 @@ const BACKOFF: Duration = Duration::from_millis(200);
 const CONNECTION_CLOSED_HINT: &str =
     "; run `ottla doctor` to check whether the listener requires TLS or authentication";
 
-/// The timeout for the initial connection.
+/// Retries the initial connection to the cluster for up to this duration.
 pub(super) struct ConnectRetry(Duration);
 
 impl ConnectRetry {

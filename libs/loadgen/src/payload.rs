@@ -62,7 +62,7 @@ pub(crate) fn parse_due_time(value: &[u8], run_marker: [u8; 8]) -> Option<u64> {
 
 /// The keys for each partition of one connection.
 pub(crate) struct Keys {
-    /// In the same order as the connection's partitions.
+    /// One list of keys per partition, in the same order as the connection's partitions.
     by_partition: Vec<Vec<Vec<u8>>>,
     next: usize,
 }

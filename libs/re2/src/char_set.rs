@@ -10,7 +10,8 @@ const FIRST_NON_ASCII: u32 = 0x80;
 /// The non-ASCII characters that case-fold to ASCII letters: the Kelvin sign and the long s.
 const FOLDS_INTO_ASCII: [(u32, char); 2] = [(0x212a, 'k'), (0x17f, 's')];
 /// Duplicate ranges are removed once a set has more ranges than this, because a character class can repeat `\pL`
-/// thousands of times. The threshold exceeds the number of distinct ranges that a pattern can list.
+/// thousands of times. No pattern can list this many distinct ranges, so removing duplicates always gets below the
+/// threshold.
 const DEDUP_THRESHOLD: usize = 100_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

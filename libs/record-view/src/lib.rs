@@ -10,8 +10,8 @@ mod filter;
 mod internal_record_json;
 mod lazy_json;
 
-/// Returns the bytes as a string if they are UTF-8 without NUL. Binary integers often start with NUL and are otherwise
-/// valid UTF-8.
+/// Returns the bytes as a string if they are UTF-8 without NUL. The NUL check keeps binary integers from being treated
+/// as text: they often start with a zero byte and are otherwise valid UTF-8.
 pub fn text(bytes: &[u8]) -> Option<&str> {
     std::str::from_utf8(bytes).ok().filter(|text| !text.contains('\0'))
 }

@@ -22,7 +22,7 @@ use crate::transport::message::{CallError, HandshakeRejected, Reply, Request};
 use crate::types::{Member, RaftId, generation, raft_id};
 use crate::wal::WalPosition;
 
-/// The interval between polls.
+/// How often a node without a log polls the other nodes while it decides whether to join or create a cluster.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -31,8 +31,8 @@ pub(super) enum BootstrapDecision {
     /// Bootstrap a cluster with these voters.
     Bootstrap(BTreeMap<RaftId, Member>),
     Join,
-    /// A peer has seen this directory with a log, so the log was lost and the node must not rejoin under the same Raft
-    /// id.
+    /// A peer remembers that this node's data directory had a metadata log. The log was therefore lost, and the node
+    /// must not rejoin under the same Raft id.
     HadLog,
 }
 

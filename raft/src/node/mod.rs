@@ -64,7 +64,8 @@ pub(crate) struct Node {
     pub(crate) node_arrived: Notify,
     pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,
-    /// Limits the Raft requests that wait for openraft.
+    /// One permit for each incoming Raft request that openraft is handling. A request that finds no free permit is
+    /// rejected.
     pub(crate) raft_request_permits: Semaphore,
     pub(crate) retry_backoff: Duration,
     pub(crate) disk_stall_timeout: Duration,
@@ -167,7 +168,8 @@ impl Node {
         }
         let membership = handles.membership();
         let is_member = |member_id: &str| membership.nodes().any(|(_, member)| member.directory_id == member_id);
-        // A learner that has no log yet does not know the members.
+        // Saving keeps only the positions of members, so skip it on a learner that has no log yet and does not know the
+        // members.
         if membership.log_id().is_some() {
             self.connections.peer_positions.save(&self.disk, &self.dir.join(METADATA_DIR), is_member).await;
         }
@@ -193,7 +195,8 @@ impl Node {
         *lock(&self.startup_summary) = Some(summary);
     }
 
-    /// Marks the log as intact once this node has all committed entries.
+    /// Marks the metadata log as intact in the summary that peers see. Call this once this node has all committed
+    /// entries.
     pub(crate) fn mark_intact(&self) {
         if let Some(startup_summary) = lock(&self.startup_summary).as_mut() {
             startup_summary.health = LogHealth::Intact;

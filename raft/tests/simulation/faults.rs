@@ -60,7 +60,7 @@ fn restore(world: &mut World, node: usize, backup: &Backup, is_snapshot: bool) {
     world.machine(node).volume = Volume::restored(&Backup { identity, files: backup.files.clone() });
 }
 
-/// Randomly starts a node and cuts its power during startup.
+/// Half of the time, starts the node and cuts its power during startup.
 fn interrupt_startup(world: &mut World, node: usize) {
     if world.random.bool() {
         world.start(node);
@@ -116,7 +116,8 @@ fn roll_back_one(world: &mut World) {
     world.take_down(node);
     pause(world);
     let is_snapshot = world.random.bool();
-    // Skip a backup of a directory that has since been replaced by an empty one, because the cluster would reject it.
+    // Do not restore the backup if the node's data directory was wiped after the backup was taken. The backup then has
+    // an outdated directory ID, and the cluster would reject it.
     if same_directory(&backup, &world.machine(node).volume.backup()) {
         restore(world, node, &backup, is_snapshot);
     }
@@ -135,7 +136,8 @@ fn same_directory(one: &Backup, other: &Backup) -> bool {
 struct Rollback {
     /// Whether the backup is a block-level snapshot instead of a file-level copy.
     is_snapshot: bool,
-    /// Whether the lagging voters have seen how far the voter's log grew after the backup was taken.
+    /// Whether the voters that restart with the restored voter saw its log grow after the backup was taken, and so can
+    /// detect the rollback.
     has_witness: bool,
 }
 
@@ -302,7 +304,8 @@ fn recover_from_one(world: &mut World) {
     world.workload.borrow_mut().acknowledged.extend(config_keys(&image));
 }
 
-/// Recovers the cluster from `survivor`, checks that an old member is fenced, and empties the other nodes.
+/// Recovers the cluster from `survivor`. Then checks that each other member exits as fenced when started, and wipes its
+/// disk.
 fn recover(world: &mut World, survivor: usize) {
     world.members.clone().into_iter().for_each(|node| world.kill(node));
     world.trace_event(&format!("recover from {survivor}"));

@@ -98,9 +98,9 @@ impl Image {
         });
     }
 
-    /// Like [`Image::handle_restart_v1`], but the broker may have lost records without noticing. It therefore leads a
-    /// replicated partition only after it has rejoined the ISR or its log has been compared with the other replicas'
-    /// logs.
+    /// Updates the partitions of a restarted broker from metadata version 2 on. Unlike [`Image::handle_restart_v1`],
+    /// this assumes that the broker may have lost records without noticing. The broker therefore leads a replicated
+    /// partition only after it has rejoined the ISR or its log has been compared with the other replicas' logs.
     fn handle_restart_v2(&mut self, broker_id: i32, retained: RetainedData, is_fenced: bool) {
         let is_affected = |partition: &PartitionState| partition.replicas.contains(&broker_id);
         self.update_partitions(is_affected, |partition| match retained {
@@ -137,15 +137,15 @@ impl Image {
         let id = broker.broker_id;
         Arc::make_mut(&mut self.brokers).insert(id, Arc::new(broker));
         let is_affected = |partition: &PartitionState| {
-            // Also update partitions whose election is waiting for the replicas' log reports, so that it stops waiting
-            // for this broker's.
+            // Also update partitions whose leader election is waiting for the replicas to report their logs, so that
+            // the election stops waiting for this broker's report.
             partition.leader == id || partition.isr.contains(&id) || !partition.log_election.reports.is_empty()
         };
         self.update_partitions(is_affected, |partition| partition.move_to_elr(id));
     }
 
-    /// Unfences a broker and retries the elections of leaderless partitions. The broker rejoins other ISRs by
-    /// fetching.
+    /// Unfences a broker and retries the elections of leaderless partitions. For partitions that have a leader, the
+    /// broker rejoins the ISR later, by catching up as a follower.
     pub(super) fn unfence_broker(&mut self, incarnation: BrokerIncarnation) -> Result<(), ApiError> {
         let mut broker = self.check_incarnation(incarnation)?.clone();
         if broker.fenced {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub struct MetadataVersion(pub u16);
 
 impl MetadataVersion {
-    /// The commands of data format 1.
+    /// The initial version: the commands that a data directory in on-disk format version 1 may contain.
     pub const V1: MetadataVersion = MetadataVersion(1);
     /// Adds the commands and fields that report and repair lost replicas.
     pub const V2: MetadataVersion = MetadataVersion(2);

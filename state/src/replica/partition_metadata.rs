@@ -14,7 +14,7 @@ pub struct Assignment {
     pub replicas: Vec<Replica>,
     /// The in-sync replicas.
     pub isr: Vec<i32>,
-    /// The effective minimum ISR size.
+    /// `min.insync.replicas`, capped at the replica count. Replicas that a reassignment is adding are not counted.
     pub min_isr: usize,
     /// Whether the leader was elected although it may lack committed records, and has not proposed an ISR change since.
     pub is_recovering: bool,

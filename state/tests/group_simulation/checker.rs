@@ -20,7 +20,7 @@ use state::group::{
 
 use crate::client::{owned_partitions, subscribed_topics};
 
-/// The request that triggered a call, or `None` for a timer.
+/// The request that made the coordinator write a record, or `None` if a timer did.
 pub(crate) type Cause = Option<GroupRequest>;
 
 /// An offset commit record and its log position.
@@ -60,7 +60,8 @@ pub(crate) struct Checker {
     owners: BTreeMap<(String, usize, i32, String), String>,
     /// The latest generation that the current coordinator returned from JoinGroup, by group and incarnation.
     check_join: BTreeMap<(String, usize), i32>,
-    /// The latest generation returned from SyncGroup, by group and incarnation. It is logged, so it survives reloads.
+    /// The latest generation returned from SyncGroup, by group and incarnation. Such a generation is in the log, so it
+    /// survives a coordinator reload.
     check_sync: BTreeMap<(String, usize), i32>,
     pub(crate) offsets_seen: u64,
     pub(crate) assignments: u64,
@@ -82,9 +83,9 @@ impl Checker {
                 if let Some(GroupRequest::OffsetCommit(request)) = cause
                     && request.committer.generation_id >= 0
                 {
-                    // The committer's generation must be the latest one in the log. During the join phase the previous
-                    // generation, which is the logged one, may still commit, and no member may commit while the
-                    // assignment is pending.
+                    // The committer's generation must be the latest one in the log. That holds during a rebalance too:
+                    // while members join, the logged generation may still commit, and while the new assignment is
+                    // pending, no member may commit.
                     let newest = self.generation_id(&key.group_id);
                     assert_eq!(request.committer.generation_id, newest, "{key:?}: a stale generation committed");
                 }
@@ -171,7 +172,8 @@ impl Checker {
         self.check_join.clear();
     }
 
-    /// Checks a JoinGroup response. The log has `length` records, all applied.
+    /// Checks that a JoinGroup response does not lower the group's generation. `length` is the number of records in the
+    /// log, all of which the coordinator has applied.
     pub(crate) fn check_join(&mut self, group_id: &str, response: &JoinResponse, length: usize) {
         if response.error.is_error() {
             return;

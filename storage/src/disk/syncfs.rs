@@ -21,7 +21,7 @@ const KERNEL_VERSION_MIN: (u32, u32) = (5, 8);
 
 /// A handle that flushes a whole file system. It reports the errors of writes that were made after it was opened.
 pub trait FileSystem: Send + Sync + fmt::Debug {
-    /// Whether a directory is on this file system, rather than a mount point or a link to another one.
+    /// Whether `dir` is on this file system. False if `dir` is a mount point of another file system or a link into one.
     fn contains(&self, dir: &Path) -> bool;
     /// Makes the contents and names of all files durable.
     fn sync(&self) -> io::Result<()>;
@@ -34,7 +34,8 @@ struct OsFileSystem {
     device: u64,
 }
 
-/// Opens the file system that holds the directory `path`, if it qualifies.
+/// Opens the file system that holds the directory `path`. Returns `None` on an error, or if `syncfs` is not known to be
+/// reliable for this file system type and kernel version.
 pub(super) fn open(path: &Path) -> Option<Box<dyn FileSystem>> {
     let dir = File::open(path).ok()?;
     let kind = u32::try_from(fstatfs(&dir).ok()?.f_type).ok()?;

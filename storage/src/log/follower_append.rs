@@ -66,8 +66,8 @@ impl PartitionLog {
     fn valid_prefix<'a>(&self, bytes: &'a [u8], max_epoch: i32) -> Result<Vec<Batch<'a>>, AppendError> {
         let mut valid: Vec<Batch<'a>> = Vec::new();
         for batch in batches(bytes) {
-            // The CRC does not cover the base offset. If the previous batch both follows an offset gap and overlaps
-            // this batch, the previous batch's base offset is corrupt.
+            // Detect a corrupt base offset, which the CRC does not cover. If the previous batch both follows an offset
+            // gap and overlaps this batch, its base offset is too high, so drop it.
             if let (Ok(next), [earlier @ .., last]) = (&batch, &valid[..])
                 && next.base_offset() < last.next_offset()
                 && last.base_offset() > earlier.last().map_or(self.log_end_offset(), Batch::next_offset)
@@ -98,7 +98,8 @@ impl PartitionLog {
         }
         let (base, last) = (batch.base_offset(), batch.last_offset());
         let end = previous.map_or(self.log_end_offset(), Batch::next_offset);
-        // The leader's log start offset may be inside a batch, and the leader sends that batch whole.
+        // The first batch of an empty log may start below the log end offset: the leader's log start offset may be
+        // inside a batch, and the leader sends that batch whole.
         let spans_log_start = previous.is_none() && end == self.log_start_offset() && last >= end;
         if base < 0 || last < base || last == i64::MAX || (base < end && !spans_log_start) {
             return Err(AppendError::Corrupt(format!(

@@ -36,8 +36,9 @@ impl<'a> LogCloser<'a> {
         LogCloser { path, file_system: disk.open_file_system(path), fsynced_logs_max, changed_logs, unsynced }
     }
 
-    /// Like [`PartitionLog::close`], but the log may count as closed cleanly only after [`LogCloser::finish`]. Its
-    /// records are durable on return.
+    /// Like [`PartitionLog::close`], but may leave the indexes, manifest and producer snapshot for
+    /// [`LogCloser::finish`] to flush. The log counts as cleanly closed only after that call. Its records are durable
+    /// on return.
     ///
     /// # Errors
     /// After an I/O error, the next start must recover the log.
@@ -71,9 +72,11 @@ impl<'a> LogCloser<'a> {
 }
 
 impl PartitionLog {
-    /// Whether the log's files are still as the last clean shutdown left them. Checking for appends and comparing with
-    /// the segment manifest is enough: every other change to the segments or producer snapshots removes or rewrites the
-    /// manifest, or makes the segments differ from it.
+    /// Whether the log's files are still as the last clean shutdown left them.
+    ///
+    /// It is enough to check that nothing was appended and that the segments match the manifest (the file that lists
+    /// them). Any other change to the segments or producer snapshots either removes or rewrites the manifest, or causes
+    /// a mismatch.
     pub(super) fn has_complete_files(&self, writer: &WriterState) -> bool {
         let segments = self.segments();
         writer.was_opened_sealed
@@ -82,7 +85,8 @@ impl PartitionLog {
             && manifest::lists_as_sealed(&*self.shared.disk, &self.dir, &segments)
     }
 
-    /// Writes what [`PartitionLog::close`] writes for a flushed log, and leaves it to the caller to make that durable.
+    /// Writes the indexes, segment manifest and producer snapshot of a flushed log, as [`PartitionLog::close`] does,
+    /// but without fsync. The caller must make them durable.
     pub(super) fn complete_files_without_sync(&self, writer: &WriterState) -> Result<(), StorageError> {
         let (disk, segments) = (&*self.shared.disk, self.segments());
         if let Some(active) = segments.last() {

@@ -88,7 +88,8 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
     remove_file(disk, &data_dir.join(CLEAN_SHUTDOWN_FILE))?;
     sync_dir(disk, data_dir)?;
     let checkpoints = Checkpoints::open(disk, data_dir)?;
-    // Salvaging accepts the loss of any records that a damaged journal held.
+    // Replay the write-ahead journal, then discard it even if it is damaged: salvaging accepts the loss of the records
+    // that could not be replayed.
     if replay::replay(disk, data_dir, &checkpoints)? != JournalState::Absent {
         replay::discard(disk, data_dir)?;
     }
@@ -109,7 +110,8 @@ pub fn apply(disk: &dyn Disk, data_dir: &Path) -> Result<Vec<PartitionPlan>, Sto
         plans.push(analysis.plan);
     }
     checkpoints.save(disk)?;
-    // Salvaging accepts the loss of a missing partition directory, so that partition opens empty.
+    // Remove partitions whose directory is missing from the inventory of expected partitions. Salvaging accepts their
+    // loss, so they open empty.
     let inventory = Inventory::open(disk, data_dir)?;
     let names = disk.list(data_dir).map_err(StorageError::io("list", data_dir))?;
     let present: BTreeSet<_> = names.iter().filter_map(|(name, _)| parse_dir_name(name)).collect();
@@ -131,8 +133,8 @@ fn partitions(
     Ok(dirs.chain(checkpoints.partitions()).collect())
 }
 
-/// Removes the files that recovery rebuilds from the segments. A snapshot has a checksum and is valid for its offset,
-/// so it is kept if the log reaches that offset.
+/// Removes the files that recovery rebuilds from the segments. A producer snapshot is kept unless its offset is beyond
+/// the salvaged log's end, because it has a checksum and is still valid for that offset.
 fn remove_derived_files(disk: &dyn Disk, dir: &Path, analysis: &PartitionAnalysis) -> Result<(), StorageError> {
     manifest::remove(disk, dir)?;
     for name in &analysis.names {
@@ -174,7 +176,8 @@ fn move_aside(
     Ok(Some(aside))
 }
 
-/// Truncates a segment after its intact batches and makes it durable under its proper name.
+/// Truncates a segment after its intact batches, flushes it, and renames it to `<base offset>.log` if it has another
+/// name.
 fn finalize_segment(disk: &dyn Disk, dir: &Path, segment: &SegmentFile) -> Result<(), StorageError> {
     let (path, final_path) = (dir.join(&segment.name), dir.join(file_name(segment.base_offset, ".log")));
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;

@@ -82,7 +82,8 @@ fn visit_block(
     (at, None)
 }
 
-/// Returns the batch size that the header declares.
+/// Returns the batch size that the header at the start of `block` declares, or the header's length if the header is
+/// incomplete.
 fn declared_size(block: &[u8]) -> usize {
     if block.len() < HEADER_LEN {
         return HEADER_LEN;

@@ -27,8 +27,8 @@ const SETTINGS: [&str; 4] = [
     "ottla.log.journal.bytes=1048576",
 ];
 
-/// A preload library that moves the clock 75 years ahead. Otherwise a sample's offsets, transactions and producers
-/// would expire.
+/// A preload library that moves the clock 75 years ahead while a sample is created. Otherwise the sample's offsets,
+/// transactions and producers would have expired by the time a later test opens it.
 const CLOCK_SHIM_SOURCE: &str = r"
 #include <sys/syscall.h>
 #include <time.h>

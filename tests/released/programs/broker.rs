@@ -90,7 +90,7 @@ async fn generate_activity(cluster: &Cluster) {
     let mut member = GroupConsumer::new(cluster, group);
     member.next(DEADLINE).await.unwrap().expect("a record");
     member.commit().await.unwrap();
-    // Create another partition now that the mutation quota applies.
+    // Create a topic now that the controller mutation quota is set, so that the quota's metrics appear.
     create_topic(cluster, "more", 1, &[]).await;
 }
 

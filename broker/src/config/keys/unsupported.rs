@@ -15,7 +15,8 @@ pub(crate) enum Handling {
     NoEffect(&'static str),
     /// Ignoring the setting would change behavior, so it is rejected with the given remedy.
     Rejected(&'static str),
-    /// Like `Rejected`, except for these values, which match the broker's actual behavior.
+    /// Accepts the listed values, which match the broker's actual behavior. Rejects any other value with the given
+    /// remedy.
     RejectedUnless(&'static [&'static str], &'static str),
 }
 
@@ -43,7 +44,8 @@ pub(in crate::config) const NOT_PER_LISTENER: &str =
     "it cannot be set per listener; set it without the listener.name.NAME prefix";
 const PURGATORY: &str = "delayed requests are completed individually, without a purgatory";
 
-/// Exact names, and prefixes that end in `*`. The first match applies.
+/// How each unimplemented setting is handled. An entry is an exact name, or a prefix that ends in `*`. The first match
+/// applies.
 const UNSUPPORTED: &[(&str, Handling)] = &[
     // Cluster membership and replication.
     ("control.plane.listener.name", NoEffect("Kafka 4.0 removed it")),
@@ -169,8 +171,8 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("unstable.*", NoEffect("only released versions are served")),
 ];
 
-/// Keys that Kafka has removed. Kafka accepts and stores a dynamic change to such a key, as for any unknown key. The
-/// remaining keys that have no effect in Ottla are static in Kafka, so a dynamic change to them is rejected.
+/// Keys that Kafka has removed. A dynamic change to one of them is accepted and stored, as Kafka does for any unknown
+/// key. A dynamic change to any other key that has no effect in Ottla is rejected, because that key is static in Kafka.
 const REMOVED_FROM_KAFKA: &[&str] = &[
     "advertised.host.name",
     "advertised.port",

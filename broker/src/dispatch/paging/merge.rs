@@ -86,10 +86,10 @@ impl<'a> ResponseMerger<'a> {
         Ok(())
     }
 
-    /// Returns the whole frame.
+    /// Returns the merged response as a complete frame.
     ///
     /// # Errors
-    /// As [`ResponseMerger::add`], and when it is larger than the protocol allows.
+    /// The errors of [`ResponseMerger::add`], or the frame exceeds the protocol's limit of 2 GiB.
     pub(in crate::dispatch) fn finish(mut self) -> io::Result<Vec<Bytes>> {
         self.close_to(0)?;
         self.flush()?;

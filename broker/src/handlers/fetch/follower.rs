@@ -82,7 +82,7 @@ pub(super) fn start(
             }
         }
     }
-    // Only registered brokers fetch repeatedly, so only they get a session.
+    // Only registered brokers fetch repeatedly, so only they get a fetch session. Epoch -1 means no session.
     let epoch = if context.version < FIRST_SESSION_VERSION || image.broker(incarnation.broker_id).is_none() {
         -1
     } else {
@@ -178,7 +178,8 @@ impl PendingFollowerFetch {
                 return self.response(&wanted, reads);
             }
             drop(reads);
-            // On timeout, read once more and respond with whatever is available.
+            // Wait for a partition to change. A timeout is not an error: the loop reads once more and responds with
+            // whatever is available.
             let _ = timeout_at(deadline, self.session_fetch.session.feed().woken()).await;
         }
     }

@@ -39,8 +39,8 @@ pub(super) fn admit_producer(broker: &Broker, partition: &Partition, producer_id
                 other.log().expire_producers(now.wall_ms, EARLY_EXPIRATION_MS);
             }
         }
-        // A partition without producers accepts one even over budget, so that a flood of producer ids on one topic does
-        // not make other topics unwritable.
+        // `expire_producers` returns how many producers remain. If none do, accept this one even over the memory
+        // budget, so that a flood of producer ids on one topic does not make other topics unwritable.
         log.expire_producers(now.wall_ms, EARLY_EXPIRATION_MS) == 0 || budget.has_capacity_for_producer()
     });
     if is_admitted {

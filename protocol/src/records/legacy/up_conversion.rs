@@ -9,7 +9,8 @@ use super::{MessageError, NO_TIMESTAMP};
 /// Size limits for an up-conversion.
 #[derive(Clone, Copy, Debug)]
 pub struct UpLimits {
-    /// The maximum size of each message as sent, with wrappers still compressed.
+    /// The maximum size of each message as the producer sent it. A wrapper (a message that holds compressed messages)
+    /// counts with its compressed size.
     pub max_message_bytes: usize,
     /// The maximum total size of the decompressed messages, and of the uncompressed batch.
     pub max_uncompressed_bytes: usize,
@@ -82,7 +83,7 @@ struct UpConversion {
 }
 
 impl UpConversion {
-    /// Appends the messages inside a wrapper.
+    /// Decompresses the messages inside `wrapper` and appends them to the batch.
     fn append_inner_messages(&mut self, wrapper: &Message<'_>, codec: Codec) -> Result<(), MessageError> {
         let value = wrapper.value.ok_or(MessageError::Invalid("a compressed message has no value"))?;
         let left = self.limits.max_uncompressed_bytes - self.decompressed_bytes;

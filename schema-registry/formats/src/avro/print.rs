@@ -7,8 +7,8 @@ use crate::json_parser::{Quoted, Value};
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
-/// Java's depth limit for writing JSON. Flat input can print deeply nested, because definitions move to their first
-/// use.
+/// Java's depth limit for writing JSON. Even a flat input schema can reach it, because each named type is printed
+/// inline at its first use.
 const DEPTH_MAX: usize = 1000;
 
 /// Prints a type. Types named in `defined` are printed only as names.

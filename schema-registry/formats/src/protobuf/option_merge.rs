@@ -5,7 +5,8 @@ use super::symbol_table::{Scope, SymbolTable};
 use crate::java_hashmap_order;
 use std::collections::{HashMap, HashSet};
 
-/// The declaration whose options are normalized.
+/// The context in which one declaration's options are normalized: where their names and types are looked up, and which
+/// dialect's rules apply.
 #[derive(Clone, Copy)]
 pub(super) struct OptionScope<'a> {
     pub(super) symbols: &'a SymbolTable<'a>,
@@ -22,7 +23,7 @@ enum Arity {
 }
 
 impl OptionScope<'_> {
-    /// `declared_in` is the scope from which the field's type is resolved.
+    /// Returns whether `field` is singular or repeated. `declared_in` is the scope in which the field is declared.
     fn arity_of_field(self, declared_in: Scope, field: &Field) -> Arity {
         let is_protoc_dialect = self.dialect == Dialect::Protoc;
         if field.label == Some(Label::Repeated) || is_protoc_dialect && field.type_name.starts_with("map<") {
@@ -114,8 +115,9 @@ pub(super) fn by_name(options: &[ProtoOption]) -> HashMap<&str, Value> {
     same_name.filter_map(|(name, same_name)| Some((name, merge_same_name(None, None, same_name)?.value))).collect()
 }
 
-/// Deduplicates options and returns them in Java `HashMap` order. Merging the parts of an extension needs its type, so
-/// extensions other than `merged_name` are left unmerged.
+/// Merges options that have the same name, and returns the result in Java `HashMap` order. A custom option that is set
+/// in parts is left unmerged unless it is named `merged_name`, because merging needs the option's type, which is not
+/// known here.
 pub(super) fn dedup(options: &[ProtoOption], merged_name: &str) -> Vec<ProtoOption> {
     let mut same_name = group_by_name(options);
     let mut seen = HashSet::new();
@@ -159,7 +161,7 @@ fn merge_same_name(
     Some(ProtoOption { name, is_custom, value: last_or_merged(option_scope, container, values)? })
 }
 
-/// Returns the last value. A message value is merged with the message values directly before it.
+/// Returns the last of `values`. If they end with several message values in a row, returns those merged into one.
 fn last_or_merged(
     option_scope: Option<OptionScope<'_>>,
     container: Option<Scope>,
@@ -192,7 +194,8 @@ fn last_or_merged(
     Some(Value::Map(merged.collect()))
 }
 
-/// Combines the values of a member that is set more than once. The result is a list, unless the member is singular.
+/// Combines the values of a member (a field of an option's message value) that is set more than once. The result is a
+/// list, unless the member is singular.
 fn merge_member(
     option_scope: Option<OptionScope<'_>>,
     container: Option<Scope>,

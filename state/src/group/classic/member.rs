@@ -16,8 +16,8 @@ pub(crate) struct Member {
     pub(crate) client_host: String,
     pub(crate) rebalance_timeout_ms: i32,
     pub(crate) session_timeout_ms: i32,
-    /// Protocol names are unique. Modify this field only through `ClassicGroup`, which keeps a member count per
-    /// protocol.
+    /// The assignment protocols that the member supports, without duplicate names. Modify this field only through
+    /// `ClassicGroup`, which keeps a member count per protocol.
     pub(super) protocols: Protocols,
     pub(crate) assignment: Bytes,
     /// The member's last assignment that was written to `__consumer_offsets`. The member may still be consuming these
@@ -97,13 +97,14 @@ impl Member {
         &self.protocols
     }
 
-    /// The assignment that the member may consume until it rejoins.
+    /// The member's last assignment that was written to `__consumer_offsets`. The member may keep consuming these
+    /// partitions until it rejoins.
     pub(crate) fn logged_assignment(&self) -> &Bytes {
         &self.logged_assignment
     }
 
-    /// Whether this member matches `record`, including its protocol metadata. A member that does not match is from an
-    /// older generation.
+    /// Whether this member has the same instance ID and `protocol` metadata as the logged member `record`. If not, this
+    /// member is from an older generation, and replaying the record replaces it instead of updating it.
     pub(super) fn matches_record(&self, protocol: &str, record: &MemberMetadata) -> bool {
         self.group_instance_id == record.group_instance_id
             && self.protocols.iter().any(|(name, metadata)| name == protocol && *metadata == record.subscription)

@@ -29,14 +29,14 @@ pub enum ConsumerRecord {
     Target {
         /// The member ID.
         member_id: String,
-        /// The partitions.
+        /// The partitions that the member should eventually own.
         value: Option<Assignment>,
     },
     /// A member's current assignment.
     Current {
         /// The member ID.
         member_id: String,
-        /// The partitions.
+        /// The member's epoch, reconciliation state and partitions.
         value: Option<CurrentAssignment>,
     },
     /// A regular expression that members subscribe to.
@@ -137,7 +137,7 @@ pub(crate) fn without_epochs(owned: &OwnedPartitions) -> Assignment {
 pub struct ResolvedPattern {
     /// Sorted by name.
     pub topics: Vec<String>,
-    /// The wall-clock time of the resolution.
+    /// The wall-clock time at which the expression was matched against the topic names.
     pub timestamp_ms: i64,
 }
 
@@ -178,7 +178,7 @@ impl ConsumerRecord {
     }
 }
 
-/// The maximum encoded size of a topic's ID and the lengths of its two arrays.
+/// The maximum encoded overhead of one topic in an assignment: its ID and two array lengths.
 const TOPIC_BYTES: usize = 16 + 2 * LENGTH_BYTES;
 
 /// The maximum encoded size of a string or array length.

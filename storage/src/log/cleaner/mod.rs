@@ -77,7 +77,7 @@ impl CleanerState {
         }
     }
 
-    /// Waits for a running compaction pass to finish.
+    /// Waits for a running compaction pass to finish. No new pass starts while the returned guard is held.
     pub(crate) fn wait(&self) -> MutexGuard<'_, ()> {
         lock(&self.running)
     }
@@ -164,7 +164,8 @@ impl PartitionLog {
         while from < count {
             if self.is_segment_deleted(&segments[from]) {
                 from += 1;
-                // Retention has deleted this segment and all earlier ones, so their transaction state is obsolete.
+                // Retention has deleted this segment and all earlier ones, so forget the transactions that this pass
+                // has tracked in them.
                 transactions = CleanerTransactions::default();
                 continue;
             }

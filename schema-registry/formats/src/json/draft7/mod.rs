@@ -54,7 +54,8 @@ struct Scope {
 }
 
 impl Scope {
-    /// Returns the scope inside `value`, applying its ID.
+    /// Returns the scope for references inside the schema `value`. If `value` has an ID (`$id` or `id`), that ID sets
+    /// the base URI.
     fn enter(&self, value: &Value, documents: &Documents) -> Result<Scope, SchemaError> {
         let mut scope = self.clone();
         if let Some(id) = value.get(self.draft.id_keyword()).and_then(Value::as_str) {
