@@ -39,13 +39,15 @@ impl Clock {
     }
 }
 
-/// The wall-clock time used for expiry. A forward jump could delete all data at once, so a jump is trusted only after
-/// it has persisted for `JUMP_CONFIRMATION_MS`.
+/// The wall-clock time used to expire data. A forward jump could delete all data at once, so a large jump is ignored
+/// until it has persisted for `JUMP_CONFIRMATION_MS`.
 #[derive(Debug)]
 pub(crate) struct ExpiryClock {
-    /// The trusted offset of the wall clock from the monotonic clock.
+    /// Wall-clock time minus monotonic time, as of the last trusted reading. A change in this difference is a clock
+    /// jump.
     wall_offset_ms: i64,
-    /// The monotonic time at which the current untrusted jump was first seen.
+    /// The monotonic time at which a large forward jump of the wall clock was first seen; `None` unless such a jump is
+    /// waiting to be trusted.
     untrusted_since_ms: Option<u64>,
 }
 

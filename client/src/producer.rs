@@ -15,7 +15,7 @@ use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
 /// The Produce timeout in milliseconds. Must be below the connection's response timeout.
 const TIMEOUT_MS: i32 = 20_000;
-/// The last version that identifies topics by name rather than by id.
+/// The last Produce version that identifies topics by name rather than by id.
 const LAST_NAME_VERSION: i16 = 12;
 /// The last version before Produce implicitly adds partitions to the transaction (KIP-890).
 const LAST_EXPLICIT_ADD_VERSION: i16 = 11;

@@ -16,7 +16,7 @@ use test_support::allocator::{CountingAllocator, Scope};
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator::new(Scope::Thread);
 
-/// The fixed overhead of sharing a frame's buffer.
+/// An allowance for the fixed allocation that lets decoded fields share the frame's buffer.
 const SHARING_BYTES: usize = 256;
 
 /// Returns the memory limit for decoding a frame.
@@ -173,7 +173,7 @@ fn frame_over_the_memory_bound_is_rejected() {
     use protocol::messages::MetadataRequest;
     use protocol::wire::DecodeError;
 
-    // Topics without a name: two bytes on the wire, a hundred in memory.
+    // A request full of empty topic names. Each takes two bytes on the wire, but about a hundred once decoded.
     let mut frame = b"\x00\x02\x00\x00".to_vec();
     frame.resize(0x4_0004, 0);
     let read = MetadataRequest::decode(&mut Decoder::new(frame.into()), 0);

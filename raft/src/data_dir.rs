@@ -37,7 +37,8 @@ impl MetadataLog {
         Ok(MetadataLog { wal, state_machine })
     }
 
-    /// Whether the log belongs to a quorum. The first entry of every log is the membership.
+    /// Whether this node has ever been part of a quorum. Any entry shows that, because the first entry of every log is
+    /// the quorum's membership.
     pub(crate) fn has_entries(&self) -> bool {
         self.wal.next_index() > 0 || self.state_machine.last_applied().is_some()
     }
@@ -98,7 +99,7 @@ pub fn format(config: &QuorumConfig) -> Result<(), RaftError> {
     config.disk.sync_dir(&config.dir).map_err(RaftError::io("flush", &config.dir))
 }
 
-/// Like [`format`], with a directory id that has already been given to other nodes.
+/// Like [`format`], but uses `directory_id` instead of generating one, for when other nodes already know that id.
 ///
 /// # Errors
 /// See [`format`]. Also fails if no cluster id is configured.
@@ -192,7 +193,8 @@ impl Directory {
         // Check the identity first, so that a wrongly mounted directory is not modified.
         let meta = read_or_format(config)?;
         let dir = config.dir.join(METADATA_DIR);
-        // This also syncs the parent directory, in case the process that wrote the ids was killed before doing so.
+        // `create_dir` also syncs the parent directory, in case an earlier process wrote `meta.properties` there and
+        // was killed before syncing.
         file_io::create_dir(disk, &dir).map_err(RaftError::io("create", &dir))?;
         // Restrict access to the metadata directory, because its SCRAM credentials are enough to guess passwords
         // offline and to impersonate the server.
@@ -201,8 +203,9 @@ impl Directory {
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
             found => {
-                // Treat the directory as a restored copy if `node.state` has another identity or was lost. A directory
-                // in the current format always has that file, so a missing file was lost.
+                // Treat the directory as restored from a copy if `node.state` holds other ids than `meta.properties`,
+                // or was lost. A missing file counts as lost only in the current directory format, which always has
+                // that file.
                 let is_lost =
                     found.is_some() || format_version::check(disk, &config.dir)? >= Some(format_version::VERSION);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };

@@ -103,11 +103,13 @@ impl Quorum {
                 handles.raft.initialize(voters).await.map_err(RaftError::not_started)?;
             }
             node.catch_up(handles).await?;
-            // Always rewrite `node.state`, so that the file gets a new identity in the file system. If an older copy
-            // later overwrites the file in place, the identity stored in that copy no longer matches.
+            // Always rewrite `node.state`. The file stores its own file system identity, such as its creation time, and
+            // a rewrite changes that. If a backup is later copied over the file in place, the identity stored in the
+            // backup no longer matches, which reveals the restore.
             quorum.write_node_state(quorum.0.was_restored).await?;
             node.mark_intact();
-            // A node that joins an existing cluster must not add initial users.
+            // Commit the users given at format time only if this node bootstrapped the cluster or resumed from its own
+            // log. A node that joins an existing cluster must not add them.
             quorum.commit_initial_users(&config, keeps_own_log).await
         };
         if let Err(error) = started.await {
@@ -123,12 +125,14 @@ impl Quorum {
         self.0.was_restored && !self.is_single_node()
     }
 
-    /// Durably clears the restored flag, once the controller knows that this node's partitions may lack records.
+    /// Durably clears the flag that `was_restored` returns. Call this once the controller knows that this node's
+    /// partitions may lack records.
     pub async fn clear_restored_flag(&self) -> Result<(), RaftError> {
         if self.was_restored() { self.write_node_state(false).await } else { Ok(()) }
     }
 
-    /// Writes `node.state` with the given restored flag, and marks the metadata log as not stale.
+    /// Writes `node.state` with the given restored flag. Also clears the stale flag, which says that the metadata log
+    /// may lack votes or entries that this node acknowledged.
     async fn write_node_state(&self, is_restored: bool) -> Result<(), RaftError> {
         let state = NodeState { meta: self.0.meta.clone(), is_stale: false, is_restored };
         run_blocking(&self.0.config, move |config| state.write(&*config.disk, &config.dir)).await
@@ -329,7 +333,8 @@ impl Quorum {
     ) -> Result<Quorum, RaftError> {
         let OpenedDirectory { state: NodeState { meta, is_stale, is_restored }, lock, wal, state_machine } = opened;
         let id = meta.raft_id();
-        // A node of a cluster runs its own election timer: see `consensus/election.rs`.
+        // Turn openraft's election timer off in a multi-node cluster, where Ottla runs its own: see
+        // `consensus/election.rs`.
         let raft_config = openraft::Config { enable_elect: node.is_none(), ..config.to_openraft_config()? };
         let (published, end_index_at_start, metrics) =
             (state_machine.published(), wal.next_index(), Arc::new(LatencyMetrics::default()));
@@ -393,7 +398,8 @@ impl Quorum {
         )))
     }
 
-    /// Starts an election, unless the node was the leader when it stopped; openraft then resumes leadership.
+    /// Starts an election and returns its start time. Returns `None` if the node was the leader when it stopped,
+    /// because openraft then resumes leadership without an election.
     async fn resume_leadership(&self) -> Result<Option<Instant>, RaftError> {
         let not_started = |fatal: openraft::error::Fatal<RaftId>| RaftError::NotStarted(fatal.to_string());
         let state = self.0.handles.raft.with_raft_state(|state| state.server_state).await.map_err(not_started)?;

@@ -280,8 +280,8 @@ impl Authorizer {
         if principal_acls.is_some_and(|principal_acls| principal_acls.is_super_user) {
             return true;
         }
-        // With `allow.everyone.if.no.acl.found`, any resource name without an ACL is allowed. Such a name always
-        // exists, unless there is a wildcard ACL.
+        // With `allow.everyone.if.no.acl.found`, any resource without an ACL is allowed. Unless a wildcard ACL covers
+        // all names, some possible name has no ACL, so the answer is yes.
         let has_no_acl = |patterns: &AclIndex| {
             patterns.for_type(kind).is_none_or(|all| all.wildcard.for_host(host) == OperationBits::NONE)
         };

@@ -92,7 +92,7 @@ fn check_tail_cache_bound(log: &PartitionLog, limit: usize) {
             frame.resize(FRAME_BYTES, 0);
             let part = Bytes::from(frame).split_to(batch.len());
             append(log, part).unwrap();
-            // The cache only retains batches of logs that are being read.
+            // Read after each append, because the cache keeps batches only for logs that are being read.
             log.read(log.log_end_offset(), 1, i64::MAX, true).unwrap();
         }
         let grown = ALLOCATOR.live_bytes() - before;

@@ -58,7 +58,7 @@ async fn use_internal_topics(nodes: &TestCluster) -> u64 {
     register(nodes, 1, "first", 1)
 }
 
-/// Commits offsets while the replicas are added, then checks what is left without node 1.
+/// Commits offsets while the internal topics gain replicas, then kills node 1 and checks that their contents survive.
 async fn assert_survives_loss_of_node_1(mut nodes: TestCluster, schema_id: u64) {
     let cluster = nodes.client().await;
     let mut offset = 1;

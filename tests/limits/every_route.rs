@@ -38,7 +38,7 @@ fn every_route_stays_within_the_limit_with_amplified_input() {
     let broker = LimitedBroker::start(&AUTHORIZER_SETTINGS);
     let mut all = http_routes::lines(&broker.process);
     all.extend(EXTRA_ROUTES.map(str::to_owned));
-    // Call the DELETE routes last.
+    // Call the DELETE routes last, so that they do not remove what the other routes use.
     all.sort_by_key(|route| route.contains("DELETE"));
 
     let mut client = broker.connect();

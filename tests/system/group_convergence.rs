@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 const MEMBERS: usize = 50;
 const PARTITIONS: i32 = 500;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// Allowance for a busy machine.
+/// Extra time that the group may take to stabilize, to allow for a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 
 /// The combined state of all members.
@@ -103,8 +103,8 @@ async fn run_member(address: String, member: usize, progress: Arc<GroupProgress>
     }
 }
 
-/// The group should stabilize within one heartbeat interval plus 200 ms. The assertion allows more for a busy machine,
-/// but the time is printed, and a regression adds whole heartbeat intervals to it.
+/// The group should stabilize within one heartbeat interval plus 200 ms. The assertion is looser, to allow for a busy
+/// machine, so the test also prints the time: a regression makes it longer by whole heartbeat intervals.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn group_of_fifty_stabilizes_soon_after_a_member_joins() {
     let interval = format!("group.consumer.heartbeat.interval.ms={}", HEARTBEAT_INTERVAL.as_millis());

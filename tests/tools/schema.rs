@@ -231,7 +231,7 @@ fn confluent_console_producers_and_consumers_work() {
     assert_eq!(broker.run(&consumer), "\"k\"\t{\"f\":{\"string\":\"x\"}}\n\"k\"\t{\"f\":null}\n");
     let ids = ["--property", "print.schema.ids=true", "--property", "schema.id.separator=:"];
     let with_ids = broker.run(&[&consumer[..], &ids].concat());
-    // The value schema is registered before the key schema.
+    // The value schema was registered first, so it has ID 1 and the key schema has ID 2.
     assert_eq!(with_ids, "\"k\":2\t{\"f\":{\"string\":\"x\"}}:1\n\"k\":2\t{\"f\":null}:1\n");
 
     for (kind, schema) in [

@@ -27,7 +27,8 @@ const PROTOCOLS: &str =
 
 /// The result of loading a configuration.
 struct LoadOutcome {
-    /// Bound and advertised addresses: for clients, or on a controller-only node for the quorum.
+    /// The bound and advertised addresses of the client listeners or, on a controller-only node, of the controller
+    /// listeners.
     listeners: Vec<String>,
     /// The node's effective roles.
     roles: Roles,

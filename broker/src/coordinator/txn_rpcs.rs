@@ -17,8 +17,8 @@ use super::coordinators::leader_for_id;
 use super::partition_errors::{PartitionCodes, each_partition, same_code_for_all};
 use crate::cluster::{Cluster, LatencyClass};
 
-/// Sends a marker to the leader of `partitions`. Returns each partition's error code, or an empty list if the outcome
-/// is unknown.
+/// Sends a transaction's commit or abort marker to the leader of `partitions`. Returns each partition's error code, or
+/// an empty list if the outcome is unknown.
 pub(super) async fn send_markers(
     cluster: Arc<Cluster>,
     broker_id: i32,
@@ -55,7 +55,8 @@ pub(super) async fn send_markers(
     topics.flat_map(topic_codes).collect()
 }
 
-/// The equivalent of [`super::TransactionCoordinators::add_or_verify`] for a coordinator on another broker.
+/// Asks the transaction coordinator on another broker to add partitions to a transaction or, with `only_verify`, to
+/// confirm that they were added. [`super::TransactionCoordinators::add_or_verify`] is the local equivalent.
 pub(super) async fn add_or_verify(
     cluster: &Cluster,
     broker_id: i32,
@@ -91,8 +92,9 @@ pub(super) async fn add_or_verify(
     topics.flat_map(topic_codes).collect()
 }
 
-/// Sends a request to another broker. Gives up once `is_still_target` is false for a new metadata image, so that an
-/// unreachable broker cannot block the caller.
+/// Sends a request to another broker. Gives up as soon as `is_still_target` says that, in the latest metadata image,
+/// the request no longer belongs on that broker. An unreachable broker thus blocks the caller only until leadership
+/// moves.
 async fn send<R: Request>(
     cluster: &Cluster,
     broker_id: i32,

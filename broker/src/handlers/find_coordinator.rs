@@ -90,7 +90,7 @@ async fn find(context: &Context, key_type: i8, key: &str) -> CoordinatorLookup {
                 "the coordinator has no listener with this name",
             ),
         },
-        // COORDINATOR_NOT_AVAILABLE is the only code that every client retries.
+        // Report these temporary failures as COORDINATOR_NOT_AVAILABLE, the only code that every client retries.
         Err(ErrorCode::REQUEST_TIMED_OUT | ErrorCode::NOT_CONTROLLER | ErrorCode::INVALID_REPLICATION_FACTOR) => {
             CoordinatorLookup::error(
                 ErrorCode::COORDINATOR_NOT_AVAILABLE,

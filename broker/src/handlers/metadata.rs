@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use super::reachable_brokers::ReachableBrokers;
 use crate::context::Context;
 
-/// Below this version there is no auto-creation flag, and every request for a topic creates it.
+/// The first version with `allow_auto_topic_creation`. Earlier versions always allow auto-creation.
 const FIRST_AUTO_CREATE_FLAG_VERSION: i16 = 4;
 const FIRST_ID_VERSION: i16 = 12;
 /// Below this version a client does not know LISTENER_NOT_FOUND.

@@ -1,4 +1,4 @@
-//! The request line and headers, as text.
+//! The head of an HTTP request: its request line and headers, exposed as strings.
 
 use hyper::Request;
 use hyper::body::Body;

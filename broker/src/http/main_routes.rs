@@ -22,8 +22,8 @@ const INDEX: &str = "/livez\n/readyz\n/metrics\n/public_metrics\n/version\n";
 /// The routes served on `ottla.http.listener`.
 pub(crate) struct MainRoutes {
     health: Arc<Health>,
-    /// Whether metrics require authentication. `pages_require_authn` is the same for the other routes, except health
-    /// checks.
+    /// Whether metrics require authentication. `pages_require_authn` decides that for all other routes except health
+    /// checks and the console's static files.
     metrics_require_authn: bool,
     pages_require_authn: bool,
 }
@@ -54,7 +54,7 @@ impl MainRoutes {
             "/metrics" => self.metrics(request, metrics::MetricSet::Kafka).await,
             "/public_metrics" => self.metrics(request, metrics::MetricSet::Redpanda).await,
             "/version" => self.version(),
-            // Only browsers request HTML.
+            // Serve the console to browsers, which accept HTML. Other clients get the list of routes.
             "/" if request.header("Accept").is_some_and(|accept| accept.contains("text/html")) => {
                 serve_asset(&::console::PAGE, request)
             }

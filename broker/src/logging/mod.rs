@@ -37,7 +37,7 @@ const LOGGERS: &[(&str, &str)] = &[
     ("broker.http", "broker::http"),
     ("broker.partition", "broker::partition"),
     ("broker.server", "broker::server"),
-    // Kafka's name, which operators use to find authorization denials.
+    // This logger keeps its Kafka name, because operators use that name to find authorization denials.
     ("kafka.authorizer.logger", "kafka::authorizer"),
     (OPENRAFT, "openraft"),
     ("raft", "raft"),

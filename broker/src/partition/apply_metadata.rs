@@ -68,7 +68,8 @@ impl Partitions {
             self.configure_all(image);
         }
         if configs_changed || brokers_changed {
-            // Leaders track ISR eligibility and `min.insync.replicas`, so they need these changes.
+            // Refresh the replicated partitions that this broker leads: a broker change can affect which replicas may
+            // be in the ISR, and a config change can affect `min.insync.replicas`.
             for partition in self.all().iter().filter(|partition| partition.is_leader() && partition.is_replicated()) {
                 if let Some(topic) = image.topic_by_id(partition.key().0) {
                     self.assign_role(image, topic, partition);
@@ -131,7 +132,7 @@ impl Partitions {
     }
 
     /// Records the epoch of this broker's registration. Metadata images without that registration describe an earlier
-    /// run of the broker, so no roles are assigned from them.
+    /// incarnation of the broker, so it takes no leader or follower roles from them.
     pub(crate) fn set_broker_epoch(&self, broker_epoch: i64) {
         self.broker_epoch.store(broker_epoch, Ordering::Release);
     }

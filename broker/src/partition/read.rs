@@ -50,10 +50,10 @@ pub(crate) struct ReadLimits {
 #[derive(Default)]
 pub(crate) struct LogSlice {
     pub(crate) records: Records,
-    /// The memory that the records keep alive.
+    /// The bytes of heap memory that the records keep allocated. Memory-mapped and zero-copy data do not count.
     pub(crate) held_bytes: usize,
-    /// The bytes that count towards `min_bytes`. If the read hit its size limit this is the limit, although the whole
-    /// batches returned may be smaller.
+    /// The bytes that count towards the fetch's `min_bytes`. A read that was cut short by its size limit counts as at
+    /// least that limit, even if the whole batches that fit are smaller.
     pub(crate) readable_bytes: usize,
     pub(crate) high_watermark: i64,
     pub(crate) last_stable_offset: i64,
@@ -182,7 +182,8 @@ pub(crate) fn read_in_order(targets: &[FetchTarget], reads: &mut [PartitionRead]
     read_each(targets, reads, limits, None);
 }
 
-/// Reads each partition in order. If `held_max_bytes` is set, returns false instead of blocking.
+/// Reads each partition in order. If `held_max_bytes` is set, gives up and returns false when a read could block or the
+/// records would hold more memory than that.
 fn read_each(
     targets: &[FetchTarget],
     found: &mut [PartitionRead],
@@ -205,7 +206,8 @@ fn read_each(
         }
         let bytes = found.slice.len();
         is_first &= bytes == 0;
-        // Once a partition reaches the limit, do not fill the remainder from later partitions.
+        // If this partition's read was cut short by the total limit, read no records from later partitions, even if
+        // some bytes are left.
         left = if found.slice.readable_bytes >= left { 0 } else { left.saturating_sub(bytes) };
     }
     true
@@ -292,8 +294,9 @@ impl Partition {
         read.map(|read| read.records)
     }
 
-    /// Implements ListOffsets v0, for consumers before Kafka 0.10.1: up to `max_count` base offsets of segments last
-    /// modified at or before `timestamp`, newest first. −1 means the high watermark and −2 the log start.
+    /// Implements ListOffsets v0, for consumers before Kafka 0.10.1. Returns up to `max_count` base offsets of segments
+    /// last modified at or before `timestamp`, newest first. A `timestamp` of −1 asks for the high watermark, and −2
+    /// for the log start offset.
     pub(crate) fn segment_offsets_before(&self, timestamp: i64, max_count: i32) -> Vec<i64> {
         let (start, end) = (self.log_start_offset(), self.high_watermark());
         let starts = self.log.segment_base_offsets().into_iter().map(|(offset, ms)| (offset.max(start), ms));
@@ -370,7 +373,8 @@ mod tests {
 
         let mut waiting = bytes(&first);
         drop(first);
-        // Drop the two page cache chunks, then the rest in the order in which a connection sends them.
+        // Drop the last two chunks, which stand for page cache data and are not charged. Then drop the rest in the
+        // order in which a connection sends them.
         waiting.truncate(4);
         while waiting.len() > 1 {
             drop(waiting.remove(0));

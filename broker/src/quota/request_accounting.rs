@@ -1,4 +1,4 @@
-//! Ties a request to the quota identity of its client.
+//! Charges a request to its client's quotas, and mutes the connection while the client is throttled.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ pub(crate) struct QuotaAccount {
 }
 
 impl QuotaAccount {
-    /// Returns `None` if no quotas are configured, at the cost of one atomic load. `mute` is used to stop reading from
-    /// the client's connection while it is throttled.
+    /// Creates an account if any quota is configured. Otherwise returns `None`, which costs only one atomic load.
+    /// `mute` is used to stop reading from the client's connection while it is throttled.
     pub(crate) fn if_active(
         quotas: &Arc<Quotas>,
         client: impl FnOnce() -> QuotaClient,

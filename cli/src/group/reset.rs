@@ -115,7 +115,8 @@ async fn plan(
 
 fn out_of_range_warning(target: ResetTarget, requested: i64, start: i64, end: i64) -> Option<String> {
     match target {
-        // Earliest and latest never need a warning, even if the log has changed between two offset lookups.
+        // Earliest and latest never need a warning. They can look out of range only if the log changed between the
+        // lookups of `requested` and of the log's bounds.
         ResetTarget::Absolute(StartOffset::Earliest | StartOffset::Latest) => None,
         ResetTarget::Absolute(StartOffset::Time(_)) => {
             (requested >= end).then(|| format!("no record at or after that time; using the log end offset {end}"))

@@ -35,9 +35,9 @@ const LIST_DEPTH_MAX: usize = 4;
 /// The desired state of a user.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeclaredUser {
-    /// The object's name. The principal name also depends on `authentication`.
+    /// The name of the KafkaUser resource. The principal name is derived from this name and `authentication`.
     pub name: String,
-    /// The location of the object.
+    /// Where the KafkaUser resource is in the input files.
     pub location: SourceLocation,
     /// The authentication method.
     pub authentication: DeclaredAuthentication,
@@ -56,7 +56,7 @@ pub enum DeclaredAuthentication {
     PasswordFromSecret {
         /// The Secret's name.
         secret: String,
-        /// The password, if the Secret is among the sources.
+        /// The password, or `None` if the input files do not contain the Secret.
         password: Option<SecretText>,
     },
     /// A client certificate with the subject `CN=<name>`.
@@ -65,7 +65,7 @@ pub enum DeclaredAuthentication {
     Unspecified,
 }
 
-/// A value of a Secret.
+/// A value stored in a Kubernetes Secret.
 #[derive(Clone, PartialEq, Eq)]
 pub enum SecretText {
     /// A plain-text value from the Secret's `stringData`.
@@ -83,7 +83,7 @@ impl fmt::Debug for SecretText {
 /// An ACL rule, in Strimzi's vocabulary.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeclaredAcl {
-    /// The location of the rule.
+    /// Where the rule is in the input files.
     pub location: SourceLocation,
     /// The resource type: topic, group, cluster or transactionalId.
     pub resource_type: String,
@@ -91,7 +91,7 @@ pub struct DeclaredAcl {
     pub name: String,
     /// Whether `name` is a prefix pattern.
     pub is_prefix: bool,
-    /// Read, Write and so on.
+    /// The operation names, such as `Read` and `Write`.
     pub operations: Vec<String>,
     /// The client host, or `*` for any.
     pub host: String,
@@ -302,7 +302,7 @@ fn check(node: &Node, known: &[&str]) -> Result<(), LineError> {
     unknown_keys::check(node, known, KAFKA_USER.sections)
 }
 
-/// The value of `key` in a map that may have no other key.
+/// Returns the value of `key` in the map `node`. Fails if the map has any other key.
 fn sole_value<'n>(node: Option<&'n Node>, key: &str) -> Result<Option<&'n Node>, LineError> {
     node.map_or(Ok(None), |node| check(node, &[key]).map(|()| get(node, key)))
 }

@@ -45,8 +45,8 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// A timer with microsecond precision. Tokio's timer is too coarse: a whole produce request can fit in its 1 ms
-/// resolution.
+/// A timer with microsecond precision. Tokio's timer has a resolution of 1 ms, which can be longer than a whole produce
+/// request takes.
 pub(crate) struct Timer {
     descriptor: AsyncFd<OwnedFd>,
     armed_for: u64,

@@ -42,11 +42,11 @@ pub struct RebalanceResults {
     pub members: usize,
     /// The number of partitions in the topic.
     pub partitions: usize,
-    /// The time in each round after all members join at once.
+    /// The rebalance time after all members join at once, one value per round.
     pub all_join: Vec<f64>,
-    /// The time in each round after one more member joins.
+    /// The rebalance time after one more member joins, one value per round.
     pub one_joins: Vec<f64>,
-    /// The time in each round after one member leaves gracefully.
+    /// The rebalance time after one member leaves gracefully, one value per round.
     pub one_leaves: Vec<f64>,
     /// Whether the benchmark was stopped early.
     pub interrupted: bool,

@@ -12,7 +12,7 @@ api! {
         /// Null for an idempotent, non-transactional producer.
         transactional_id: Option<String> [nullable 0],
         transaction_timeout_ms: i32,
-        /// The current producer ID, to keep it with a bumped epoch (KIP-360); −1 for none.
+        /// The producer's current ID, if it wants to keep that ID and only bump its epoch (KIP-360); otherwise −1.
         producer_id: i64 [since 3] = -1,
         /// The current producer epoch; −1 for none.
         producer_epoch: i16 [since 3] = -1,

@@ -16,7 +16,7 @@ api! {
         group_instance_id: Option<String> [since 3, nullable 3],
         protocol_type: Option<String> [since 5, nullable 5],
         protocol_name: Option<String> [since 5, nullable 5],
-        /// Only the leader sends them.
+        /// The assignments of all members. Only the group leader sends them.
         assignments: Vec<SyncGroupRequestAssignment>,
     }
 

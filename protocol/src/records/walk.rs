@@ -124,7 +124,7 @@ fn skip_buffered_nullable(record: &mut Cursor<'_>) -> Option<bool> {
 fn read(source: &mut impl RecordSource, base_timestamp: i64, index: u32) -> Result<RecordOutline, ReadError> {
     let length = usize::try_from(varint(source)?).map_err(|_| ReadError::Malformed("its length is negative"))?;
     let start = source.position();
-    // No record attributes are defined, and Kafka ignores the byte.
+    // Skip the record's attributes byte: no attributes are defined, and Kafka ignores it too.
     byte(source)?;
     // Let the sum wrap on overflow, as in Java: producers that write extreme timestamps rely on that.
     let timestamp = base_timestamp.wrapping_add(varlong(source)?);

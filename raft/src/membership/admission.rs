@@ -21,13 +21,14 @@ pub(super) struct NodeReport {
     pub(super) info: NodeInfo,
 }
 
-/// The inputs of the admission decision.
+/// The facts from which a restarted node decides whether it may take part in the quorum with the log it has.
 pub(super) struct AdmissionInputs<'a> {
     pub(super) own: &'a NodeReport,
     pub(super) peers: &'a [NodeReport],
     /// Whether every node in the configured voter list responded.
     pub(super) is_list_complete: bool,
-    /// Whether the nodes that have not responded, and may be starting too, have had enough time to do so.
+    /// Whether the wait for peers that have not responded is over. The wait gives peers that are also starting time to
+    /// come up.
     pub(super) grace_expired: bool,
 }
 
@@ -47,7 +48,8 @@ pub(super) enum AdmissionDecision {
         term: u64,
         longest_log: LogId,
     },
-    /// The node could resume, but a peer that has not responded yet may still show that this node's log is stale.
+    /// Keep waiting. Enough voters have responded for this node to resume, but a missing peer may still show that this
+    /// node's log is stale.
     AwaitAbsentPeers,
     Wait(String),
     Stop(String),

@@ -1,4 +1,5 @@
-//! The production runtime.
+//! The real operating system's sockets, blocking threads and random numbers. `simulated.rs` replaces them in
+//! simulations.
 
 use std::io::{self, ErrorKind};
 use std::mem::MaybeUninit;

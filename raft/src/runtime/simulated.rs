@@ -27,7 +27,7 @@ pub fn spend_disk_time(time: Duration) {
     DISK_TIME.set(DISK_TIME.get() + time);
 }
 
-/// Runs disk work at once, and returns its result after the time that the disk has charged for it.
+/// Runs disk work at once, then sleeps for the simulated time that the work reported through `spend_disk_time`.
 pub(crate) async fn blocking<T>(work: impl FnOnce() -> T) -> io::Result<T> {
     DISK_TIME.take();
     let result = work();

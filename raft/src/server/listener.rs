@@ -172,8 +172,8 @@ async fn serve(
     };
     let mut member_identities = node.me.member_identity.subscribe();
     tokio::select! {
-        // Check for a change of this node's identity first: the peer's requests are addressed to the identity that this
-        // node had during the handshake.
+        // Close the connection if this node's identity has changed, and check that before serving: the peer's requests
+        // are addressed to the identity that this node had during the handshake.
         biased;
         _ = member_identities.wait_for(|current| *current != member_identity) => return,
         _ = stop.changed() => return,

@@ -58,8 +58,9 @@ pub(crate) fn start_tasks(node: &Arc<Node>, handles: RaftHandles, stop: &watch::
     });
 }
 
-/// Listens on behalf of a standalone node until another node of the same cluster has passed the handshake. The other
-/// node gets a response that makes it retry. The sockets are closed when this returns.
+/// Runs the controller listener for a standalone node, and returns once another node of the same cluster has passed the
+/// handshake. The caller can then restart as a cluster member; the other node gets a response that makes it retry. The
+/// sockets are closed when this returns.
 ///
 /// # Errors
 /// If the data directory cannot be read, or the sockets cannot be used.
@@ -68,7 +69,7 @@ pub async fn wait_for_joiner(config: QuorumConfig, multi_node: MultiNodeConfig) 
     let identity = run_blocking(&config, data_dir::read_identity).await?;
     let (_stop, stopped) = watch::channel(false);
     let node = listen(&config, multi_node, identity.as_ref(), &stopped).await?;
-    // A standalone node has no other members.
+    // A standalone node has no other members, so no peer is exempt from proving the cluster secret.
     node.me.secret_rollout.load(NodeIds::new());
     node.node_arrived.notified().await;
     Ok(())

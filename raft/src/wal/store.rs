@@ -124,7 +124,7 @@ impl WalStore {
     }
 }
 
-/// Loads the looked-up entries. Blocks if any of them is not cached.
+/// Returns the entries in `found`. Those that are not cached are read from disk, which blocks.
 fn load(disk: &dyn Disk, dir: &Path, found: Vec<EntrySource>) -> io::Result<Vec<Entry>> {
     let mut open_file = None;
     found
@@ -254,8 +254,8 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         };
         let plan = self.state().truncate(log_id.index, last);
         self.write(plan).await.map_err(write_failed)?;
-        // Lower `written_end`, because new entries will reuse the truncated indexes and must stay cached until they are
-        // written.
+        // Lower `written_end`, the index below which entries are on disk and may be evicted from the cache. New entries
+        // will reuse the truncated indexes, and must stay cached until they are written.
         self.writer.written_end.store(log_id.index, Ordering::Release);
         Ok(())
     }

@@ -37,7 +37,7 @@ pub(crate) enum Process {
     Exited(String),
 }
 
-/// The changes that clients have made.
+/// The config changes that the simulated clients have proposed, and which of them were acknowledged.
 #[derive(Default)]
 pub(crate) struct Workload {
     pub(crate) is_idle: bool,

@@ -153,7 +153,7 @@ impl RuleSet {
         [&self.migration, &self.domain, &self.encoding].into_iter().map(phase_bytes).sum()
     }
 
-    /// An empty rule set is treated as absent.
+    /// Whether the set has no rules. Callers treat such a set as absent.
     pub(crate) fn is_empty(&self) -> bool {
         *self == RuleSet::default()
     }

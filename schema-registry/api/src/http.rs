@@ -13,7 +13,7 @@ pub(crate) const JSON: &str = "application/json";
 const TEXT: &str = "text/plain";
 /// The supported response media types, in order of preference.
 const RESPONSE_TYPES: [&str; 3] = [MEDIA_TYPE, "application/vnd.schemaregistry+json", JSON];
-/// A body of this content type is treated as JSON, because some clients do not set a content type.
+/// The content type assumed when a request has none, as with some clients. Such a body is parsed as JSON.
 const OCTET_STREAM: &str = "application/octet-stream";
 
 /// An HTTP request.
@@ -58,7 +58,8 @@ impl Request<'_> {
         if has_body && !is_known { Err(Error::unsupported_media_type()) } else { Ok(()) }
     }
 
-    /// Negotiates the response media type. Ties go to the most specific type.
+    /// Chooses the response media type from the `Accept` header. Among equally acceptable types, the first in
+    /// `RESPONSE_TYPES` wins.
     pub(crate) fn response_type(&self) -> Result<&'static str, Error> {
         let accept = self.accept.filter(|accept| !accept.trim().is_empty()).unwrap_or("*/*");
         let mut best = None;
@@ -72,8 +73,8 @@ impl Request<'_> {
     }
 }
 
-/// Returns the quality, from 0 to 1000, that the most specific matching range of an `Accept` header gives a media
-/// type.
+/// Returns the `q` value, scaled to 0..=1000, that an `Accept` header gives `media_type`. If several entries match,
+/// such as `*/*` and `application/json`, the most specific one applies.
 fn accept_quality(accept: &str, media_type: &str) -> u32 {
     let ranges = accept.split(',').filter_map(|range| {
         let mut parts = range.split(';').map(str::trim);

@@ -106,7 +106,7 @@ pub enum Outcome {
         /// The response to send after the commit.
         response: Response,
     },
-    /// The request must be handled by the partition leader.
+    /// The request must be handled by the leader of the `_schemas` partition.
     ForwardToLeader,
 }
 
@@ -145,8 +145,8 @@ impl Registry {
         self.store.retained_bytes()
     }
 
-    /// An upper estimate of the memory of the parsed schema cache, which holds up to 6 MiB, or one oversized schema
-    /// plus 3 MiB.
+    /// An upper estimate of the memory used by the cache of parsed schemas. The cache holds up to 6 MiB, or 3 MiB plus
+    /// one schema that is larger than 3 MiB.
     pub fn cached_bytes(&self) -> usize {
         self.schemas.retained_bytes()
     }
@@ -160,8 +160,8 @@ impl Registry {
         permissions
     }
 
-    /// Returns the response to a request, or the records to write first. `is_leader` means that this broker is the
-    /// partition leader and has applied every record written so far.
+    /// Returns the response to a request, or the records to write first. `is_leader` means that this broker leads the
+    /// `_schemas` partition and has applied every record written so far.
     pub fn handle(&self, request: &Request<'_>, is_leader: bool) -> Outcome {
         self.handle_with_limits(request, is_leader, MemoryLimits::NONE)
     }

@@ -75,7 +75,7 @@ pub(crate) enum Route {
         subject: String,
         version: String,
     },
-    /// Without a version, checks against all versions that the compatibility level requires.
+    /// A compatibility check. Without `version`, it checks against all versions that the compatibility level requires.
     Compatibility {
         subject: String,
         version: Option<String>,
@@ -101,7 +101,7 @@ pub(crate) enum Route {
 }
 
 impl Route {
-    /// Whether the route's records can increase the store's memory use.
+    /// Whether the route writes records that can increase the registry's memory use.
     pub(crate) fn may_grow(&self) -> bool {
         matches!(
             self,
@@ -109,8 +109,8 @@ impl Route {
         )
     }
 
-    /// Whether the route must always be handled by the leader of the `_schemas` partition. Registration need not be,
-    /// because the schema may already exist.
+    /// Whether the route must always be handled by the leader of the `_schemas` partition. False for registration,
+    /// because a schema that already exists needs no write.
     pub(crate) fn requires_leader(&self) -> bool {
         matches!(
             self,

@@ -54,7 +54,7 @@ fn deepest_avro_schemas_fit_the_stack() {
     let nested_records =
         move |inner: &str, depth| (0..depth).rev().fold(inner.to_owned(), |field_type, at| record(at, &field_type));
     check_deepest(SchemaKind::Avro, nested_records, types);
-    // A schema that is flat as submitted but deeply nested when printed.
+    // A flat union of records, each referring to the next by name. Printing it nests the records deeply.
     let flat = move |inner: &str, depth| {
         let named = (0..depth).map(|at| record(at, &format!("\"R{}\"", at + 1)));
         format!("[{},{}]", named.collect::<Vec<_>>().join(","), record(depth, inner))

@@ -15,10 +15,10 @@ pub struct StoredScramCredential {
     /// The PBKDF2 salt.
     #[serde(with = "serde_adapters::bytes")]
     pub salt: Vec<u8>,
-    /// Verifies the client's proof.
+    /// SCRAM's `StoredKey`, with which the server verifies the client's proof.
     #[serde(with = "serde_adapters::bytes")]
     pub stored_key: Vec<u8>,
-    /// Computes the server's signature.
+    /// SCRAM's `ServerKey`, with which the server computes its signature.
     #[serde(with = "serde_adapters::bytes")]
     pub server_key: Vec<u8>,
     /// The PBKDF2 iteration count.

@@ -16,7 +16,8 @@ pub(super) struct FetchOptions<'a> {
 }
 
 impl FetchOptions<'_> {
-    /// Whether the offset belongs to the topic that currently has this name. True for an offset without a topic ID.
+    /// Whether the offset was committed for the current topic called `name`, rather than for a deleted topic of that
+    /// name. True for an offset without a topic ID.
     fn is_current(self, name: &str, value: &OffsetValue) -> bool {
         value.topic_id.is_zero() || self.topics.get(name).is_some_and(|(id, _)| id == value.topic_id)
     }

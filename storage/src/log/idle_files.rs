@@ -16,7 +16,8 @@ pub(crate) struct IdleTimer {
 }
 
 impl IdleTimer {
-    /// Whether `appended_bytes` has not changed for `idle_ms`. The timer then restarts.
+    /// Returns whether `appended_bytes` has stayed the same for `idle_ms`. Restarts the timer when it expires and when
+    /// `appended_bytes` changes.
     fn has_expired(&mut self, appended_bytes: u64, now_ms: u64, idle_ms: u64) -> bool {
         let is_unchanged = appended_bytes == self.appended_bytes;
         let has_expired = is_unchanged && now_ms.saturating_sub(self.started_ms) >= idle_ms;

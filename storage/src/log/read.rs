@@ -32,8 +32,8 @@ impl PartitionLog {
     }
 
     /// Like [`PartitionLog::read`], for a caller that sends the batches without inspecting them. Data in the page cache
-    /// is returned as memory-mapped bytes that have not been accessed, and [`crate::file_location`] gives their file
-    /// position for a zero-copy send.
+    /// is returned memory-mapped, without being read. [`crate::file_location`] gives the file position of such bytes,
+    /// so the caller can send them straight from the file.
     pub fn read_zero_copy(
         &self,
         offset: i64,
@@ -125,7 +125,8 @@ impl PartitionLog {
         Ok(read?)
     }
 
-    /// Reads from the segment that contains the offset, if the request is large enough for a zero-copy send.
+    /// Reads from the segment that contains the offset, for a zero-copy send. Returns `None` if the request is too
+    /// small for that or the segment cannot serve it this way; the caller then does an ordinary read.
     fn read_segment_zero_copy(&self, request: ReadParams) -> Result<Option<ReadBatches>, StorageError> {
         if (request.max_bytes as u64) < SEND_MIN_BYTES {
             return Ok(None);

@@ -90,7 +90,8 @@ impl PartitionLog {
         at_least_one: bool,
     ) -> Option<Result<ReadBatches, ReadError>> {
         if offset >= upper_bound {
-            // No batches are returned, so aborted transactions do not matter. Most partitions of a fetch are idle.
+            // The read returns no batches, so skip the check for aborted transactions. This case is common, because
+            // most partitions in a fetch have no new records.
             return self.try_read(offset, max_bytes, upper_bound, at_least_one);
         }
         let sequence = self.segment_seqlock.sequence();
@@ -166,7 +167,8 @@ mod tests {
         }
     }
 
-    /// Reads the log while `interfere` modifies it.
+    /// Runs a `read_committed` read, and calls `interfere` once between reading the batches and looking up the aborted
+    /// transactions.
     fn read_during(
         tail_cache_bytes: usize,
         interfere: impl Fn(&PartitionLog),

@@ -11,7 +11,8 @@ use crate::file_io::{read_file, rewrite_and_sync};
 const FILE: &str = "partition.metadata";
 const DAMAGED_ID_BYTES_MAX: usize = 4;
 
-/// Whether `found` differs from `expected` so little that it is a damaged copy, not another topic's ID.
+/// Whether the topic ID `found` is `expected` with a few corrupted bytes. Another topic's ID would differ in more
+/// bytes.
 pub(crate) fn is_damaged_copy(found: Uuid, expected: Uuid) -> bool {
     let different_bytes = found.0.iter().zip(expected.0).filter(|(one, other)| **one != *other).count();
     (1..=DAMAGED_ID_BYTES_MAX).contains(&different_bytes)
@@ -34,7 +35,8 @@ pub(crate) fn sync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     file.sync().map_err(StorageError::io("flush", &path))
 }
 
-/// Like [`sync`], for a file that an earlier process may have failed to flush.
+/// Like [`sync`], but rewrites the contents first, because an earlier process's failed fsync may have left the pages
+/// marked clean without writing them.
 pub(crate) fn resync(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE);
     let file = disk.open(&path, false).map_err(StorageError::io("open", &path))?;

@@ -14,7 +14,7 @@ use crate::mutex::lock;
 /// The suffix of files that are pending deletion.
 pub(crate) const DELETED_SUFFIX: &str = ".deleted";
 
-/// Suffixes of files that are useless without their segment's data file.
+/// The suffixes of a segment's index files, which are useless without its data file.
 pub(crate) const INDEX_SUFFIXES: [&str; 3] = [".index", ".timeindex", ".txnindex"];
 
 /// Pads the offset to 20 digits, so that names sort numerically.

@@ -166,7 +166,8 @@ impl Scenario {
 
     fn truncate(&mut self, log: &PartitionLog, index: usize) -> Result<(), StorageError> {
         let model = &mut self.models[index];
-        // Each batch has one record.
+        // Remove the last one to three batches. Each batch has one record, so an offset is also an index into
+        // `batches`.
         let offset = (model.end() - self.rng.i64(1..4)).max(0);
         model.durable_offset = model.durable_offset.min(offset);
         log.truncate_to(offset)?;

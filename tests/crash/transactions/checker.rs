@@ -123,7 +123,8 @@ impl Checker<'_> {
         locations
     }
 
-    /// Returns the values visible with `read_committed`, and checks that they match the full log.
+    /// Returns the values visible with `read_committed`, and checks that each is at the same partition and offset as
+    /// with `read_uncommitted`.
     fn visible(&mut self, locations: &ValueLocations) -> BTreeSet<RecordId> {
         let mut visible = BTreeSet::new();
         for (partition, contents) in self.contents {

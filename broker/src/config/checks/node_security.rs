@@ -15,7 +15,8 @@ use crate::config::values::listeners::Listener;
 const TLS_POLICY_KEYS: [&str; 3] = [CLIENT_AUTH_KEY, "ssl.enabled.protocols", "ssl.cipher.suites"];
 
 impl BrokerConfig {
-    /// Whether clients are subject to ACLs, SASL or TLS, which an unauthenticated node would bypass.
+    /// Whether clients are subject to ACLs, SASL or TLS. If so, a host that joined the cluster as an unauthenticated
+    /// node would bypass those protections.
     fn restricts_clients(&self) -> bool {
         if self.roles() == Roles::Controller {
             // A controller-only node has no client listeners, but often shares the brokers' settings, so judge by the
@@ -118,7 +119,7 @@ impl BrokerConfig {
         conflicts
     }
 
-    /// Returns an error for the first TLS setting of a listener that does not use TLS.
+    /// Given a listener that does not use TLS, returns an error message if it has a TLS setting anyway.
     fn unused_tls_setting(&self, name: &str) -> Option<String> {
         let listener_settings = ListenerSettings::new(&self.layers, name);
         let is_set = |key: &&str| listener_settings.get_prefixed(None, key).is_some_and(|value| value.trim() != "none");

@@ -18,8 +18,8 @@ const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, 
     Key::broker(name, kind, default, NO_EFFECT_DOC).cluster_wide().no_effect(reason)
 }
 
-/// Defines a key without an effect for a rate in bytes per second. It can only be set dynamically, and DescribeConfigs
-/// lists it only while it is set.
+/// Defines a key that has no effect and whose value is a rate in bytes per second. It can only be set dynamically, and
+/// DescribeConfigs lists it only while it is set.
 const fn no_effect_rate(name: &'static str, reason: &'static str) -> Key {
     Key::unset(name, Long, NO_EFFECT_DOC).at_least(0).cluster_wide().no_effect(reason)
 }

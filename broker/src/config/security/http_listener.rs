@@ -25,10 +25,11 @@ pub(crate) struct HttpListener {
     /// Whether the listener was configured explicitly. If so, the broker must not start without it.
     pub(crate) is_explicit: bool,
     authn_level: HttpAuthnLevel,
-    /// Host names that browsers may use, in addition to the advertised ones.
+    /// Extra host names under which browsers may address this listener, besides the advertised ones.
     pub(crate) hosts: Vec<String>,
     pub(crate) cors: CorsConfig,
-    /// Whether the trusted CAs come only from loopback-only Kafka listeners, so remote clients cannot use certificates.
+    /// Whether client certificates are accepted only from loopback clients. That is the case unless this listener has
+    /// its own trust settings or inherits them from a Kafka listener that remote clients can reach.
     pub(crate) has_loopback_only_certificates: bool,
     /// Certificates to generate before the listener opens, if no key store is configured.
     pub(in crate::config) certificates: Option<GeneratedCertificates>,
@@ -89,11 +90,11 @@ pub(in crate::config) struct UnresolvedHttpListener {
 }
 
 impl UnresolvedHttpListener {
-    /// Resolves the security settings. `generated` provides generated certificates if there is no key store, and `kafka`
-    /// lists the Kafka client listeners.
+    /// Resolves the security settings, whose defaults come from `kafka`, the Kafka client listeners. `generated`
+    /// supplies certificates if no key store is configured.
     ///
     /// # Errors
-    /// A message that names the missing key.
+    /// A message that names the missing config key.
     pub(in crate::config) fn resolve_security(
         self,
         resolver: &SecurityResolver<'_>,
@@ -117,7 +118,8 @@ impl UnresolvedHttpListener {
             listener.hosts.extend(resolver.layers.list("ottla.registry.hosts"));
         }
         if address.has_tls {
-            // A loopback-only listener's CA must not authenticate remote clients.
+            // The CA of a loopback-only Kafka listener must not authenticate remote clients. So if any mTLS listener is
+            // reachable remotely, inherit settings only from the reachable ones.
             let is_reachable = |candidate: &&Listener| !candidate.is_loopback_only();
             let has_reachable = mtls_listeners.iter().any(is_reachable);
             mtls_listeners.retain(|candidate| !has_reachable || is_reachable(candidate));

@@ -17,10 +17,10 @@ use super::record_match::{DecodedRecord, TransactionStatus};
 use super::search::{Round, Search};
 use crate::memory::{Memory, SpillBuffer};
 
-/// Limits the searches that decompress and format records concurrently. Each needs a few times
-/// `Memory::decompress_bytes`.
+/// Limits how many searches decompress and format records at once, because each needs several times
+/// `Memory::decompress_bytes` of memory.
 static DECOMPRESS_PERMITS: Semaphore = Semaphore::const_new(2);
-/// A filter may take this many times `Memory::decompress_bytes` for one record.
+/// The memory limit for applying a search filter to one record, as a multiple of `Memory::decompress_bytes`.
 const FILTER_MEMORY_FACTOR: usize = 4;
 
 /// The progress made by one fetch.
@@ -34,7 +34,8 @@ pub(super) struct ScanProgress {
 struct FetchedBatches {
     chunks: Vec<Bytes>,
     aborted: AbortedTransactions,
-    /// Whether the fetch offset is at or beyond the last stable offset.
+    /// Whether the fetch offset is between the last stable offset and the high watermark, where transactions may still
+    /// be open.
     is_pending: bool,
     /// The log start offset if the fetch offset was out of range; otherwise 0.
     log_start_offset: i64,
@@ -121,7 +122,8 @@ impl PartitionScanner<'_> {
             self.progress.next = batch.next_offset();
         }
         if self.progress.next == self.window.start {
-            // The fetch made no progress: skip to the log start offset, or else to the end of the range being scanned.
+            // The fetch returned no complete batch. If the range starts below the log start offset, continue from that
+            // offset; otherwise skip the rest of the range.
             self.progress.next =
                 if fetched.log_start_offset > self.window.start { fetched.log_start_offset } else { self.window.end };
         }

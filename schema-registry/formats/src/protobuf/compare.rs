@@ -20,7 +20,7 @@ const DIFFERENCES_MAX: usize = 1000;
 /// The maximum total size of the differences, each of which may repeat a long name.
 const DIFFERENCES_MAX_BYTES: usize = 512 * 1024;
 
-/// A schema before or after a change.
+/// One of the two schemas being compared, old or new, with its symbol table.
 pub(super) struct SchemaSide<'a> {
     file: &'a File,
     symbols: SymbolTable<'a>,
@@ -85,7 +85,8 @@ fn by_number(fields: &[Field]) -> HashMap<i32, &Field> {
     fields.iter().map(|field| (field.number, field)).collect()
 }
 
-/// Returns the field numbers in Java `HashMap` order.
+/// Returns the field numbers in Java `HashMap` order, so that differences are reported in the same order as by
+/// Confluent.
 fn numbers(fields: &[Field]) -> Vec<i32> {
     let mut seen = HashSet::new();
     java_hashmap_order::map_order(
@@ -179,8 +180,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    /// Reports fields that could be set together but are now mutually exclusive. Removes the oneof's fields from
-    /// `old_plain_fields`.
+    /// Reports fields that moved into `oneof` if existing records may set them together with another of its fields.
+    /// Removes the moved fields from `old_plain_fields`, the old fields that were outside any oneof.
     fn check_moved_to_oneof(
         &mut self,
         oneof: &Oneof,
@@ -351,7 +352,7 @@ enum FieldKind<'a> {
     Scalar(&'static str),
     /// The key and value types. The key is a scalar.
     Map(&'a str, &'a str),
-    /// `None` if the name does not resolve to a type.
+    /// A type given by name, with its definition; `None` if the name does not resolve.
     Message(Option<(Scope, ResolvedType<'a>)>),
 }
 
@@ -388,7 +389,8 @@ impl<'a> FieldKind<'a> {
     }
 }
 
-/// Returns Confluent's message. The first `%s` stands for the reader and the second for the writer.
+/// Returns Confluent's message for an error type. In the result, the first `%s` stands for the reader's schema and the
+/// second for the writer's.
 fn description(error_type: &str, path: &str) -> String {
     let (start, end) = match error_type {
         "PACKAGE_CHANGED" => ("The package at '", "' in the %s schema does not match the package in the %s schema"),

@@ -17,7 +17,7 @@ use std::sync::LazyLock;
 
 /// The field number of Confluent's `Meta` option extensions.
 const META_NUMBER: i32 = 1088;
-/// The options messages that have a `Meta` extension.
+/// The messages of `descriptor.proto` that Confluent extends with its `Meta` option.
 const OPTIONS_WITH_META: [&str; 5] =
     ["FileOptions", "MessageOptions", "FieldOptions", "EnumOptions", "EnumValueOptions"];
 
@@ -70,7 +70,7 @@ pub(super) const FILE_OPTIONS: [&str; 20] = [
 ];
 const FIELD_OPTIONS: [&str; 8] =
     ["ctype", "packed", "jstype", "deprecated", "debug_redact", "retention", "features", "feature_support"];
-/// The features of editions that `descriptor.proto` itself defines.
+/// The built-in Protobuf Editions features, which `descriptor.proto` itself defines.
 const FEATURES: [&str; 8] = [
     "field_presence",
     "enum_type",
@@ -82,7 +82,7 @@ const FEATURES: [&str; 8] = [
     "default_symbol_visibility",
 ];
 
-/// Serializes a file for the `serialized` format.
+/// Encodes a file as a binary `FileDescriptorProto`, for requests with `format=serialized`.
 ///
 /// # Errors
 /// An option has an invalid value.
@@ -390,7 +390,8 @@ fn service(service: &Service) -> Json {
     ])
 }
 
-/// Like `options`, but also handles the repeated field options.
+/// Converts a field's options to descriptor form. Unlike `options`, it also handles the two options that can repeat,
+/// `targets` and `edition_defaults`.
 fn field_options(proto_options: &[ProtoOption]) -> Option<Json> {
     let mut members = match options(proto_options, &FIELD_OPTIONS, "confluent.field_meta") {
         Some(Json::Object(members)) => members,
@@ -419,7 +420,7 @@ fn options(proto_options: &[ProtoOption], option_names: &[&str], meta: &str) -> 
         option_names.iter().filter_map(|name| Some(((*name).to_owned(), json(values.get(name)?)))).collect();
     let features = FEATURES.iter().filter_map(|name| Some(((*name).to_owned(), text(feature(proto_options, name)?)?)));
     let features: Vec<(String, Json)> = features.collect();
-    // Language-specific features are extensions, which are dropped.
+    // Replace `features` with only the built-in features. Language-specific ones are extensions, and are dropped.
     members_out.retain(|(name, _)| name != "features");
     if !features.is_empty() {
         members_out.push(("features".to_owned(), Json::Object(features)));

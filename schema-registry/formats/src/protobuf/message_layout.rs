@@ -162,7 +162,7 @@ impl MessageLayout {
 pub(super) struct EnumLayout {
     pub(super) full_name: String,
     pub(super) constants: Vec<(String, i32)>,
-    /// The positions of the constants, sorted by name here and by number in `by_number`. Constants with equal keys stay
+    /// Indexes into `constants`, sorted by name. `by_number` has the same indexes sorted by number. In both, ties stay
     /// in source order.
     by_name: Vec<usize>,
     by_number: Vec<usize>,
@@ -221,8 +221,8 @@ impl Layouts {
         self.by_name.get(full_name).copied()
     }
 
-    /// An upper estimate of the heap memory. It assumes that each `Vec` has twice the capacity that it uses, and counts
-    /// that each name is also a map key.
+    /// An upper estimate of the heap memory. It assumes that each `Vec` is half full, and counts each name twice,
+    /// because a copy is stored as a map key.
     pub(super) fn heap_bytes(&self) -> usize {
         let name = |name: &str| 2 * allocation_bytes(name.len()) + 80;
         let field = |field: &FieldLayout| {
@@ -272,7 +272,8 @@ impl<'a> LayoutBuilder<'a, '_> {
         }
     }
 
-    /// Resolves a type name. The index is assigned before the fields are filled in, so that messages can be recursive.
+    /// Resolves a type name. A new message gets its index in `layouts` now and its fields later, so that messages can
+    /// be recursive.
     fn resolve_type(&mut self, from: Scope, name: &str) -> Option<FieldType> {
         if let Some(scalar) = Scalar::from_name(name) {
             return Some(FieldType::Scalar(scalar));

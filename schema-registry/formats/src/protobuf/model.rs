@@ -9,15 +9,15 @@ pub(super) const EDITIONS: [u16; 2] = [2023, 2024];
 /// many.
 const LINEAR_SEARCH_MAX: usize = 8;
 
-/// Whose rules are used to parse and print a file: protoc's or Confluent's. The two agree wherever the text that
-/// Confluent prints is valid and preserves the file's meaning.
+/// The rules used to parse and print a file: protoc's or Confluent's. They differ only where Confluent prints text that
+/// is invalid or changes the file's meaning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Dialect {
     /// The printed text has the same meaning to protoc as the source.
     #[default]
     Protoc,
-    /// The text that Confluent's registry and earlier releases of Ottla store, defects included. It serves only to find
-    /// the ids that those registries issued.
+    /// Reproduces the text that Confluent's registry and earlier releases of Ottla store, defects included. Used only
+    /// to find the ID that one of those registries gave to a schema.
     Confluent,
 }
 
@@ -85,7 +85,7 @@ impl Type {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Message {
-    /// `export` or `local`.
+    /// The `export` or `local` keyword before the declaration, if there is one.
     pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
     pub(super) types: Vec<Type>,
@@ -104,13 +104,14 @@ impl Message {
         self.fields.iter().chain(self.oneofs.iter().flat_map(|oneof| &oneof.fields))
     }
 
-    /// All groups, including those in oneofs and `extend` blocks.
+    /// All proto2 `group` fields, including those in oneofs and `extend` blocks.
     pub(super) fn all_groups(&self) -> impl Iterator<Item = &Group> {
         let in_oneofs = self.oneofs.iter().flat_map(|oneof| &oneof.groups);
         self.groups.iter().chain(in_oneofs).chain(self.extends.iter().flat_map(|extend| &extend.groups))
     }
 
-    /// Whether the message has the `map_entry` option, as the generated entries in descriptors do.
+    /// Whether the message has the `map_entry` option, which marks the key-value message that protoc generates for a
+    /// map field.
     pub(super) fn is_map_entry(&self) -> bool {
         let map_entry_option = self.options.iter().rfind(|option| option.name.trim_start_matches('.') == "map_entry");
         matches!(map_entry_option.map(|option| &option.value), Some(Value::Identifier(word) | Value::Text(word)) if word.eq_ignore_ascii_case("true"))
@@ -222,7 +223,7 @@ pub(super) struct Extend {
 
 #[derive(Clone, Debug)]
 pub(super) struct Enum {
-    /// `export` or `local`.
+    /// The `export` or `local` keyword before the declaration, if there is one.
     pub(super) visibility: Option<&'static str>,
     pub(super) name: String,
     pub(super) options: Vec<ProtoOption>,

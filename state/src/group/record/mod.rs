@@ -22,13 +22,13 @@ pub enum GroupRecord {
     OffsetCommit {
         /// The group and partition.
         key: OffsetKey,
-        /// The offset.
+        /// The committed offset, or `None` for a tombstone.
         value: Option<OffsetValue>,
     },
     /// An offset that takes effect when the transaction commits. Must be written in a transactional batch of this
     /// producer.
     TxnOffsetCommit {
-        /// The producer of the batch.
+        /// The ID of the transactional producer that committed the offset.
         producer_id: i64,
         /// The producer epoch.
         producer_epoch: i16,
@@ -52,7 +52,7 @@ pub enum GroupRecord {
         /// The group's metadata.
         value: Option<GroupMetadata>,
     },
-    /// A record of a consumer protocol group.
+    /// A record of a group that uses the `consumer` rebalance protocol (KIP-848).
     Consumer {
         /// The group ID.
         group_id: String,
@@ -77,7 +77,7 @@ pub struct OffsetKey {
 pub struct OffsetValue {
     /// The next offset to consume.
     pub offset: i64,
-    /// -1 if unknown.
+    /// The leader epoch of the last consumed record, or -1 if unknown.
     pub leader_epoch: i32,
     /// The topic ID at commit time, which detects a recreated topic. Zero if unknown.
     pub topic_id: Uuid,
@@ -92,7 +92,7 @@ pub struct OffsetValue {
 /// The latest generation of a classic group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMetadata {
-    /// Empty for a group that never had members.
+    /// The protocol type, such as `consumer`. Empty for a group that never had members.
     pub protocol_type: String,
     /// The generation.
     pub generation_id: i32,

@@ -46,8 +46,8 @@ impl PartitionLog {
             new.discard_after_failure(disk);
             return Err(error);
         }
-        // Until the swap completes, the files and the in-memory segment list disagree. After a failure, the log
-        // therefore rejects writes until a restart.
+        // Until the swap completes, the files and the in-memory segment list disagree. If it fails midway, poison the
+        // log, so that it rejects writes until a restart.
         self.swap_files(old, &mut new).inspect_err(|_| self.poison())?;
         let end = segments[at + old.len()].base_offset();
         let mut replaced = segments[..at].to_vec();

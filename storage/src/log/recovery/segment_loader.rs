@@ -41,7 +41,7 @@ pub(crate) struct ResumedSegment {
     pub(crate) point: RestartPoint,
 }
 
-/// The last segment after a full or partial check.
+/// The active segment after recovery has scanned it, from its start or from a restart point.
 pub(crate) struct RecoveredActiveSegment {
     pub(crate) segment: Segment,
     /// The offset after the last record.
@@ -55,7 +55,7 @@ struct SegmentScan {
     /// The offset after the last batch.
     end: i64,
     scan_end: ScanEnd,
-    /// Whether the scan found abort markers that it did not add to the transaction index.
+    /// Whether the scan found abort markers without indexing them. If so, the transaction index must be rebuilt.
     has_aborts: bool,
 }
 
@@ -234,7 +234,8 @@ impl SegmentLoader<'_> {
             // Data that survived a process crash may still be only in the page cache.
             segment.sync(self.disk)?;
         }
-        // Preallocated space may remain beyond the segment's end, so mark the file as needing truncation.
+        // Space that was preallocated before the crash may remain beyond the segment's end. Marking the segment as torn
+        // makes the next append truncate the file first, which releases that space.
         segment.mark_torn();
         Ok(RecoveredActiveSegment { segment, end, producers, read_bytes })
     }
@@ -304,8 +305,9 @@ impl SegmentLoader<'_> {
     }
 }
 
-/// Finds the newest restart point that matches the files of a segment of `length` bytes. Also returns the highest
-/// offset that any restart point, usable or not, proves to have been flushed.
+/// Restores a segment of `length` bytes to the newest restart point (a saved position from which recovery can resume)
+/// that matches its files. Restart points are stored in the producer snapshots, whose offsets are `snapshots`. Also
+/// returns the highest offset that any restart point, usable or not, proves to have been flushed.
 pub(crate) fn resume(
     disk: &dyn Disk,
     dir: &Path,

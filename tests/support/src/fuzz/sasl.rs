@@ -25,7 +25,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "be=no",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(|text| text.as_bytes().to_vec()).into();
-    // Replace each NUL with the message separator, except in PLAIN seeds, where NUL is part of the message.
+    // In the texts above, NUL stands for `SEPARATOR`, which a string cannot hold. Substitute it, except in the PLAIN
+    // seeds (prefix `p`), where NUL is part of the message.
     for seed in seeds.iter_mut().filter(|seed| seed[0] != b'p') {
         seed.iter_mut().filter(|byte| **byte == 0).for_each(|byte| *byte = SEPARATOR);
     }
@@ -57,7 +58,7 @@ pub fn check(bytes: &[u8]) -> bool {
     }
 }
 
-/// Asserts that a parse error has a line number.
+/// Returns whether parsing `text` succeeded. If it failed, asserts that the error has a line number.
 fn check_error_message(text: &str, result: Result<(), String>) -> bool {
     if let Err(error) = &result {
         assert!(error.starts_with("line "), "{text}: {error}");
@@ -65,7 +66,8 @@ fn check_error_message(text: &str, result: Result<(), String>) -> bool {
     result.is_ok()
 }
 
-/// Asserts that a module parses identically when all its tokens are quoted.
+/// Asserts that a JAAS login module, written out with its class name, keys and values quoted, parses to the same
+/// module.
 fn assert_quoted_round_trip(module: &JaasModule) {
     let quoted = |text: &str| {
         let text = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");

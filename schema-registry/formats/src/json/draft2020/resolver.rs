@@ -24,7 +24,7 @@ pub(super) enum Target<'a> {
 pub(super) struct RefResolver<'a> {
     pub(super) documents: &'a Documents,
     document_numbers: HashMap<String, usize>,
-    /// The schemas that have a URI, with their inner scope.
+    /// Schemas by URI. Each comes with the scope that applies inside it, after its own `$id` has taken effect.
     schemas: HashMap<Rc<str>, (&'a Value, Scope)>,
     /// The imported documents that have been referenced.
     pub(super) referenced_documents: Vec<Rc<str>>,
@@ -152,7 +152,8 @@ impl<'a> RefResolver<'a> {
                     }
                 }
                 for (name, value) in members.iter().filter(|(name, _)| name != "enum" && name != "const") {
-                    // Confluent's library skips unknown keywords only in imported documents.
+                    // As in Confluent's library, search under unknown keywords in the root document (number 0), but not
+                    // in imported documents.
                     let next = if scope.document == 0 { MemberKind::Keyword } else { member_kind.child(name) };
                     if next != MemberKind::Unknown {
                         self.index_uris(value, &scope, &location.child(name), next)?;
@@ -185,7 +186,8 @@ impl<'a> RefResolver<'a> {
     }
 }
 
-/// How Confluent's library classifies a member while it searches for URIs.
+/// The role of a JSON object member during the search for `$id`s and anchors, as Confluent's library classifies it.
+/// `Unknown` members are not searched.
 #[derive(Clone, Copy, PartialEq)]
 enum MemberKind {
     Keyword,

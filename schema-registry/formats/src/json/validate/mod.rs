@@ -17,7 +17,7 @@ use crate::json_parser::Value;
 const STEPS_MAX: usize = 5_000_000;
 /// The maximum depth of nested schemas. Bounds stack use.
 const DEPTH_MAX: usize = 400;
-/// The number of steps charged per microsecond of pattern matching.
+/// The steps counted against `STEPS_MAX` for each microsecond of regular expression matching.
 const PATTERN_STEPS: usize = 10;
 
 /// Scanning this many bytes of a rule or a value counts as one step.
