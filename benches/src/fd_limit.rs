@@ -10,7 +10,8 @@ pub(crate) fn raise(required: u64) -> Option<String> {
     let target = if enough { maximum } else { Some(required) };
     let raised = setrlimit(Resource::Nofile, Rlimit { current: target, maximum: target });
     if raised.is_err() {
-        // Raising the hard limit requires privileges and may be forbidden even for root.
+        // Fall back to the current hard limit. Raising that limit requires privileges and may be forbidden even for
+        // root.
         let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
     }
     let current = getrlimit(Resource::Nofile).current.or(current);

@@ -124,7 +124,7 @@ const STARTTIME_FIELD: usize = 19;
 
 fn stat(pid: u32) -> io::Result<Vec<String>> {
     let stat_text = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The name is in parentheses and may contain spaces.
+    // Skip past the process name, which is in parentheses and may contain spaces.
     let (_, fields) = stat_text.rsplit_once(") ").ok_or(io::ErrorKind::InvalidData)?;
     Ok(fields.split(' ').map(str::to_owned).collect())
 }

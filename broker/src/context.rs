@@ -53,16 +53,16 @@ impl<R: Default + Send + 'static> HandlerOutcome<R> {
     pub(crate) fn spawn(work: impl Future<Output = R> + Send + 'static) -> HandlerOutcome<R> {
         let mut tasks = JoinSet::new();
         tasks.spawn(work);
-        // The panic hook has already reported any panic.
+        // A panicked task yields the default response. The panic hook has already reported the panic.
         HandlerOutcome::defer(async move { tasks.join_next().await.and_then(Result::ok).unwrap_or_default() })
     }
 }
 
-/// The result of a handler that usually completes synchronously.
+/// The result of starting a handler, which usually finishes synchronously but may return a future.
 pub(crate) enum HandlerStart<R, F> {
     /// The handler has finished, so the connection's next request may start.
     Ready(HandlerOutcome<R>),
-    /// The connection's next request may start only after the future resolves.
+    /// The handler is still running. The connection's next request may start only after this future resolves.
     Pending(F),
 }
 
@@ -143,8 +143,8 @@ impl ConnectionInfo {
 
     /// Records the client's telemetry instance id. The broker forgets that client instance when this connection closes.
     pub(crate) fn set_client_instance_id(&self, client_instance_id: Uuid) {
-        // A proxy may carry several client instances on one connection. Only the first is recorded; the others expire
-        // when idle.
+        // A proxy may carry several client instances on one connection. Only the first is recorded, and so removed when
+        // the connection closes; the others expire when idle.
         let _ = self.client_instance_id.set(client_instance_id);
     }
 
@@ -275,8 +275,8 @@ impl Context {
         Some(LeaderEndpoint { id: state.leader, epoch: state.leader_epoch, host, port, rack })
     }
 
-    /// Whether the request comes from another broker. Any client can claim a broker's client id, so this also requires
-    /// `ClusterAction`.
+    /// Whether the request comes from another broker, judging by its client id. Any client can send such an id, so the
+    /// principal must also have the `ClusterAction` permission.
     pub(crate) fn is_from_broker(&self) -> bool {
         let id = self.client_id.strip_prefix(PEER_CLIENT_ID_PREFIX).and_then(|id| id.parse::<i32>().ok());
         id.is_some_and(|id| id != self.broker.node_id() && self.broker.image().broker(id).is_some())
@@ -294,8 +294,8 @@ impl Context {
         format!("/{}", self.connection.peer.ip())
     }
 
-    /// Returns a broker's advertised endpoint. If this broker advertises none, returns the name or address that the
-    /// client connected to.
+    /// Returns the endpoint that `broker_id` advertises for this connection's listener. If that is the local broker and
+    /// it advertises none, returns the name or address that the client connected to.
     pub(crate) fn advertised_endpoint(&self, broker_id: i32) -> Option<(String, u16)> {
         let (broker, connection) = (&self.broker, &self.connection);
         if broker_id == broker.node_id() {

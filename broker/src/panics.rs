@@ -52,7 +52,8 @@ pub fn abort_on_panic() {
     }));
 }
 
-/// Restores the thread's previous policy on drop, including during unwinding.
+/// Restores the thread's previous `IS_CONTAINED` value, which decides whether a panic aborts the process. It does so on
+/// drop, and therefore also during unwinding.
 struct ContainmentGuard {
     was_contained: bool,
 }
@@ -94,8 +95,8 @@ pub(crate) async fn contained<F: Future>(work: F) -> Result<F::Output, Panicked>
     .await
 }
 
-/// Runs `work` so that its panic aborts the process, even inside `contained`. Use it for calls into the broker's core,
-/// whose state may be inconsistent after a panic.
+/// Runs `work` so that its panic aborts the process, even inside `contained`, which otherwise catches panics. Use it
+/// for calls into the broker's core, whose state may be inconsistent after a panic.
 pub(crate) async fn uncontained<F: Future>(work: F) -> F::Output {
     let mut work = pin!(work);
     poll_fn(|context| {

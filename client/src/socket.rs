@@ -151,7 +151,7 @@ impl Socket {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 count => return count,
             }
-            // If the stream has ended, the next iteration detects that when it reads from the TLS session.
+            // The byte count can be ignored: at end of stream, `drain_plaintext` reports that in the next iteration.
             session.read_tls(&mut NonBlockingIo(tcp))?;
             if let Err(error) = session.process_new_packets() {
                 // Try to send the fatal alert, but report the original error.

@@ -15,7 +15,8 @@ use state::cluster::{Command, CommandResult};
 /// next generation.
 pub(crate) type RaftId = u64;
 
-/// Combines a node id and a generation. The first generation is 0.
+/// Builds a raft id from a node id and a generation, which starts at 0 and increases when the node rejoins with an
+/// empty disk.
 pub(crate) fn raft_id(node_id: i32, generation: u32) -> RaftId {
     u64::from(generation) << 32 | u64::from(node_id.unsigned_abs())
 }
@@ -38,8 +39,8 @@ pub(crate) fn is_quorum(configs: &[BTreeSet<RaftId>], included: impl Fn(RaftId) 
     !configs.is_empty() && configs.iter().all(has_majority)
 }
 
-/// Whether two entries cannot be in the same log, because the term would have to decrease between them or differ at one
-/// index.
+/// Whether two entries cannot be in the same log: the later entry has the lower term, or they have the same index but
+/// different terms.
 pub(crate) fn log_ids_conflict(first: LogId, other: LogId) -> bool {
     (first.index <= other.index && first.leader_id > other.leader_id)
         || (other.index <= first.index && other.leader_id > first.leader_id)
@@ -99,11 +100,12 @@ impl fmt::Display for Address {
 /// A snapshot file that is sent to or received from a peer.
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
-    /// The file's current or intended path.
+    /// The path of the snapshot file. For a snapshot that is still to be received, this is the temporary path that it
+    /// will be written to.
     pub(crate) path: PathBuf,
 }
 
-/// The maximum command size in bytes of JSON, enough for 10,000 partitions with dozens of replicas.
+/// The maximum size of a JSON-encoded command. It is enough for 10,000 partitions with dozens of replicas.
 pub const MAX_COMMAND_BYTES: usize = 8 << 20;
 
 /// The version of the proposal encoding in the log.

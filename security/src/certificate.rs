@@ -51,8 +51,8 @@ impl CertificateInfo {
         Ok(certificate.info())
     }
 
-    /// Whether the certificate passes host name verification for `host`. The common name is used only if there are no
-    /// DNS names; Go clients ignore it even then.
+    /// Whether the certificate passes host name verification for `host`. This check falls back to the common name if
+    /// there are no DNS names. Go clients have no such fallback.
     pub fn matches_host(&self, host: &str) -> bool {
         let host = host.trim_start_matches('[').trim_end_matches(']');
         if let Ok(address) = host.parse::<IpAddr>() {
@@ -94,7 +94,7 @@ pub(crate) struct Certificate<'a> {
     pub(crate) subject: &'a [u8],
     pub(crate) key: PublicKey<'a>,
     extensions: Reader<'a>,
-    /// The algorithm's object identifier and parameters.
+    /// The object identifier and parameters of the algorithm that signed the certificate.
     pub(crate) signature_algorithm: &'a [u8],
     pub(crate) signature: &'a [u8],
 }
@@ -102,7 +102,7 @@ pub(crate) struct Certificate<'a> {
 /// A `SubjectPublicKeyInfo`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PublicKey<'a> {
-    /// The complete element, including tag and length.
+    /// The DER encoding of the whole `SubjectPublicKeyInfo`, including tag and length.
     pub(crate) der: &'a [u8],
     /// The algorithm's object identifier and parameters.
     pub(crate) algorithm: &'a [u8],
@@ -182,8 +182,8 @@ impl<'a> Certificate<'a> {
         self.version < 3 || self.has_ca_flag() && usage.is_none_or(signs)
     }
 
-    /// Whether the basic constraints extension has CA:TRUE. `openssl req -x509` sets that flag on every certificate,
-    /// even one that a CA signs.
+    /// Whether the basic constraints extension has CA:TRUE. End-entity certificates can have it too:
+    /// `openssl req -x509` sets the flag on every certificate, even one that a CA signs.
     pub(crate) fn has_ca_flag(&self) -> bool {
         let constraints = self.extension(BASIC_CONSTRAINTS).and_then(|value| Reader::new(value).enter(SEQUENCE));
         constraints.and_then(|mut inside| inside.take(0x01)).is_some_and(|is_ca| is_ca != [0])
@@ -228,8 +228,8 @@ impl<'a> Certificate<'a> {
         Reader::new(self.extension(KEY_IDENTIFIER)?).take(OCTET_STRING)
     }
 
-    /// Whether the certificate has a caIssuers URL. Public CAs include one, because they almost always sign with an
-    /// intermediate.
+    /// Whether the certificate has a caIssuers URL, from which its issuer's certificate can be downloaded. That
+    /// suggests a public CA, which almost always signs with an intermediate certificate.
     pub(crate) fn has_ca_issuers_url(&self) -> bool {
         let value = self.extension(AUTHORITY_INFO_ACCESS);
         value.is_some_and(|value| value.windows(CA_ISSUERS.len()).any(|part| part == CA_ISSUERS))

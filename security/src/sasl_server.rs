@@ -29,7 +29,7 @@ impl ServerExchange {
         ServerExchange { mechanism, phase: "authentication", state }
     }
 
-    /// Starts a re-authentication. Only the error message differs.
+    /// Starts a re-authentication. It differs from `new` only in the wording of the failure message.
     pub fn reauthentication(mechanism: Mechanism) -> ServerExchange {
         ServerExchange { phase: "re-authentication", ..ServerExchange::new(mechanism) }
     }

@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Secret(String);
 
 impl Secret {
-    /// Wraps `text`.
+    /// Wraps `text` so that it is never printed.
     pub fn new(text: impl Into<String>) -> Secret {
         Secret(text.into())
     }

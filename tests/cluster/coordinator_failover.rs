@@ -61,7 +61,7 @@ impl GroupProgress {
                 Ok(Some(GroupEvent::Revoked(_)) | None) => {}
                 Err(error) => assert!(error.is_retriable(), "{error}"),
             }
-            // A failed commit may or may not have been applied.
+            // Record only acknowledged commits. A failed commit may or may not have been applied.
             if uncommitted >= 10 && consumer.commit().await.is_ok() {
                 // Skip newly assigned partitions: the consumer is at the group's committed offset there, not at the
                 // position in `next_offsets`.
@@ -142,7 +142,7 @@ pub(crate) async fn producer(cluster: &Cluster) -> TransactionalProducer {
     }
 }
 
-/// Returns the numbers whose commit was acknowledged.
+/// Writes numbered transactions until told to stop, and returns the numbers of those whose commit was acknowledged.
 async fn write_transactions_until_stopped(
     cluster: Cluster,
     next_number: Arc<AtomicU64>,

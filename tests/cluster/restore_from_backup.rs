@@ -16,8 +16,8 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success(), "failed to copy {}: {copied}", from.display());
 }
 
-/// After a full shutdown, broker 2 starts with older partition data. Its metadata log is not rolled back, because the
-/// other brokers would have to start first if broker 2 had lost committed metadata entries.
+/// After a full shutdown, broker 2 starts with partition data from an old backup. The test keeps its current metadata
+/// log: if broker 2 had also lost committed metadata entries, the other brokers would have to start before it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);
@@ -30,7 +30,7 @@ async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     nodes.until_in_sync(1, TOPIC).await;
     load.await_progress().await;
     let written = load.stop().await;
-    // Stop broker 2 last, so that its log would be considered authoritative.
+    // Stop broker 2 last, so that the cluster would trust its log as the most complete unless it detects the restore.
     [1, 3, 2].into_iter().for_each(|id| nodes.stop(id));
     fs::remove_dir_all(older.join(METADATA_DIR)).unwrap();
     copy(&data.join(METADATA_DIR), &older.join(METADATA_DIR));
@@ -44,8 +44,8 @@ async fn broker_restored_from_old_backup_does_not_truncate_peers() {
     check_replicas(&nodes, TOPIC, PARTITIONS);
 }
 
-/// The backup is taken from a running broker, like a volume snapshot, so it has the same broker incarnation as the
-/// process that is stopped later. The other brokers keep running.
+/// The backup is taken from a running broker, like a volume snapshot. It therefore has the ID of the broker's latest
+/// incarnation, and must be detected as stale although that ID matches. The other brokers keep running.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn broker_restored_from_volume_snapshot_is_detected_as_stale() {
     let mut nodes = TestCluster::start(3, &["min.insync.replicas=2"]);

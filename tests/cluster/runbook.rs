@@ -242,7 +242,8 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     original.wait_until_healthy().await;
     let log_mentions = |cluster: &Supervisor, host: &str| cluster.nodes.values().any(|node| node.log().contains(host));
 
-    // A copy of a node that starts with the original cluster's voter list is rejected.
+    // A node restored from a backup must refuse to start with the original cluster's voter list, because the original
+    // node is still running there.
     let mut drill = Supervisor::new(3, Path::new(ottla_path()), &[]);
     (1..=3).for_each(|id| copy(&backups[id as usize - 1], &drill.node(id).data_dir));
     let list: Vec<String> = original.nodes.values().map(Node::controller_address).collect();
@@ -253,7 +254,8 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     assert_exits_with(drill.node(id), "has a copy of its data directory");
     drill.node(id).settings = own_settings;
 
-    // With a new voter list, one copy waits for a quorum, and three copies form a separate cluster.
+    // With the new cluster's voter list, one restored node waits for a quorum, and three restored nodes form a separate
+    // cluster.
     drill.node(id).start();
     until_waiting(&mut drill, id, "ottla cluster recover").await;
     (1..=3).filter(|other| *other != id).for_each(|other| drill.node(other).start());
@@ -261,7 +263,7 @@ async fn a_restore_drill_never_touches_the_original_cluster() {
     ottla(&["topic", "delete", "first", "-b", &drill.node(1).client_address()], "");
     drill.stop_all();
 
-    // A single copy serves clients after `ottla cluster recover`, without a voter list.
+    // A single restored node serves clients after `ottla cluster recover`, without a voter list.
     copy(&backups[0], &drill.node(1).data_dir);
     recover(drill.node(1), &["--execute"]);
     drill.node(1).settings.clear();

@@ -1,4 +1,5 @@
-//! Records what was sent and acknowledged, and checks partitions against it.
+//! The crash tests' ledger: it records what was sent and acknowledged, so that the contents of partitions can be
+//! checked against it.
 
 use std::collections::BTreeMap;
 
@@ -53,10 +54,10 @@ pub(crate) struct Ledger {
     pub(crate) acknowledged: u64,
     pub(crate) commits: u64,
     pub(crate) deletions: u64,
-    /// Whether the log start checkpoint was removed after the pending DeleteRecords request was sent. The response to
-    /// that request then guarantees nothing.
+    /// Whether the test removed the log start offset checkpoint after it sent the pending DeleteRecords request. The
+    /// deleted records may then reappear even if that request succeeds.
     pub(crate) is_deletion_unreliable: bool,
-    /// Records read and compared.
+    /// The number of records that have been read back and compared with the ledger.
     pub(crate) records_read: u64,
     /// The topic's `retention.bytes`, beyond which old segments may be deleted.
     pub(crate) retention_bytes: Option<usize>,
@@ -138,7 +139,7 @@ impl Ledger {
             ),
         }
         let attempted = attempted.max(start);
-        // Records that were observed as deleted must not reappear.
+        // Raise the lower bound to the observed log start, so that later checks fail if deleted records reappear.
         ledger.log_start_bounds = (start, attempted);
         let copies = ledger.validate_records(partition, contents);
         for (id, sent) in &mut ledger.sent {

@@ -74,13 +74,13 @@ pub(crate) struct RawRecord {
     pub(crate) attributes: u8,
     pub(crate) timestamp_delta: i64,
     pub(crate) offset_delta: i64,
-    /// Added to the record's declared length.
+    /// Added to the record's declared length to make it wrong; 0 for a valid record.
     pub(crate) length_error: i64,
     /// The encoded record from the key length onward.
     pub(crate) content: &'static [u8],
 }
 
-/// Key `k`, value `v`, no headers.
+/// The encoded key, value and headers of a record: key `k`, value `v`, no headers.
 pub(crate) const KEY_AND_VALUE: &[u8] = &[2, b'k', 2, b'v', 0];
 
 /// A valid record at `offset_delta`.

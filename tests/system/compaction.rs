@@ -168,7 +168,6 @@ async fn cleaner_respects_enable_flag_and_dedupe_buffer_size() {
     assert_eq!(consume_offsets(&cluster, TOPIC, 0, KEY_COUNT as i64).await.len(), KEY_COUNT, "all keys are distinct");
 }
 
-/// Appends one record.
 async fn put(producer: &mut Producer, topic: &str, key: &str, value: Option<&str>, timestamp_ms: i64) {
     let value = value.map(|value| value.to_owned().into());
     let record = OutgoingRecord { key: Some(key.to_owned().into()), value, timestamp_ms, ..Default::default() };

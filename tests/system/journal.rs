@@ -1,4 +1,5 @@
-//! The journal in a running broker: when it exists, and what it restores after a power loss.
+//! Tests of a running broker's write-ahead journal: when the broker uses one, and which records it restores after a
+//! power loss.
 
 use std::fs;
 use std::process::Command;
@@ -17,8 +18,8 @@ const SMALL_JOURNAL: &str = "ottla.log.journal.bytes=1048576";
 const PARTITIONS: i32 = 4;
 const ROUNDS_MAX: usize = 5_000;
 
-/// Produces numbered records to all partitions until some have gone through the journal. Returns each partition's
-/// values, or `None` if the temporary directory is on a file system that gets no journal.
+/// Produces numbered records to all partitions until some have been written to the write-ahead journal. Returns each
+/// partition's values, or `None` if the broker uses no journal on the temporary directory's file system.
 async fn produce_until_journaled(broker: &BrokerProcess) -> Option<Vec<String>> {
     if !storage::Disk::benefits_from_journal(&storage::OsDisk, &broker.data_dir()) {
         eprintln!("skipped: this file system does not use a journal");
@@ -67,7 +68,8 @@ async fn light_load_or_a_size_of_zero_creates_no_journal() {
 
 #[tokio::test]
 async fn journal_restores_records_that_a_power_loss_dropped() {
-    // Try several times, because on a slow machine a checkpoint may empty the journal before the kill.
+    // Try several times, because on a slow machine the broker may flush its segments and empty the journal before it is
+    // killed.
     for _ in 0..5 {
         let mut broker = BrokerProcess::start(&[SMALL_JOURNAL]);
         let Some(values) = produce_until_journaled(&broker).await else { return };

@@ -9,7 +9,8 @@ use crate::authorization::any_file_contains;
 
 const SECRET: &str = "her-secret";
 
-/// Extracts the client properties that the broker logs for `clients`, and fills in the password.
+/// Extracts the client properties that the broker logs under the line that starts with `clients`, and fills in the
+/// password.
 fn logged_client_properties(log: &str, clients: &str, password: &str) -> String {
     let lines = log.lines().skip_while(|line| !line.starts_with(clients)).skip(1);
     let lines = lines.take_while(|line| line.starts_with("  ")).map(|line| line.trim().to_owned() + "\n");

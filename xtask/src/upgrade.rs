@@ -8,7 +8,7 @@ use crate::{paths, process};
 
 /// The commit of the oldest release from which a rolling upgrade must work.
 const PREVIOUS_RELEASE: &str = "f23ee41ebe1c768980eb072c47a48383d96b35b0";
-/// Environment variable with the path of a prebuilt binary of that release, to skip the build.
+/// Environment variable with the path of a prebuilt binary of `PREVIOUS_RELEASE`, to skip the build.
 const PREVIOUS_BIN: &str = "OTTLA_PREVIOUS_BIN";
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {

@@ -43,7 +43,8 @@ async fn refresh_certificates(
     mut images: watch::Receiver<Arc<Image>>,
     mut stop: watch::Receiver<bool>,
 ) {
-    // Only a broker with certificates handles SIGHUP. Otherwise the signal terminates the process as usual.
+    // This function runs only on a broker with certificates. On other brokers no handler is installed, so SIGHUP
+    // terminates the process as usual.
     let mut hangups = signal(SignalKind::hangup()).ok();
     let mut delay = CHECK_INTERVAL;
     loop {

@@ -47,7 +47,7 @@ const READ_COMMITTED: i8 = 1;
 /// is next to be sent, so a connection holds at most one large response.
 const IMMEDIATE_MAX_BYTES: usize = 128 * 1024;
 
-/// Records up to this size are sent without being charged to a memory budget.
+/// A partition's records in a response are not counted against any memory budget if they hold at most this many bytes.
 const UNCHARGED_BYTES: usize = 8 * 1024;
 /// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
 const SHORT_WAIT: Duration = Duration::from_millis(20);
@@ -90,7 +90,7 @@ fn error_response(error_code: ErrorCode) -> FetchResponse {
 }
 
 /// Identifies the fetching replica; `None` for consumers, whose replica id is negative. Before v15 the request has no
-/// broker epoch, so the registered one is assumed.
+/// broker epoch, so the replica's current epoch in the cluster metadata is used.
 fn follower_incarnation(context: &Context, request: &FetchRequest) -> Option<BrokerIncarnation> {
     let state = &request.replica_state;
     let (broker_id, broker_epoch) = if context.version < FIRST_REPLICA_STATE_VERSION {
@@ -127,7 +127,7 @@ fn plan(context: &Context, request: FetchRequest) -> Result<FetchPlan, ErrorCode
             topic: topic_key.clone(),
             partition: partition.partition,
             fetch_offset: partition.fetch_offset,
-            // In Fetch, unlike other APIs, any negative epoch means unknown.
+            // In Fetch, unlike other APIs, any negative epoch means unknown, so normalize it to -1.
             current_leader_epoch: partition.current_leader_epoch.max(-1),
             last_fetched_epoch: partition.last_fetched_epoch,
             max_bytes: partition.partition_max_bytes,
@@ -158,7 +158,8 @@ struct ConsumerFetch {
     /// Whether the consumer sent a rack, in which case a leader may have redirected it to this replica (KIP-392).
     /// Consumers without a rack reach a follower only by mistake.
     has_rack: bool,
-    /// The preferred read replica per partition, or empty if there is none. A redirected fetch does not wait.
+    /// For each partition, the replica that the consumer should read from instead (KIP-392). Empty if no partition is
+    /// redirected; otherwise the fetch responds without waiting.
     preferred_replicas: Vec<i32>,
 }
 
@@ -221,7 +222,8 @@ impl ConsumerFetch {
         }
     }
 
-    /// Looks up the partitions. Authorizes on every call, because sessions and long polls can outlast a permission.
+    /// Looks up the partitions. Authorization is checked on every call, because a permission can be revoked during a
+    /// fetch session or a long poll.
     fn resolve(&self) -> Vec<PartitionRead> {
         let mut last: Option<(&TopicKey, Result<(), ErrorCode>)> = None;
         let reads = self.plan.targets.iter().map(|target| {
@@ -320,8 +322,8 @@ impl ConsumerFetch {
         }
     }
 
-    /// Builds an empty throttled response, which leaves the session unchanged. A newly created session is discarded,
-    /// and the client starts over.
+    /// Builds the empty response for a throttled client. An existing fetch session continues unchanged. A session that
+    /// this request created is discarded, so the client must send a full fetch again.
     fn throttled_response(&self, throttle_time_ms: i32) -> FetchResponse {
         let session_id = self.context.broker.fetch_sessions().throttled_session_id(&self.plan);
         FetchResponse { throttle_time_ms, session_id, ..Default::default() }
@@ -384,20 +386,20 @@ async fn read_within_budget(
     {
         return (reads, readable_bytes);
     }
-    // Slow consumers have used up the memory budget for Fetch responses, so read only one batch and account for its
-    // memory like that of any other response.
+    // Slow consumers have used up the memory budget for Fetch responses. Read only one batch, and count it against the
+    // general budget for responses instead.
     drop(reads);
     let mut reads = read_all_partitions(targets, resolve(), ReadLimits { total_bytes: 0, ..limits }).await;
     for slice in reads.iter_mut().map(|reads| &mut reads.slice).filter(|slice| slice.held_bytes > UNCHARGED_BYTES) {
-        // If the records fit neither in memory nor in a spill file, respond without them; the consumer then fetches
-        // again.
+        // If the records fit neither in memory nor in a temporary file on disk, respond without them; the consumer then
+        // fetches again.
         let chunks = memory.charge_or_spill(slice.records.chunks().to_vec(), slice.held_bytes).unwrap_or_default();
         slice.records = Records::from_chunks(chunks);
     }
     (reads, readable_bytes)
 }
 
-/// The memory that the records keep alive.
+/// The memory that cannot be freed while the records in `reads` are held.
 fn held_bytes(reads: &[PartitionRead]) -> usize {
     reads.iter().map(|reads| reads.slice.held_bytes).sum()
 }
@@ -453,11 +455,10 @@ fn record_metrics(read: &PartitionRead) {
     }
 }
 
-/// Whether to respond now, regardless of `min_bytes`.
+/// Whether to respond now, regardless of `min_bytes`: a partition has an error or a diverging epoch.
 ///
-/// A consumer keeps fetching a deleted topic for several seconds, and an immediate response would make it spin. So
-/// partitions that were already unknown or unauthorized when the fetch arrived end the wait only if the fetch has no
-/// other partitions.
+/// A partition that was already unknown or unauthorized when the fetch arrived ends the wait only if all partitions
+/// were. A consumer keeps fetching a deleted topic for several seconds, and immediate responses would make it spin.
 fn must_respond_now(reads: &[PartitionRead], initially_absent: Option<&[bool]>) -> bool {
     let was_absent = |index: usize| initially_absent.map_or(reads[index].is_absent(), |absent| absent[index]);
     let must_report = |(index, reads): (usize, &PartitionRead)| {

@@ -33,7 +33,7 @@ pub(crate) async fn handle(context: Context, request: ListGroupsRequest) -> Hand
                         group_type: group.group_type.to_owned(),
                     }));
                 }
-                // These groups have moved to another broker, which lists them.
+                // Not an error: this coordinator's groups have moved to another broker, which lists them.
                 Err(ErrorCode::NOT_COORDINATOR) => {}
                 Err(code) => response.error_code = code,
             }

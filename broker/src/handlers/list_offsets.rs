@@ -26,7 +26,8 @@ const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const EARLIEST_PENDING_UPLOAD: i64 = -6;
-/// The first versions that support OFFSET_NOT_AVAILABLE and each special timestamp.
+/// The first version that supports OFFSET_NOT_AVAILABLE. The next constants give the first version for each special
+/// timestamp above.
 const FIRST_NOT_AVAILABLE_VERSION: i16 = 5;
 const FIRST_MAX_TIMESTAMP_VERSION: i16 = 7;
 const FIRST_EARLIEST_LOCAL_VERSION: i16 = 8;
@@ -58,7 +59,8 @@ pub(crate) async fn handle(context: Context, request: ListOffsetsRequest) -> Lis
         (CONSUMER_REPLICA_ID, _) => Isolation::HighWatermark,
         _ => Isolation::LogEnd,
     };
-    // Recognize followers, which send ListOffsets to find the start and end of the leader's logs.
+    // Followers send ListOffsets to find the start and end of the leader's logs. They need `ClusterAction` instead of
+    // `Describe` on each topic.
     let is_follower = request.replica_id > CONSUMER_REPLICA_ID && context.has_cluster_action();
     for topic in request.topics {
         let permitted = match is_follower {
@@ -99,8 +101,8 @@ async fn partition_response(
     }
     let partitions = context.broker.partitions();
     let found = match isolation {
-        // A follower truncates its log based on the response, so only a broker whose leadership lease is valid may
-        // respond.
+        // A follower truncates its log based on the response, so a deposed leader must not respond. This lookup
+        // therefore also requires a valid lease from the controller.
         Isolation::LogEnd => partitions.leader_by_name(topic, index),
         Isolation::HighWatermark | Isolation::LastStable => partitions.leader_for_read_by_name(topic, index),
     };

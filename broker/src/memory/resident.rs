@@ -1,7 +1,7 @@
-//! Tracks the resident memory of the process, which the budgets only estimate.
+//! Tracks the actual resident memory of the process. The broker's memory budgets only estimate it.
 //!
-//! The allocator keeps freed pages for a second, separately for each arena, so a burst of large requests can leave twice their
-//! size resident. Near the limit those pages are returned to the kernel at once.
+//! The allocator keeps freed pages for a second, separately for each arena, so a burst of large requests can leave
+//! twice their size resident. Near the memory limit those pages are returned to the kernel at once.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,13 +13,15 @@ pub fn set_allocator_purge(purge: fn()) {
     let _ = PURGE.set(purge);
 }
 
-/// The resident anonymous memory of the process.
+/// Samples the process's resident anonymous memory, and makes the allocator release unused pages when that memory nears
+/// the limit.
 pub(super) struct ResidentMemory {
     limit_bytes: usize,
     /// The bytes allocated since the resident size was last sampled.
     churn_bytes: AtomicUsize,
     sampled_bytes: AtomicUsize,
-    /// A lower bound on the resident size since the allocator last returned its unused pages to the kernel.
+    /// The smallest resident size sampled since the allocator last returned its unused pages to the kernel. It
+    /// approximates the memory that is in use, which a purge cannot free.
     live_bytes: AtomicUsize,
 }
 
@@ -37,12 +39,13 @@ impl ResidentMemory {
             return;
         }
         self.churn_bytes.store(0, Ordering::Relaxed);
-        // If no purge function is registered, the broker is embedded in another process, whose memory use is not the
-        // broker's.
+        // Do nothing if no purge function is registered. The broker is then embedded in another process, whose memory
+        // use is not the broker's.
         let Some(purge) = PURGE.get() else { return };
         let mut resident_bytes = anonymous_bytes().unwrap_or(0);
         let live_bytes = self.live_bytes.fetch_min(resident_bytes, Ordering::Relaxed);
-        // Reusing purged pages causes page faults, so purge only if it can free a significant amount.
+        // Purge only near the limit, and only if memory has grown enough for a purge to free a significant amount,
+        // because reusing purged pages causes page faults.
         if resident_bytes + bytes > self.limit_bytes / 8 * 5 && resident_bytes > live_bytes + self.limit_bytes / 16 {
             purge();
             resident_bytes = anonymous_bytes().unwrap_or(0);

@@ -51,7 +51,7 @@ impl TopicView {
     }
 }
 
-/// The snapshot for one scrape.
+/// The broker state from which the metrics of one Prometheus scrape are computed.
 pub(super) struct ScrapeView<'a> {
     pub(super) broker: &'a Broker,
     pub(super) image: Arc<Image>,
@@ -70,15 +70,15 @@ pub(super) struct ScrapeView<'a> {
     pub(super) reassigning: usize,
     /// Partitions that only this broker could serve but whose logs it cannot open.
     pub(super) damaged: usize,
-    /// The largest lag of any follower replica here. `source_brokers` holds the leaders of those replicas.
+    /// The largest lag among this broker's follower replicas. `source_brokers` holds the leaders that they fetch from.
     pub(super) max_lag: i64,
     pub(super) source_brokers: BTreeSet<i32>,
     pub(super) logs_bytes: u64,
     /// The led partitions; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) partitions: Vec<PartitionView>,
-    /// The followed partitions, also subject to `ottla.metrics.partitions.max`.
+    /// The partitions that this broker follows; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) followed: Vec<FollowedView>,
-    /// The topics, also subject to `ottla.metrics.partitions.max`.
+    /// The topics; empty if there are more than `ottla.metrics.partitions.max`.
     pub(super) topics: Vec<TopicView>,
 }
 

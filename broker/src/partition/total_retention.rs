@@ -1,7 +1,8 @@
 //! `ottla.log.retention.total.bytes`: a size limit for all logs of a node. The oldest segments are deleted first,
 //! regardless of their partition.
 //!
-//! Appends count down the remaining budget, so segment sizes are summed only once it is exhausted.
+//! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
+//! that counter runs out.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -48,17 +49,18 @@ impl Default for TotalRetention {
 }
 
 impl TotalRetention {
-    /// Counts appended bytes.
+    /// Subtracts appended bytes from `left_bytes`, and requests a check of the total log size when they run out.
     pub(super) fn record_append(&self, bytes: usize) {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let before = self.left_bytes.fetch_sub(bytes, Ordering::AcqRel);
-        // Notify only when crossing zero; below zero a check is already pending.
+        // Request a check only from the append that makes `left_bytes` negative. If it was negative before, a check is
+        // already pending.
         if before >= 0 && before < bytes {
             self.check_requested.notify_one();
         }
     }
 
-    /// Requests a check, for example because the limit may have changed.
+    /// Requests a check of the total log size against the limit, for example because the limit may have changed.
     pub(super) fn request_check(&self) {
         self.check_requested.notify_one();
     }
@@ -102,7 +104,8 @@ impl TotalRetention {
         }
     }
 
-    /// Returns the number and total size of the deleted segments.
+    /// Deletes the oldest segments across `partitions` to free `excess_bytes`. Returns the number and total size of the
+    /// deleted segments.
     fn delete_oldest(&self, partitions: &[Arc<Partition>], excess_bytes: u64) -> (usize, u64) {
         let deletable = |partition: &Arc<Partition>| match partition.is_internal() {
             true => Vec::new(),
@@ -144,7 +147,8 @@ impl TotalRetention {
     }
 }
 
-/// Returns how many leading segments to delete from each log to free `excess_bytes`.
+/// Returns, for each log, how many of its first segments to delete so that `excess_bytes` are freed in total. The
+/// oldest segments across all logs are chosen first.
 fn select_oldest(logs: &[Vec<ClosedSegment>], excess_bytes: u64) -> Vec<usize> {
     let mut delete_counts = vec![0; logs.len()];
     let heads = logs.iter().enumerate().filter_map(|(log, segments)| Some(Reverse((segments.first()?.newest_ms, log))));

@@ -69,9 +69,9 @@ impl<W: WriteHalf> ResponseQueue<W> {
         self.request_bytes = self.request_bytes.saturating_add(bytes);
     }
 
-    /// Whether ready responses may be held back to share a write with the response to an already received request.
-    /// Fewer writes matter: sending small responses is a quarter of the broker's work, and receiving them costs the
-    /// client as much.
+    /// Whether the ready responses may wait for the response to the next request, if that request has already arrived,
+    /// so that one write sends them all. Fewer writes matter: sending small responses is a quarter of the broker's
+    /// work, and receiving them costs the client as much.
     pub(crate) fn may_coalesce(&self) -> bool {
         self.queue.is_empty() && !self.out.chunks.is_empty() && self.request_bytes < COALESCE_MAX_BYTES
     }

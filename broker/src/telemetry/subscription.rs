@@ -72,7 +72,7 @@ impl Client<'_> {
     }
 }
 
-/// A parsed subscription.
+/// A client metrics subscription (KIP-714): which metrics the matching clients push, and how often.
 #[derive(Debug)]
 pub(crate) struct Subscription {
     metrics: Vec<String>,
@@ -116,7 +116,7 @@ fn parse_match(entry: &str) -> Option<(Selector, Regex)> {
     Some((selector, build(&format!("^(?:{pattern})$"))?))
 }
 
-/// The effective subscription of one client.
+/// The result of merging all subscriptions that match one client.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct EffectiveSubscription {
     /// Metric name prefixes; a lone `*` means all metrics.

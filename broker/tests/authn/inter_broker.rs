@@ -107,7 +107,7 @@ async fn brokers_authenticate_with_cluster_secret_and_replicate() {
         loop {
             let produced = leader.send_version(&request, 12).await.unwrap();
             let code = produced.responses[0].partition_responses[0].error_code;
-            // The broker may not know yet that it is the leader.
+            // Retry on retriable errors, because the broker may not know yet that it is the leader.
             if !code.is_retriable() {
                 return code;
             }

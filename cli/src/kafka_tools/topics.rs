@@ -278,8 +278,8 @@ async fn describe(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     let mut text = String::new();
     for mut topic in described {
         if parsed_id.is_some() {
-            // Hide the eligible leader replicas (ELR) to match Kafka's tool, which looks up topic IDs with a request
-            // whose response lacks those fields.
+            // Hide the eligible leader replicas (ELR) when the topic is selected by ID. Kafka's tool does not show them
+            // in that case, because it uses a request whose response lacks those fields.
             let partitions = topic.partitions.iter_mut();
             partitions
                 .for_each(|partition| (partition.eligible_leader_replicas, partition.last_known_elr) = (None, None));

@@ -23,7 +23,7 @@ pub(crate) fn json_with_embedded<V: Versioned>(bytes: &Bytes) -> Result<String, 
 }
 
 fn write<V: Versioned>(bytes: &Bytes, decodes_embedded: bool) -> Result<String, DecodeError> {
-    // The typed decoder validates all lengths, so the walk below can trust them.
+    // Decode the message first only to validate it, so that the conversion below can trust every length in it.
     internal::decode::<V>(bytes.clone())?;
     let mut decoder = Decoder::new(bytes.clone());
     let version = decoder.i16()?;
@@ -34,7 +34,7 @@ fn write<V: Versioned>(bytes: &Bytes, decodes_embedded: bool) -> Result<String, 
     Ok(text)
 }
 
-/// A field-by-field cursor over one message.
+/// Reads one encoded message field by field and converts it to JSON.
 struct JsonConverter {
     decoder: Decoder,
     version: i16,

@@ -16,7 +16,7 @@ use crate::subject::QualifiedName;
 use crate::submitted_schema::{Candidate, Submission};
 use crate::version_response::VersionView;
 
-/// Options for a lookup.
+/// Options for finding the registered version that matches a submitted schema.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LookupOptions {
     pub(crate) normalize: bool,
@@ -158,8 +158,9 @@ impl Registry {
             return true;
         }
         let is_avro = new.schema_type == SchemaType::Supported(SchemaKind::Avro);
-        // Decide cheaply whether two different Avro texts could be equivalent. Reordered attributes leave the length
-        // unchanged, and other registries store JSON with spaces.
+        // The texts differ, and the comparison below is expensive, so first check cheaply whether two Avro texts could
+        // still be equivalent. Equal lengths suggest reordered attributes, and a space after a colon suggests that
+        // another registry stored the JSON in its own format.
         let may_differ = is_avro && (is_resolved || new.text.len() == old.text.len() || old.text.contains("\": "));
         if !(may_differ || is_avro && options.normalize || options.normalize_stored || version.is_from_karapace) {
             return false;
@@ -211,7 +212,8 @@ impl Registry {
     }
 }
 
-/// Compares metadata, allowing `confluent:version` to be present on only one side.
+/// Compares schema metadata. The `confluent:version` property is ignored if only `old` has it. If only `new` has it, it
+/// must equal `old_version`.
 fn is_same_metadata(new: Option<&Metadata>, old: Option<&Metadata>, old_version: u32) -> bool {
     let version_property =
         |metadata: Option<&Metadata>| metadata.and_then(Metadata::confluent_version)?.parse::<u32>().ok();

@@ -73,8 +73,8 @@ impl Registry {
         }
     }
 
-    /// Chooses the subject version that represents a schema ID in responses. `subject` is only a hint, because clients
-    /// may pass any subject.
+    /// Returns one of the subject versions that use schema `id`, to describe that schema in a response. `subject` is
+    /// only a hint: clients may pass a subject that does not use the ID.
     pub(crate) fn version_for_id(&self, id: i32, subject: &str) -> Option<VersionView> {
         let id = u32::try_from(id).ok()?;
         let name = QualifiedName::parse(subject);
@@ -229,7 +229,7 @@ impl Registry {
     }
 }
 
-/// The maximum length of a list of schemas.
+/// The maximum number of entries in one page of a schema listing.
 pub(crate) const SCHEMAS_MAX: usize = 1000;
 
 /// Qualifies the references with their context if the request has `referenceFormat=qualified`.

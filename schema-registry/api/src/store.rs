@@ -1,4 +1,5 @@
-//! The state materialized from the topic: subjects, versions, configs and modes. It changes only by applying records.
+//! The registry state built from the schemas topic: subjects, versions, configs and modes. It changes only by applying
+//! that topic's records.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
@@ -20,10 +21,10 @@ use crate::topic_records::{Key, SchemaValue, read_id, read_ids};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Deletion {
     Live,
-    /// The version's own record has the deleted flag.
+    /// Deleted by the `deleted` flag in the version's own record in the schemas topic.
     ByVersion,
-    /// Deleted only by a DELETE_SUBJECT record. Compaction keeps only the subject's latest such record, so later ones
-    /// must cover this version too.
+    /// Deleted only by a DELETE_SUBJECT record. Compaction keeps only the subject's latest DELETE_SUBJECT record, so
+    /// any later one must cover this version too.
     BySubject,
 }
 
@@ -46,7 +47,7 @@ impl Version {
     }
 }
 
-/// A version by its subject and number.
+/// Identifies a schema version by its subject name and version number.
 type SubjectVersion<Name> = (Name, u32);
 
 /// The registry's in-memory state.
@@ -57,7 +58,7 @@ pub(crate) struct Store {
     /// The keys of `subjects`, sorted.
     names: BTreeSet<Arc<str>>,
     contexts: BTreeMap<Arc<str>, Context>,
-    /// The contexts that have a CONTEXT record. The default context has none.
+    /// The contexts that have a CONTEXT record in the schemas topic. The default context never has one.
     named_contexts: BTreeSet<String>,
     configs: BTreeMap<String, Config>,
     modes: BTreeMap<String, Mode>,
@@ -66,7 +67,8 @@ pub(crate) struct Store {
     /// The raw bytes of live record keys that other registries serialized differently from Ottla. Compaction compares
     /// keys byte for byte, so each serialization needs its own tombstone.
     foreign_keys: HashMap<Key, Vec<Vec<u8>>>,
-    /// Incremented whenever a reference may resolve differently, to invalidate the schema cache.
+    /// Incremented whenever a schema reference may resolve to a different schema than before, to invalidate the cache
+    /// of parsed schemas.
     generation: u64,
     /// An upper estimate of the memory of all entries.
     entries_bytes: usize,
@@ -170,8 +172,8 @@ impl Store {
             return;
         };
         let context = self.context(subject);
-        // If an ID mapped to two schema texts, data that was serialized with the first would become unreadable. The
-        // first text keeps the ID.
+        // Ignore the record if another version already uses its ID for a different schema text. Otherwise data that was
+        // serialized with the first schema would become unreadable.
         let is_taken = context.is_some_and(|context| {
             let mut others = context.id_users(id).filter(|user| **user.subject != *subject || user.version != version);
             others.any(|user| user.definition.text != definition.text)
@@ -206,7 +208,8 @@ impl Store {
             *old = Version { definition: Arc::clone(&old.definition), ..version };
             return;
         }
-        // Requests never hold a definition while a record is applied, so any other owner is a version in this store.
+        // Count the definition's memory only if no other version shares it. The reference count shows that, because
+        // requests never hold a definition while a record is applied.
         if Arc::strong_count(&version.definition) == 1 {
             self.entries_bytes += version.definition.retained_bytes();
         }
@@ -231,7 +234,8 @@ impl Store {
             self.referrers.entry(target).or_default().insert((Arc::clone(&name), version.number));
         }
         let versions = self.subjects.entry(name).or_default();
-        // Grow slowly, because there are many subjects and most have few versions.
+        // Grow the vector in smaller steps than the default doubling, because there are many subjects and most have few
+        // versions.
         if versions.len() == versions.capacity() {
             versions.reserve_exact(if versions.len() < 4 { 1 } else { versions.len() / 2 });
         }
@@ -302,7 +306,7 @@ impl Store {
     }
 }
 
-/// Shrinks a table so that its size stays within the per-entry estimate.
+/// Shrinks a hash map that is mostly empty. Memory use is estimated per entry, so unused capacity would go uncounted.
 fn shrink_if_sparse<K: Eq + std::hash::Hash, V>(table: &mut HashMap<K, V>) {
     if table.len() < table.capacity() / 5 * 2 {
         table.shrink_to_fit();
@@ -314,7 +318,7 @@ fn subject_bytes(subject: &str) -> usize {
     entries + allocation_bytes(16 + subject.len())
 }
 
-/// The memory of a version, excluding its definition, which may be shared.
+/// The estimated memory of a subject version. It excludes the schema definition, which several versions may share.
 fn version_bytes(subject: &str, definition: &Definition) -> usize {
     let context_bytes = QualifiedName::parse(subject).context.len() + 2;
     let referrers = definition.references.iter().map(|reference| {
@@ -340,10 +344,10 @@ fn key_encoding_bytes(encoding: &[u8]) -> usize {
 
 /// Memory accounting.
 impl Store {
-    /// Covers the root nodes of the store's trees and its minimum-size tables.
+    /// The estimated memory of an empty store: the root nodes of its B-trees and its hash tables at their minimum size.
     const BASE_BYTES: usize = 16 * 1024;
 
-    /// An upper estimate of the heap memory.
+    /// An upper estimate of the heap memory that the store uses.
     pub(crate) fn retained_bytes(&self) -> usize {
         Store::BASE_BYTES + self.entries_bytes
     }
@@ -358,7 +362,8 @@ impl Store {
     /// Returns an upper bound on the increase of [`Store::retained_bytes`] from applying these records.
     pub(crate) fn growth_bytes(&self, records: &[Record]) -> usize {
         let added = Store::from_records(records);
-        // Subtract the entries that replace existing ones or share their memory.
+        // `added` counts every entry as new. Subtract those that this store already has, because they replace an
+        // existing entry or share its memory.
         let configs = added.configs().filter_map(|(scope, _)| Some(config_bytes(scope, self.config(scope)?)));
         let modes = added.modes().filter(|scope| self.mode(scope).is_some()).map(mode_bytes);
         let contexts = added.contexts.keys().filter(|name| self.contexts.contains_key(*name));
@@ -407,7 +412,8 @@ impl Store {
         self.names.iter().filter_map(|name| self.subjects.get_key_value(name))
     }
 
-    /// Returns the subject that `scope` names, or all subjects of the context that it names.
+    /// Returns the subjects that `scope` covers: that one subject if it is a subject name, or all subjects in the
+    /// context if it is a context name.
     pub(crate) fn subjects_within(&self, scope: &str) -> impl Iterator<Item = (&Arc<str>, &Vec<Version>)> {
         let parts = QualifiedName::parse(scope);
         let is_range = !parts.is_in_default_context() && parts.context != crate::subject::GLOBAL_CONTEXT;
@@ -445,12 +451,12 @@ impl Store {
         versions.filter(move |(_, version)| with_deleted || version.is_live())
     }
 
-    /// The config set for exactly this scope.
+    /// Returns the config set for exactly this subject, context or global scope, without inheriting from a wider scope.
     pub(crate) fn config(&self, scope: &str) -> Option<&Config> {
         self.configs.get(scope)
     }
 
-    /// All configs, by scope.
+    /// All configs, each with its scope: the subject or context that it applies to, or the global scope.
     pub(crate) fn configs(&self) -> impl Iterator<Item = (&str, &Config)> {
         self.configs.iter().map(|(scope, config)| (scope.as_str(), config))
     }
@@ -459,13 +465,13 @@ impl Store {
         self.modes.get(scope).copied()
     }
 
-    /// Scopes with a mode.
+    /// The scopes (subjects, contexts or the global scope) for which a mode is set.
     pub(crate) fn modes(&self) -> impl Iterator<Item = &str> {
         self.modes.keys().map(String::as_str)
     }
 
-    /// Returns a tombstone for each serialization of `key` that is live in the topic. Other registries serialize keys
-    /// differently.
+    /// Returns the tombstones that delete `key` from the topic. Other registries serialize keys differently and
+    /// compaction compares bytes, so each serialization that is live in the topic gets its own tombstone.
     pub(crate) fn tombstones(&self, key: &Key) -> Vec<Record> {
         let foreign = self.foreign_keys.get(key).into_iter().flatten();
         let foreign = foreign.map(|encoding| Record { key: encoding.clone(), value: None });

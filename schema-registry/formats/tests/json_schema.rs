@@ -185,8 +185,8 @@ fn pathological_schemas_use_bounded_time_and_stack() {
     assert!(started.elapsed() < Duration::from_secs(600), "{:?}", started.elapsed());
 }
 
-/// Compares lists of 3000 branches in which most branches are unchanged or in the same position. Comparing every pair
-/// would take nine million steps and exceed the limit.
+/// Compares `oneOf`, `anyOf` and `allOf` lists of 3000 branches in which most branches are unchanged or in the same
+/// position. Comparing every pair would take nine million steps and exceed the compatibility check's step limit.
 #[test]
 fn long_lists_of_branches_are_compared() {
     let list = |keyword: &str, indexes: &mut dyn Iterator<Item = usize>, title: &str, last: &str| {

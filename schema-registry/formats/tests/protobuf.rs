@@ -62,9 +62,9 @@ fn format_difference(difference: &Difference) -> String {
     format!("{{errorType:\"{}\", description:\"{}\"}}", difference.error_type, difference.description)
 }
 
-/// Compares the printed texts with Confluent's. Where protoc would reject or misread Confluent's text, the case's
-/// "ours" members override its "expected" members. Ottla must still be able to reproduce Confluent's text, because
-/// registries have assigned IDs to it.
+/// Compares the schema texts that Ottla prints with Confluent's. Where protoc would reject or misread Confluent's text,
+/// Ottla prints a different one, given in the case's "ours" field instead of "expected". Ottla must still be able to
+/// reproduce Confluent's text, because existing registries have assigned IDs to it.
 #[test]
 fn texts_match_confluent() {
     let mut mismatches = Vec::new();

@@ -23,7 +23,8 @@ pub enum RecoveryOutcome {
     /// The recovered node becomes the leader although it was out of sync.
     OutOfSync,
     /// The partition stays leaderless until other brokers return. Either the recovered node has no replica of it, or
-    /// the node is out of sync and an up-to-date replica is on a broker other than the lost Raft voters.
+    /// the node is out of sync and a broker that is not a Raft voter has an up-to-date replica. Recovery assumes only
+    /// the other voters to be lost, so that broker may return.
     AwaitsOtherBrokers,
 }
 
@@ -67,8 +68,8 @@ impl Image {
     /// Fences every broker, and prepares `node_id` to lead the partitions that it can take over according to
     /// [`PartitionState::recovery_outcome`].
     pub fn recover(&mut self, node_id: i32, voters: &BTreeSet<i32>) {
-        // The latest version is safe: every other node is fenced, and only nodes of this release or a later one can
-        // rejoin.
+        // Upgrading to the latest metadata version is safe: every other node is fenced, and only nodes of this release
+        // or a later one can rejoin.
         self.metadata_version = MetadataVersion::LATEST;
         self.next_broker_epoch += BROKER_EPOCH_GAP;
         self.next_producer_id = self.next_producer_id.saturating_add(PRODUCER_ID_GAP);

@@ -69,11 +69,12 @@ impl From<ErrorCode> for Rejection {
     }
 }
 
-/// All transactional ids of one partition of `__transaction_state`.
+/// The state machine for all transactional IDs that hash to one partition of `__transaction_state`.
 #[derive(Default)]
 pub struct TransactionCoordinator {
     config: TransactionConfig,
-    /// The partition's leader epoch, which identifies this coordinator.
+    /// The leader epoch of the `__transaction_state` partition. It distinguishes this coordinator from the partition's
+    /// earlier ones.
     coordinator_epoch: i32,
     registry: TransactionRegistry,
     /// The most recent marker write attempt.
@@ -99,8 +100,9 @@ impl TransactionCoordinator {
         TransactionCoordinator { config, coordinator_epoch, last_attempt, ..TransactionCoordinator::default() }
     }
 
-    /// Finishes loading. The next `expire` call is due immediately if there are prepared transactions, and writes their
-    /// markers. An ongoing transaction keeps the time that it has left by the wall clock, capped at its timeout.
+    /// Finishes loading, and schedules the open transactions. Prepared transactions are due immediately, so the next
+    /// `expire` call writes their markers. An ongoing transaction times out after its remaining time, which is computed
+    /// from its wall-clock start time and capped at its timeout.
     pub fn on_loaded(&mut self, now: Now) {
         self.loaded_ms = now.monotonic_ms;
         let open: Vec<Arc<str>> = self
@@ -260,8 +262,8 @@ impl TransactionCoordinator {
         self.write_markers(now, transactional_id, &prepared, out);
     }
 
-    /// Requests markers for the partitions that still need one, or completes the transaction if there are none. With
-    /// KIP-890 an abort may have no partitions at all.
+    /// Requests markers for the partitions that still need one, or completes the transaction if there are none. That
+    /// can be so from the start: KIP-890 allows aborting a transaction that has no partitions.
     fn write_markers(
         &mut self,
         now: Now,
@@ -318,8 +320,8 @@ impl TransactionCoordinator {
         match self.abort(now, transactional_id, fresh_producer_id, out) {
             Ok(()) => self.totals.timeouts += 1,
             Err(_) => {
-                // The abort needs an unused producer ID. Request one and retry at the next timeout check, by which time
-                // it should have arrived.
+                // The producer's epoch is exhausted, so fencing it needs an unused producer ID. Request one and retry
+                // at the next timeout check, by which time it should have arrived.
                 let wake_ms = self.next_timeout_check_ms(now, 0);
                 self.registry.wake_at(transactional_id, Some(wake_ms));
                 if !out.effects.contains(&TransactionEffect::ProducerIdNeeded) {

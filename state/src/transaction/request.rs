@@ -61,11 +61,11 @@ pub struct AddPartitionsRequest {
     pub partitions: Partitions,
     /// V2 if the partitions are added implicitly by Produce v12 or TxnOffsetCommit v5 and later; V0 for older clients.
     pub client_transaction_version: TransactionVersion,
-    /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
+    /// True from request version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub supports_producer_fenced: bool,
 }
 
-/// EndTxn.
+/// An EndTxn request: a producer commits or aborts its transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EndTxnRequest {
     /// The transactional ID.
@@ -80,7 +80,7 @@ pub struct EndTxnRequest {
     pub client_transaction_version: TransactionVersion,
     /// An unused producer ID. `None` at first; the caller supplies one after a `ProducerIdNeeded` response.
     pub fresh_producer_id: Option<i64>,
-    /// True from version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
+    /// True from request version 2. Older clients get `INVALID_PRODUCER_EPOCH` instead of `PRODUCER_FENCED`.
     pub supports_producer_fenced: bool,
 }
 
@@ -90,7 +90,7 @@ pub struct EndTxnRequest {
 pub struct MarkerAttempt {
     /// Identifies the coordinator instance that made the attempt.
     pub load_id: u64,
-    /// The sequence number within that instance.
+    /// Numbers the attempts made by the coordinator instance `load_id`.
     pub number: u64,
 }
 
@@ -114,7 +114,8 @@ pub enum MarkerResult {
     PartitionDeleted,
 }
 
-/// ListTransactions. The caller applies the transactional ID pattern of request version 2.
+/// The filters of a ListTransactions request. The transactional ID pattern (request version 2) is not among them,
+/// because the caller applies it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ListRequest {
     /// The state filter; empty matches all.

@@ -6,7 +6,7 @@ use super::TransactionVersion;
 use super::metadata::{Partitions, TransactionState};
 use super::request::MarkerAttempt;
 
-/// The response to a request.
+/// The transaction coordinator's response to a `TransactionRequest`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TransactionResponse {
     /// The response to InitProducerId.
@@ -19,7 +19,7 @@ pub enum TransactionResponse {
     EndTxn(ProducerResponse),
     /// InitProducerId or EndTxn needs an unused producer ID. Nothing has changed, and the caller must retry with one.
     ProducerIdNeeded,
-    /// Acknowledges MarkersWritten and ProducerId.
+    /// The empty response to the `MarkersWritten` and `ProducerId` requests.
     Acknowledged,
     /// The response to Describe, in request order.
     Describe(Vec<DescribedTransaction>),
@@ -56,7 +56,7 @@ impl ProducerResponse {
 pub struct DescribedTransaction {
     /// `NONE` on success, else `INVALID_REQUEST` or `TRANSACTIONAL_ID_NOT_FOUND`.
     pub error: ErrorCode,
-    /// As in the request.
+    /// The transactional ID that the request asked about.
     pub transactional_id: String,
     /// The transaction's state, or `None` on errors.
     pub transaction: Option<DescribedState>,
@@ -65,7 +65,7 @@ pub struct DescribedTransaction {
 /// The state of a transactional ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedState {
-    /// The state.
+    /// The state of the ID's current or last transaction.
     pub state: TransactionState,
     /// The transaction timeout.
     pub timeout_ms: i32,
@@ -86,7 +86,7 @@ pub struct ListedTransaction {
     pub transactional_id: String,
     /// The producer ID.
     pub producer_id: i64,
-    /// The state.
+    /// The state of the ID's current or last transaction.
     pub state: TransactionState,
 }
 
@@ -103,7 +103,7 @@ pub enum TransactionEffect {
 /// The commit or abort markers to write for one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Markers {
-    /// Identifies this attempt.
+    /// Identifies this attempt to write the markers. The caller returns it with the result.
     pub attempt: MarkerAttempt,
     /// The transactional ID.
     pub transactional_id: String,
@@ -115,7 +115,7 @@ pub struct Markers {
     pub coordinator_epoch: i32,
     /// True to commit, false to abort.
     pub committed: bool,
-    /// The transaction's version, for WriteTxnMarkers v2.
+    /// The version of the transaction protocol that the transaction uses. It is sent in WriteTxnMarkers v2.
     pub transaction_version: TransactionVersion,
     /// The partitions to write to.
     pub partitions: Partitions,
@@ -124,7 +124,7 @@ pub struct Markers {
 /// The current size of a coordinator's state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionCounts {
-    /// Transactional ids.
+    /// The number of transactional IDs.
     pub transactional_ids: usize,
     /// IDs with an ongoing transaction.
     pub ongoing: usize,
@@ -150,7 +150,7 @@ pub struct TransactionTotals {
     pub aborts: u64,
     /// Aborts caused by the transaction timeout.
     pub timeouts: u64,
-    /// Marker write attempts.
+    /// Attempts to write a transaction's commit or abort markers.
     pub marker_attempts: u64,
     /// Marker write attempts that were retries.
     pub marker_retries: u64,

@@ -1,4 +1,4 @@
-//! Detecting that a log has lost records, and reopening it once the loss may be accepted.
+//! Detects that a log has lost records, and reopens the log once the caller accepts the loss.
 //!
 //! Detection changes nothing on disk, so it finds the same loss after every restart. The evidence is erased only by
 //! [`LogDir::trim_to_intact`], [`LogDir::accept_loss`] and [`LogDir::set_aside_damaged`].
@@ -42,8 +42,8 @@ impl LogDir {
         !self.shared.disk.list(&self.partition_dir(partition)).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
-    /// Returns the topic ID of a partition directory. If `partition.metadata` is damaged, it is restored from the
-    /// partition inventory.
+    /// Returns the topic ID of a partition directory. If `partition.metadata` is damaged, the file is restored from the
+    /// partition inventory, which records the topic ID of each partition in the log directory.
     pub(super) fn stored_topic_id(&self, partition: &TopicPartition) -> Result<Option<Uuid>, StorageError> {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         let found = partition_metadata::read(disk, &dir)?;
@@ -146,8 +146,8 @@ impl LogDir {
         if readable_tail.has_hole { Ok(()) } else { self.cap_metadata_at(partition, readable_tail.end_offset) }
     }
 
-    /// Removes all metadata that says the log extends beyond `end_offset`, so that recovery treats the rest as a torn
-    /// write.
+    /// Removes all metadata that says the log extends beyond `end_offset`. Recovery then truncates the data after that
+    /// offset as an incomplete write instead of reporting a loss.
     fn cap_metadata_at(&self, partition: &TopicPartition, end_offset: i64) -> Result<(), StorageError> {
         let (disk, dir) = (&*self.shared.disk, self.partition_dir(partition));
         self.needs_recovery().insert(partition.clone());

@@ -89,7 +89,8 @@ impl LogDir {
     /// # Errors
     /// [`StorageError::Locked`] if another process holds the lock, or an I/O error.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, limits: SharedLimits) -> Result<LogDir, StorageError> {
-        // Bypass `FailStopDisk`, because the broker may not be permitted to fsync the parent directories.
+        // Create the directory before wrapping `disk` in `FailStopDisk`, which takes the log directory offline after a
+        // failed fsync. The broker may not be permitted to fsync the parent directories.
         file_io::create_dir(&*disk, path).map_err(StorageError::io("create", path))?;
         let state = Arc::<LogDirState>::default();
         let disk: Arc<dyn Disk> = Arc::new(FailStopDisk::new(disk, Arc::clone(&state)));
@@ -136,8 +137,8 @@ impl LogDir {
             path: path.to_owned(),
             shared,
             clean,
-            // A damaged journal has the same effect as a reboot: the logs may be shorter than what this broker
-            // acknowledged.
+            // Treat a damaged journal like a reboot that lost the page cache: in both cases the logs may be shorter
+            // than what this broker acknowledged.
             lost_page_cache: AtomicBool::new(journal_damage.is_some()),
             journal_damage: Mutex::new(journal_damage),
             needs_recovery: Mutex::default(),
@@ -263,7 +264,8 @@ impl LogDir {
         let stored_topic_id = self.stored_topic_id(partition)?;
         let clean = self.clean && !self.needs_recovery().contains(partition);
         if stored_topic_id != Some(topic_id) {
-            // This topic has no records here yet, so any checkpoints belong to an earlier topic with the same name.
+            // The directory is missing or does not have this topic's ID, so this topic has no records here yet. Any
+            // checkpoints belong to an earlier topic with the same name.
             self.move_foreign_dir(partition, &dir, stored_topic_id.is_some())?;
         } else if !self.clean && self.shared.checkpoints.recovery_point_and_log_start(partition).0 == 0 {
             // The log has no recovery point, so `partition.metadata` may not be durable: the previous process may have
@@ -329,8 +331,9 @@ impl LogDir {
     /// returned.
     pub fn set_aside(&self, partition: &TopicPartition) -> Result<Option<PathBuf>, StorageError> {
         let is_kept = may_have_records(&*self.shared.disk, &self.path.join(partition.to_string()));
-        // Mark the inventory entry as removed only if it describes this directory. An entry with another topic ID is
-        // kept, because it shows that the other topic's directory is missing.
+        // The inventory records which topic ID each partition directory should have. Mark the entry as removed only if
+        // it has this directory's ID. An entry with another ID is kept as evidence that the other topic's directory is
+        // missing.
         let recorded = self.shared.inventory.get(partition).map(|entry| entry.topic_id);
         if recorded.is_some() && recorded == self.stored_topic_id(partition)? {
             self.shared.inventory.mark_removed(&*self.shared.disk, partition);
@@ -339,7 +342,8 @@ impl LogDir {
         Ok(Some(self.rename_aside(partition, suffix, Duration::ZERO)?).filter(|_| is_kept))
     }
 
-    /// Deletes stray directories without records, and logs a warning about the others.
+    /// Deletes stray directories (partition directories that were renamed because they belong to no topic) if they have
+    /// no records, and logs a warning about the others.
     fn check_strays(&self) -> Result<(), StorageError> {
         let disk = &*self.shared.disk;
         let mut kept = Vec::new();
@@ -400,8 +404,8 @@ impl LogDir {
         let files = self.shared.pending_deletes.take_due(ignore_delay);
         let removed: Vec<_> = files.iter().map(|file| remove_file(disk, file)).collect();
         let names = disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
-        // Read the pending deletions after listing the directory. A deletion's delay is registered before its rename,
-        // so this order finds the delay of every listed directory.
+        // Get the directories that are not yet due only after the listing. A directory is registered as pending before
+        // it is renamed for deletion, so in this order none that was just renamed is removed early.
         let not_due = self.shared.pending_deletes.dirs();
         for (name, is_dir) in names {
             if is_dir && is_aside_name(&name, DELETE_SUFFIX) {

@@ -22,7 +22,8 @@ const TRUNCATED_SUFFIX: &str = "-truncated";
 /// The maximum number of damaged logs, and of copies of truncated records, kept per partition. The oldest copy is
 /// removed first.
 const COPIES_MAX: usize = 2;
-/// `salvage_next_batches` stops after this many bytes, enough for a follower to get past the leader's next index entry.
+/// `salvage_next_batches` stops after this many bytes. That is enough for a follower to reach the leader's next offset
+/// index entry, from which the leader can read past the damage in its own log.
 const SALVAGE_BYTES: usize = 64 << 10;
 /// The size of the copy buffer.
 const COPY_BUFFER_BYTES: usize = 1 << 20;
@@ -32,7 +33,7 @@ const COPY_BUFFER_BYTES: usize = 1 << 20;
 pub struct DamagedCopy {
     /// The partition that it belonged to.
     pub partition: TopicPartition,
-    /// Its directory.
+    /// The directory that holds the damaged log's files.
     pub path: PathBuf,
 }
 
@@ -55,7 +56,7 @@ fn partition_copies(
     partition: &TopicPartition,
     suffix: &str,
 ) -> Result<Vec<PathBuf>, StorageError> {
-    // The topic name in a copy's directory name may be shortened.
+    // A long topic name is shortened in a copy's directory name, so compare with the name shortened in the same way.
     let shortened = aside_name(partition, suffix).rsplit_once('.').and_then(|(name, _)| parse_dir_name(name));
     let copies = list_copies(disk, root, suffix)?.into_iter();
     Ok(copies.filter(|copy| Some(&copy.partition) == shortened.as_ref()).map(|copy| copy.path).collect())
@@ -124,8 +125,8 @@ impl PartitionLog {
         };
         let (mut batches, mut next_position) = (Vec::new(), 0);
         visit_intact(disk, copy, base, |batch, position| {
-            // Check whether this batch directly follows the previous batch in the file. Only then can an offset gap
-            // between them be due to compaction rather than to skipped, damaged bytes.
+            // Check whether this batch starts at the byte where the previous one ended. If so, an offset gap between
+            // them is due to compaction. If not, damaged bytes were skipped, and records may be missing.
             let is_adjacent = position == std::mem::replace(&mut next_position, position + batch.size_bytes() as u64);
             if batch.last_offset() < end {
                 return ControlFlow::Continue(());

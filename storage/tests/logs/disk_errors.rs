@@ -41,8 +41,8 @@ fn values(log: &PartitionLog) -> Vec<Vec<u8>> {
     values
 }
 
-/// Appends until shortly after `fault` has occurred, deletes a few records, flushes and reopens. The log must contain
-/// each acknowledged record exactly once, in order.
+/// Appends and flushes with `fault` injected, then reopens the log. The log must contain each acknowledged record
+/// exactly once, in order. Returns the number of disk operations that failed.
 fn run_with_fault(fault: Fault) -> u64 {
     let (disk, path) = (FaultyDisk::default(), tempdir());
     let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
@@ -102,7 +102,8 @@ fn failed_fsync_takes_the_log_offline() {
     assert!(matches!(log.flush(), Err(StorageError::Io { operation: "flush", .. })));
     disk.clear_faults();
 
-    // A second fsync would succeed although the kernel has dropped the bytes, so the log must stay offline.
+    // After a failed fsync the kernel drops the unwritten bytes, and a second fsync would wrongly succeed. The log must
+    // therefore stay offline.
     assert!(matches!(log.flush(), Err(StorageError::Offline { .. })));
     assert!(matches!(append(&log, plain_batch(1, 0, b"x")), Err(AppendError::Storage(StorageError::Offline { .. }))));
     assert!(matches!(log.apply_retention(0), Err(StorageError::Offline { .. })));
@@ -198,7 +199,7 @@ fn failed_roll_leaves_no_segment_that_overlaps_later_appends() {
     let (dir, log) = open_first_partition(&disk, path.path(), small_segments());
     append(&log, plain_batch(1, 0, &[1; 300])).unwrap();
     log.flush().unwrap();
-    // The first fsync of the directory is for the producer snapshot, and the second for the new segment.
+    // Fail the second fsync of the directory, which is for the new segment. The first is for the producer snapshot.
     disk.inject(Fault { after: 1, ..one_time_fault(Operation::SyncDir, "orders-0", ErrorKind::NotFound) });
     append(&log, plain_batch(1, 0, &[2; 400])).unwrap_err();
     append(&log, plain_batch(1, 0, b"fits")).unwrap();
@@ -285,7 +286,8 @@ fn index_write_failure_does_not_fail_appends_or_lookups() {
     }
     assert!(disk.failures() > 0);
     assert_eq!(log.offset_for_timestamp(700).unwrap(), Some((700, 700)));
-    // The index write failure is reported only by `close`, because a start after a clean shutdown trusts the index.
+    // Appends and lookups ignore the failed index writes, but `close` must report them: the next start would trust the
+    // incomplete index after a clean shutdown.
     log.close().unwrap_err();
     disk.clear_faults();
     drop((dir, log));

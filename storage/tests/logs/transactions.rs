@@ -89,7 +89,8 @@ impl Scenario {
         }
     }
 
-    /// Returns the number of crash states checked.
+    /// Repeatedly runs a simulated process, crashes it and checks the recovered log. Returns the number of crash states
+    /// checked.
     fn run(mut self) -> u64 {
         for _ in 0..PROCESS_RUNS {
             self.disk.fail_power_after(self.rng.u64(..400));
@@ -97,7 +98,7 @@ impl Scenario {
             let ended = self.run_process();
             self.crash();
             while self.rng.u32(..4) == 0 {
-                // Fail the power again during recovery.
+                // Simulate another power failure during recovery.
                 self.disk.fail_power_after(self.rng.u64(..20));
                 let _ = self.open();
                 self.crash();
@@ -300,7 +301,8 @@ impl Scenario {
         Ok(())
     }
 
-    /// Ends the transaction with a marker between the verification and the append. The append must be rejected.
+    /// Starts verifying that a producer is in a transaction, then aborts that transaction before the producer appends.
+    /// The verification guard is now stale, so the append must be rejected.
     fn use_stale_guard(&mut self, log: &PartitionLog) -> Outcome<()> {
         let (id, state) = self.producer();
         let verification_result =
@@ -370,8 +372,8 @@ impl Scenario {
             assert!(seen.iter().all(|(offset, pair)| committed.get(offset) == Some(pair)), "{seen:?} of {committed:?}");
             let last: BTreeMap<&str, i64> =
                 committed.iter().map(|(offset, (key, _))| (key.as_str(), *offset)).collect();
-            // Each key's last committed record below the last stable offset must survive, because later records do not
-            // supersede it yet.
+            // Compaction must keep each key's last committed record below the last stable offset. Records beyond that
+            // offset may still be aborted, so they cannot replace it.
             assert!(last.values().all(|offset| seen.contains_key(offset)), "{seen:?} of {committed:?}");
             return;
         }
@@ -384,8 +386,8 @@ impl Scenario {
         }
     }
 
-    /// Compares the producer states of the log with the model. A compacted log may have lost a coordinator epoch.
-    /// `is_rebuilt` only labels the failure message.
+    /// Compares the producer states of the log with the model. A coordinator epoch of -1 is accepted in a compacted
+    /// log, because compaction may have removed the markers that hold it. `is_rebuilt` only labels the failure message.
     fn check_producers(&self, log: &PartitionLog, replayed: &ReplayedState, is_rebuilt: bool) {
         let found: BTreeMap<i64, ExpectedProducer> =
             log.producers().iter().map(|state| (state.producer_id, ExpectedProducer::from_state(state))).collect();
@@ -413,8 +415,8 @@ impl Scenario {
             let path = dir.join(&name);
             let is_active = active.as_ref().is_some_and(|active| name.starts_with(active.as_str()));
             match (name.rsplit_once('.').unwrap_or_default().1, self.rng.u32(..6)) {
-                // Remove the offset index too, to force a rebuild. A missing transaction index alone means that
-                // nothing was aborted.
+                // Remove the offset index too, so that recovery rebuilds both. Recovery would take a missing
+                // transaction index alone to mean that nothing was aborted.
                 ("txnindex", 0) if !is_active => {
                     self.disk.remove_file(&path).unwrap();
                     let _ = self.disk.remove_file(&path.with_extension("index"));
@@ -424,7 +426,7 @@ impl Scenario {
                     let length = file.len().unwrap();
                     match self.rng.u64(..=length / 34) {
                         0 if length > 0 => file.truncate(length - 1).unwrap(),
-                        // Lost contents read as zeros.
+                        // Zero one 34-byte index entry, because data lost in a power failure reads as zeros.
                         entry => file.write_at(&[0; 34], entry * 34).unwrap(),
                     }
                 }

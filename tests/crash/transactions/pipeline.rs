@@ -71,7 +71,8 @@ pub(crate) async fn copy(context: ClientContext, input_finished: Arc<AtomicBool>
             producer.retries = random.u32(..4) > 0;
             match transact(&mut producer, &inputs, last + 1, &mut random).await {
                 Ok(true) => (position, committed) = (last + 1, last + 1),
-                // Nothing is known to be committed; the next instance resumes from the committed offset.
+                // The transaction did not commit, or its outcome is unknown. Start over with a new producer, which
+                // resumes from the group's committed offset.
                 Ok(false) | Err(StopReason::GaveUp) => break,
                 Err(StopReason::Rejected(api, code)) => panic!("the copier was not fenced, but {api} returned {code}"),
             }
@@ -114,7 +115,7 @@ async fn transact(
         producer.send_offset(GROUP, (INPUT_TOPIC, 0), next_offset).await?;
     }
     match ending {
-        // Abandon the transaction.
+        // Leave the transaction open, without committing or aborting it.
         0 => return Ok(false),
         ending => producer.end(ending > 1).await?,
     }

@@ -173,7 +173,7 @@ fn topic_config_validation(pair: &mut BrokerPair, codec: Codec) {
         let (label, bytes) = case(codec, label, 3, &stream(&records));
         pair.compare_latest(&label, |side| produce_to(side, topic, 0, &bytes));
     }
-    // Small when compressed, but above the topic's size limit when decompressed.
+    // Produce a batch that is small when compressed, but above the topic's size limit when decompressed.
     let value = vec![0; 30_000];
     let mut builder = protocol::records::BatchBuilder::new(0).codec(codec, None);
     builder.append(*batch::START_MS, None, Some(&value), &[]);

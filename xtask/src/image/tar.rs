@@ -20,7 +20,7 @@ pub(crate) struct Access {
     pub(crate) gid: u32,
 }
 
-/// An archive in memory; images are small.
+/// Builds a tar archive in memory, which is acceptable because the container images are small.
 pub(crate) struct TarWriter {
     builder: Builder<Vec<u8>>,
     /// Modification time of all entries, in Unix seconds.

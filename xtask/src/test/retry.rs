@@ -15,8 +15,8 @@ const CHECKS_MAX: usize = 2;
 /// With more failed tests than this, their check is not retried.
 const TESTS_MAX: usize = 3;
 /// A test puts this marker into the first line of its panic message if it failed only because a wait timed out.
-/// Assertions about data never use the marker. It may be used only where a broker's panic would show in the test's
-/// output.
+/// Assertions about data never use the marker. Only tests that print a broker's panic may use it; otherwise a crashed
+/// broker would look like a timeout, and the test would be retried.
 const TIMEOUT_MARKER: &str = "[timeout]";
 /// Test harnesses print this when they find a panic in a broker's log.
 const BROKER_PANIC: &str = "the broker panicked";
@@ -87,8 +87,8 @@ fn failed_tests(text: &str) -> Option<Vec<String>> {
     if binaries == 0 || binaries != lines_with("test result: FAILED") || lines_with("error: could not compile") > 0 {
         return None;
     }
-    // Require Cargo's final count of failed targets. Cargo prints it only with `--no-fail-fast`; without that flag,
-    // later test binaries did not run.
+    // Require Cargo's final count of failed targets, which shows that every test binary ran. Cargo prints it only with
+    // `--no-fail-fast`; without that flag, it stops at the first binary that fails.
     if lines_with(&format!("error: {binaries} target")) != 1 {
         return None;
     }

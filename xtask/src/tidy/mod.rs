@@ -115,7 +115,7 @@ fn check_handlers(root: &Path, violations: &mut Vec<String>) -> Result<(), Strin
     let handlers = root.join("broker/src/handlers");
     let Ok(found) = fs::read_dir(&handlers) else { return Ok(()) };
     let mut table = String::new();
-    // Requests that wrap another request are unwrapped in `internal_requests.rs` before dispatch.
+    // Also search `internal_requests.rs`, which handles the requests that wrap another request.
     for file in ["broker/src/dispatch.rs", "broker/src/dispatch/internal_requests.rs"] {
         table += &fs::read_to_string(root.join(file)).map_err(|e| format!("{file}: {e}"))?;
     }

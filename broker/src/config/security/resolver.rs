@@ -51,7 +51,7 @@ const OAUTH_CLIENT_KEYS: &[&str] = &[
 /// Reads the security settings of listeners.
 pub(in crate::config) struct SecurityResolver<'a> {
     pub(in crate::config) layers: &'a Layers,
-    /// Generated certificates for listeners without a key store, if enabled.
+    /// The automatically generated certificates for listeners without a key store; `None` if generation is disabled.
     pub(in crate::config) certificates: Option<&'a GeneratedCertificates>,
 }
 
@@ -82,9 +82,9 @@ impl SecurityResolver<'_> {
         Ok(())
     }
 
-    /// Like `resolve_listener`, for a quorum listener that is not in `listeners`. Nodes use their SASL credentials only
-    /// as a shared secret, so no server-side SASL settings are needed. A Kafka broker would not have them for this
-    /// listener either.
+    /// Like `resolve_listener`, for a quorum listener that is not in `listeners`. It requires no server-side SASL
+    /// settings, because nodes use their SASL credentials only as a shared secret, and a Kafka broker's configuration
+    /// would not have such settings for this listener either.
     ///
     /// # Errors
     /// A message that names the missing key.
@@ -113,7 +113,8 @@ impl SecurityResolver<'_> {
         self.certificates.is_some() && listener.security.tls.is_some() && !has_keystore(&settings)
     }
 
-    /// Returns a TLS setting, falling back to the generated stores if the listener has no key store.
+    /// Returns a TLS setting. If the listener has no key store, the settings of the automatically generated
+    /// certificates apply, but they do not replace a configured trust store.
     pub(super) fn tls_setting(&self, settings: &ListenerSettings<'_>, key: &str) -> Option<String> {
         let generated = self.certificates.filter(|_| !has_keystore(settings));
         let has_trust = TRUSTSTORE_KEYS.iter().any(|key| settings.get(key).is_some());
@@ -130,7 +131,8 @@ impl SecurityResolver<'_> {
             let module = self.jaas(settings, *mechanism)?;
             if *mechanism == Mechanism::Plain {
                 plain_users = module.map(|module| module.users()).unwrap_or_default();
-                // `user_alice=""` is an unfilled template, not an account without a password.
+                // Drop users with an empty password: `user_alice=""` is an unfilled template, not an account without a
+                // password.
                 plain_users.retain(|_, password| !password.reveal().is_empty());
             }
         }

@@ -1,7 +1,7 @@
-//! Splits a large request into smaller requests of the same API and merges their responses.
+//! Splits a large request into smaller requests of the same API (pages) and merges their responses.
 //!
-//! Paging works on encoded bytes, guided by the message declarations. Handlers are unaware of it, and neither the
-//! whole request nor the whole response is ever held in decoded form.
+//! Paging works on encoded bytes, and finds the fields from the protocol's message declarations. Handlers are unaware
+//! of it, and neither the whole request nor the whole response is ever held in decoded form.
 
 mod merge;
 mod message_walker;

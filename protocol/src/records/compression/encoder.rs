@@ -11,7 +11,7 @@ use super::{Codec, gzip, lz4, lz4_hc, snappy, zstandard};
 pub(in super::super) enum Encoder {
     None(Vec<u8>),
     Gzip(GzEncoder<Vec<u8>>),
-    // Boxed because the encoder contains its tables inline.
+    // Boxed because the Snappy encoder is large: it stores its tables inline.
     Snappy(Box<snappy::Encoder>),
     Lz4(FrameEncoder<Vec<u8>>),
     Lz4High(Box<lz4_hc::Encoder>),

@@ -65,7 +65,7 @@ pub(super) struct ZstdDecoder<'a> {
     data: &'a [u8],
     at: usize,
     in_frame: bool,
-    /// `Some` until the decoder is dropped.
+    /// Always `Some`, except in `drop`, which takes the context to cache it for reuse.
     context: Option<DCtx<'static>>,
 }
 
@@ -114,7 +114,8 @@ impl Drop for ZstdDecoder<'_> {
     fn drop(&mut self) {
         let context = self.context.take().filter(|context| context.sizeof() <= MAX_CACHED_CONTEXT_BYTES);
         let context = context.and_then(|mut context| context.reset(ResetDirective::SessionOnly).ok().map(|_| context));
-        // The thread-local is unavailable while the thread exits.
+        // Cache the context for reuse. This fails harmlessly while the thread exits, when the thread-local is
+        // unavailable.
         let _ = CONTEXT.try_with(|cached| cached.set(context));
     }
 }

@@ -65,7 +65,7 @@ pub fn down_convert(bytes: &[u8], conversion: &DownConversion, set: &mut Vec<u8>
     Ok(converted)
 }
 
-/// Returns the number of records written, or `None` if not all of them fit.
+/// Converts one batch. Returns the number of records written, or `None` if not all of them fit into the message set.
 fn convert_batch(
     batch: &Batch<'_>,
     conversion: &DownConversion,
@@ -111,7 +111,7 @@ fn convert_wrapped(
     conversion: &DownConversion,
     set: &mut Vec<u8>,
 ) -> Result<Option<usize>, DownError> {
-    // Skip the decompression if the set is already full.
+    // Skip the decompression if the output message set is already full.
     if !conversion.fits(set, 1) {
         return Ok(None);
     }
@@ -129,8 +129,8 @@ fn convert_wrapped(
             MessageFormat::V1 => record.offset.saturating_sub(first),
         };
         let message = fields(&record, offset, attributes);
-        // Check the limit again: legacy messages are larger than the records that they replace, several times larger
-        // for small records.
+        // Apply the uncompressed size limit to the converted messages too. They are larger than the records that they
+        // replace, several times larger for small records.
         let max_bytes = conversion.max_uncompressed_bytes;
         if inner.len() + message.size_bytes(conversion.format) > max_bytes {
             return Err(BatchError::Compression(CodecError::TooLarge { max_bytes }).into());

@@ -9,7 +9,8 @@ use super::pattern::Pattern;
 use crate::json_parser::Value;
 use crate::{Budget, allocation_bytes};
 
-/// The maximum number of nodes, because a short text can expand to many.
+/// The maximum number of nodes in a parsed schema. It needs its own limit, because a short schema text can expand to
+/// many nodes.
 const NODES_MAX: usize = 250_000;
 /// The maximum node depth, not counting references. One level of JSON nesting creates up to three levels of nodes; only
 /// `$dynamicRef` can create more.
@@ -47,7 +48,7 @@ impl Model {
     }
 }
 
-/// The size of a node.
+/// The memory size and depth of a node, which are checked against the model's limits.
 #[derive(Clone, Copy, Debug)]
 struct NodeSize {
     rule_bytes: u32,
@@ -64,8 +65,8 @@ pub(super) struct ModelBuilder {
 }
 
 impl ModelBuilder {
-    /// Creates a builder whose memory budget depends on the input length. Drafts 2019-09 and 2020-12 parse a definition
-    /// twice, so a model may be larger than its document.
+    /// Creates a builder whose memory limit depends on the input length. The length is counted 1.5 times, because the
+    /// parser for drafts 2019-09 and 2020-12 parses a definition twice, so a model may be larger than its document.
     pub(super) fn for_input(input_bytes: usize) -> ModelBuilder {
         ModelBuilder { nodes: Vec::new(), sizes: Vec::new(), budget: Budget::for_input(input_bytes + input_bytes / 2) }
     }
@@ -79,15 +80,16 @@ impl ModelBuilder {
         Some(id)
     }
 
-    /// Replaces a placeholder that only references point to. Returns `None` if the model exceeds a limit.
+    /// Replaces the placeholder node `id`. Only `$ref`s may point to the placeholder, because the sizes of parent nodes
+    /// are not updated. Returns `None` if the model exceeds a limit.
     pub(super) fn set(&mut self, id: NodeId, node: Node) -> Option<()> {
         self.sizes[id.0 as usize] = self.charge_node(&node)?;
         self.nodes[id.0 as usize] = node;
         Some(())
     }
 
-    /// Charges the memory budget for a node that is held outside the model during construction. Returns `None` if the
-    /// model exceeds a limit.
+    /// Counts a copy of `node` that the parser holds outside the model against this builder's memory limit. Returns
+    /// `None` if the model exceeds a limit.
     pub(super) fn charge_copy(&self, node: &Node) -> Option<()> {
         self.charge_node(node).map(drop)
     }
@@ -202,14 +204,14 @@ impl Annotations {
     }
 }
 
-/// The value of a keyword that Confluent's library does not interpret, or that its translation from later drafts
-/// stores as unprocessed.
+/// The value of a keyword that Confluent's library stores without interpreting it, either when it parses a schema or
+/// when it translates one from a later draft.
 #[derive(Clone, Debug)]
 pub(super) enum UnprocessedKeyword {
-    /// Anything but an object.
+    /// A JSON value that is not an object.
     Value(Value),
-    /// An object, stored as JSON text because that is several times smaller than a parsed value. `definitions` may be
-    /// most of a document, and is rarely needed.
+    /// An object, stored as JSON text because that is several times smaller than a parsed value. This matters for the
+    /// `definitions` keyword, which may be most of a document but is rarely needed.
     Object(Box<str>),
     Schema(NodeId),
 }
@@ -226,11 +228,11 @@ impl UnprocessedKeyword {
 /// The constraint that a schema imposes.
 #[derive(Clone, Debug)]
 pub(super) enum Rule {
-    /// `true`
+    /// The boolean schema `true`, which accepts every value.
     True,
     /// A schema object without constraints.
     Empty,
-    /// `false`
+    /// The boolean schema `false`, which rejects every value.
     False,
     Null,
     Boolean,
@@ -282,7 +284,7 @@ pub(super) struct ObjectRule {
     pub(super) additional: Option<NodeId>,
     pub(super) min_properties: Option<i32>,
     pub(super) max_properties: Option<i32>,
-    /// If the named property is present, the listed ones are required.
+    /// Maps a property name to the properties that are required when that property is present.
     pub(super) dependencies: NameMap<Vec<String>>,
     pub(super) schema_dependencies: NameMap<NodeId>,
     pub(super) property_names: Option<NodeId>,
@@ -374,8 +376,8 @@ impl Criterion {
 pub(super) struct Combined {
     pub(super) criterion: Criterion,
     pub(super) schemas: Vec<NodeId>,
-    /// Whether this combination is not written in the schema, but only groups constraints that Confluent's library
-    /// models separately.
+    /// Whether the parser created this `allOf` or `anyOf`, which is not written in the schema. It groups constraints of
+    /// one schema object that Confluent's library represents as separate schemas.
     pub(super) is_implicit: bool,
 }
 

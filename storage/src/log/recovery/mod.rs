@@ -93,7 +93,8 @@ pub(crate) fn open(
         Err(error) => return Err(StorageError::io("list", dir)(error)),
     };
     if !checkpointed.clean {
-        // The previous process may have been killed between creating these files and fsyncing the directory.
+        // Make the listed files durable: the previous process may have been killed after creating them but before
+        // fsyncing the directory.
         disk.sync_dir(dir).map_err(StorageError::io("flush", dir))?;
     }
     let names = finish_interrupted_swaps(disk, dir, names, now_ms)?;
@@ -207,7 +208,8 @@ fn recover_active(
     let fresh = || (Segment::new(dir, base, 0, loader.now_ms), ProducerStates::new(loader.limits.producers_per_log));
     let (mut resumed, flushed) = resume(disk, dir, fresh, length, &snapshot_offsets(disk, dir)?)?;
     if !loader.epochs_known {
-        // Ignore the restart point, because rebuilding the leader epochs requires a scan of every batch.
+        // Scan the segment from its start instead of resuming from a saved position, because rebuilding the leader
+        // epochs requires reading every batch.
         resumed = None;
     }
     let mut producers = ProducerStates::new(loader.limits.producers_per_log);

@@ -50,7 +50,8 @@ struct OffsetChange {
     partition: i32,
     from: Option<i64>,
     to: i64,
-    /// The numbers of records that will be reread and skipped. `None` if there was no committed offset.
+    /// The number of records that the group will read again; `skipped` is the number that it will skip. Both are `None`
+    /// if there was no committed offset.
     again: Option<i64>,
     skipped: Option<i64>,
 }

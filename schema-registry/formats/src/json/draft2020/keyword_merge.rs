@@ -52,7 +52,8 @@ fn has_type_of(nodes: &ModelBuilder, types: &Node, node: &Node) -> bool {
     types.schemas.iter().any(|schema| discriminant(&nodes.get(*schema).rule) == discriminant(&node.rule))
 }
 
-/// Merges a node's constraints into the matching branch of a list of types.
+/// Merges `node` into the branch of the same type in `types`, the implicit `anyOf` that represents a list in the `type`
+/// keyword.
 fn merge_into_type_list(nodes: &mut ModelBuilder, mut types: Node, node: Node) -> Option<Node> {
     let Rule::Combined(combined) = &mut types.rule else { return None };
     let mut schemas = take(&mut combined.schemas);
