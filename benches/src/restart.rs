@@ -23,7 +23,7 @@ const PARTITIONS: i32 = 10;
 const VALUE_BYTES: usize = 10_000_000;
 /// The number of batches per segment, which makes each segment 1 GB.
 const SEGMENT_BATCHES: i64 = 100;
-/// All non-zero bytes of a batch are within this prefix.
+/// The length of the start of a batch that holds all its non-zero bytes. The rest can be a hole in a sparse file.
 const HEAD_BYTES: usize = 128;
 
 /// Measures the time from restarting a killed broker with `gigabytes` of logs until every partition has acknowledged a

@@ -71,7 +71,8 @@ fn is_unsupported_or_unauthorized(error: &ClientError) -> bool {
         })
 }
 
-/// Returns the partitions at risk. Without a connection, `min.insync.replicas` is unknown.
+/// Returns the partitions at risk, grouped by problem. If `connection` is `None`, `min.insync.replicas` cannot be
+/// fetched and is treated as unknown.
 pub(crate) async fn partition_risks(
     connection: Option<&Connection>,
     metadata: &MetadataResponse,

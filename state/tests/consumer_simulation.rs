@@ -131,7 +131,8 @@ impl World {
         self.broker.restart(lost);
     }
 
-    /// Applies a call's output. Returns false if the coordinator crashed before sending the response.
+    /// Appends the records that a coordinator call produced. If `may_crash`, sometimes crashes the coordinator before
+    /// it can respond, and then returns false.
     fn apply_output(&mut self, out: &Output<GroupCoordinator>, may_crash: bool) -> bool {
         self.broker.append(&out.records);
         if may_crash && !out.records.is_empty() && self.random.usize(..6) == 0 {

@@ -34,8 +34,8 @@ async fn committed_records_stay_readable_without_a_quorum() {
     let latest = leader.connection.send(&request).await.unwrap().topics.remove(0).partitions.remove(0);
     assert_eq!((latest.error_code, latest.offset), (ErrorCode::NONE, 3));
 
-    // The broker cannot distinguish a lost quorum from a network partition, so it also redirects consumers to look for
-    // a newer leader.
+    // The broker cannot tell a lost quorum from being partitioned off itself, in which case a newer leader may exist.
+    // So it redirects consumers that fetch at or beyond the end of its log.
     let redirected = Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(leader.offsets_from(4).await, redirected, "OFFSET_OUT_OF_RANGE would reset the consumer");
     eventually("a consumer at the end is redirected", async || leader.offsets_from(3).await == redirected).await;

@@ -59,7 +59,8 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Creates the script's files, log directories (one already formatted) and properties files that refer to them.
+/// Creates a temporary directory with the files that the tools' command lines use, including log directories (one
+/// already formatted) and properties files that refer to them.
 fn directories() -> TempDir {
     let root = tempfile::tempdir().unwrap();
     let path = |name: &str| root.path().join(name);

@@ -8,11 +8,11 @@ use super::command_lines::Step;
 pub(crate) struct NormalizedOutput {
     code: i32,
     out: Vec<String>,
-    /// The error line, used only if stdout is empty.
+    /// The first relevant line of stderr. Set only if the tool failed and printed nothing to stdout.
     err: Option<String>,
 }
 
-/// Markers that are followed by a cluster-specific or time-dependent word.
+/// Substrings whose next word depends on the cluster or the time, and is therefore masked.
 const VOLATILE_VALUE_MARKERS: [&str; 10] = [
     "TopicId: ",
     "Cluster ID: ",
@@ -32,8 +32,8 @@ const VOLATILE_COLUMNS: [&str; 4] =
 const USAGE_PREFIXES: [&str; 3] = ["usage: ", "error: ", "Command line error: "];
 /// Prefixes of lines whose remainder is cluster-specific.
 const CLUSTER_SPECIFIC_PREFIXES: [&str; 2] = ["ClusterId: ", "HighWatermark: "];
-/// Markers that are followed by Java's text for an error code (Ottla prints the code's name), or by a list in hash
-/// order.
+/// Substrings after which the two tools' output may differ: Kafka's tool continues with an error code's message where
+/// Ottla prints the code's name, or with a list in hash order.
 const JAVA_TEXT_MARKERS: [&str; 5] = [
     "only supports operations ",
     "is invalid: ",
@@ -42,7 +42,8 @@ const JAVA_TEXT_MARKERS: [&str; 5] = [
     "since the following feature had an error: ",
 ];
 
-/// The orders in which a JVM may print this set of options.
+/// The two orders in which Kafka's tool may print this set of options, depending on hash order. The second is replaced
+/// by the first.
 const OPTIONS_BY_HASH: [&str; 2] = ["[[bootstrap-server], [config]]", "[[config], [bootstrap-server]]"];
 
 /// The start of an error line of `kafka-acls`, which is followed by a Java stack trace.
@@ -118,7 +119,8 @@ fn mask_token(line: &str) -> String {
     line.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// Replaces cluster-specific numbers in a transaction table with their column width.
+/// Masks the cluster-specific numbers in a transaction table. Each becomes `<N wide>`, so that the column widths are
+/// still compared.
 fn mask_transaction_table(table: &[String]) -> Vec<String> {
     let columns: Vec<&str> =
         table.first().map(|line| line.split('\t').map(str::trim_end).collect()).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-/// Enables SASL on the only listener, the authorizer and delegation tokens.
+/// Broker arguments that enable SASL on the only listener, and turn on the authorizer and delegation tokens.
 pub(crate) const BROKER_ARGS: &[&str] = &[
     "broker",
     "--set",

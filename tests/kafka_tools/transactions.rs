@@ -11,7 +11,7 @@ use super::{ToolOutput, command_lines, run_tool};
 /// The transaction timeout: close to the broker's maximum, and longer than any test.
 const TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Leaves a transaction open that has a record in the first partition of a topic.
+/// Starts a transaction, writes a record to the first partition of `topic`, and leaves the transaction open.
 pub(crate) fn leave_open(address: &str, id: &str, topic: &str) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

@@ -9,7 +9,7 @@ use super::{Task, ToolReport};
 use crate::cargo_build;
 use crate::metrics::{Measurements, Metric};
 
-/// The same version that the client tests use.
+/// The Python client package, pinned to the version that the client tests use.
 const PACKAGE: &str = "confluent-kafka==2.16.1";
 const SCRIPT: &str = include_str!("rdkafka.py");
 

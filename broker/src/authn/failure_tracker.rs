@@ -14,7 +14,7 @@ use crate::mutex::lock;
 
 /// The maximum number of tracked addresses.
 const MAX_ADDRESSES: usize = 10_000;
-/// The burst of log lines allowed per address.
+/// The number of log lines that one address may cause in quick succession before the rate limit applies.
 const LOG_BURST: u64 = 5;
 /// The additional burst of log lines allowed per address for failures whose reason has not been logged recently.
 const NEW_REASON_BURST: u64 = 20;
@@ -72,8 +72,8 @@ impl FailureTracker {
         })
     }
 
-    /// Records a client that uses the wrong protocol, which adds no authentication delay. The result is as for
-    /// [`FailureOutcome::suppressed_lines`].
+    /// Records a client that uses the wrong protocol, which adds no authentication delay. Returns `None` if the event
+    /// must not be logged, or else the number of lines suppressed since the last logged one.
     pub(super) fn record_protocol_mismatch(&self, ip: IpAddr, reason: impl Hash, now_ms: u64) -> Option<u64> {
         self.with_address(ip, now_ms, |failures| failures.mismatch_log.admit(reason, now_ms))
     }

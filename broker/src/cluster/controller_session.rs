@@ -86,7 +86,8 @@ impl ControllerSession {
         let mut exit_reason = self.exit_reason.clone();
         match exit_reason.wait_for(Option::is_some).await {
             Ok(reason) => reason.clone().unwrap_or_default(),
-            // The heartbeat task ended because the broker is stopping.
+            // The heartbeat task ended because the broker is already stopping. There is no exit reason, so never
+            // resolve.
             Err(_) => std::future::pending().await,
         }
     }
@@ -150,9 +151,9 @@ async fn run_heartbeats(
                     return;
                 }
             }
-            // This node was the active controller. A new controller fences the old one without waiting for the old
-            // one's leadership lease to expire, so this node's metadata may show it leading partitions that it has
-            // lost.
+            // The heartbeat failed and this node was the active controller. Mark the image stale: a new controller
+            // fences this node without waiting for its leadership lease to expire, so the image may show it leading
+            // partitions that it has lost.
             Err(_) if was_controller => {
                 cluster.partitions().set_image_stale(true);
                 delay = delay.min(interval / 2);
@@ -163,8 +164,8 @@ async fn run_heartbeats(
         }
         tokio::select! {
             () = sleep(delay) => {}
-            // Send a heartbeat at once: the request that changed the metadata waits until the controller learns that
-            // this broker has applied the change.
+            // Send a heartbeat as soon as a metadata change is applied. The request that made the change is waiting for
+            // the controller to learn, from the heartbeat, that this broker has applied it.
             changed = images.changed() => if changed.is_err() { return },
             changed = target_state_rx.changed() => if changed.is_err() { return },
             _ = stop.changed() => return,

@@ -23,7 +23,8 @@ pub(crate) async fn handle(
     context: Context,
     request: AddPartitionsToTxnRequest,
 ) -> HandlerOutcome<AddPartitionsToTxnResponse> {
-    // Only brokers send the batched versions, and the sending broker has already authorized its clients.
+    // Only brokers send the batched versions, so require `ClusterAction`. The sending broker has already authorized the
+    // producers that it acts for.
     if context.version >= FIRST_BATCHED_VERSION
         && let Err(error_code) = context.check(Operation::ClusterAction, Resource::CLUSTER)
     {
@@ -81,7 +82,8 @@ fn validate_partitions(context: &Context, transactional_id: &str, partitions: &P
     if from_client && let Err(code) = context.check(Operation::Write, Resource::transactional_id(transactional_id)) {
         return Some(same_code_for_all(partitions, code));
     }
-    // Clients write to internal topics only through TxnOffsetCommit, and add them with AddOffsetsToTxn.
+    // Forbid internal topics. A transaction writes to one only through TxnOffsetCommit, and the client adds that
+    // partition with AddOffsetsToTxn instead.
     let may_write = |topic: &str| !is_internal(topic) && context.authorize(Operation::Write, Resource::topic(topic));
     let forbidden: BTreeSet<&str> = match from_client {
         true => partitions.keys().map(String::as_str).filter(|topic| !may_write(topic)).collect(),

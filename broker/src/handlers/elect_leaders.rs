@@ -15,7 +15,7 @@ use crate::context::Context;
 
 const PREFERRED: i8 = 0;
 const UNCLEAN: i8 = 1;
-/// The partitions per metadata command, matching the batch size of Kafka's controller.
+/// The maximum number of partitions per metadata command, matching the batch size of Kafka's controller.
 const PARTITIONS_PER_COMMAND: usize = 1000;
 
 /// The result of one partition's election.
@@ -83,7 +83,8 @@ fn all_partitions(image: &Image) -> Vec<TopicPartitions> {
     topics.collect()
 }
 
-/// Returns the partition's id if it needs an election.
+/// Returns the partition's id if it needs an election, or else the error for the response (unknown partition or
+/// `ELECTION_NOT_NEEDED`).
 fn check_election_needed(
     image: &Image,
     name: &str,

@@ -15,7 +15,7 @@ use crate::context::{ConnectionInfo, Context, HandlerOutcome};
 /// The first version that returns the session lifetime.
 const FIRST_LIFETIME_VERSION: i16 = 1;
 
-/// Passes a message to the negotiated mechanism.
+/// Passes the client's SASL message to the mechanism chosen by SaslHandshake, and responds with the result.
 pub(crate) async fn handle(
     context: Context,
     request: SaslAuthenticateRequest,

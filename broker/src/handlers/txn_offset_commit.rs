@@ -21,7 +21,7 @@ const FIRST_ABORTABLE_VERSION: i16 = 4;
 const FIRST_IMPLICIT_ADD_VERSION: i16 = 5;
 /// Below this version a client does not know COORDINATOR_LOAD_IN_PROGRESS.
 const FIRST_LOAD_IN_PROGRESS_VERSION: i16 = 2;
-/// The producer sequence number for offset commits, whose records have none.
+/// The placeholder for the producer sequence number, because offset commit records have none.
 const NO_SEQUENCE: i32 = -1;
 
 /// Commits the offsets of existing partitions and responds once they are durable.

@@ -336,7 +336,7 @@ async fn basic_auth_uses_the_same_accounts_as_sasl() {
     assert!(get_as_bob("/login", "second").await.starts_with("HTTP/1.1 200 "));
 }
 
-/// Twice the connection limit.
+/// Twice the HTTP listener's smallest connection limit.
 const FLOOD_CONNECTIONS: usize = 2 * *super::CONNECTIONS_RANGE.start();
 
 /// Floods the listener with connections that stall on a partial head, a partial body, a wrong password or an endless
@@ -351,7 +351,8 @@ async fn slow_or_password_guessing_clients_do_not_block_others() {
         let mut connections = Vec::new();
         for _ in 0..FLOOD_CONNECTIONS {
             let mut stream = timeout(TIMEOUT, fixture.connect()).await.unwrap();
-            // The connection may already have been evicted.
+            // Ignore write errors: the server may already have closed this connection to stay within its connection
+            // limit.
             let _ = stream.write_all(partial.as_bytes()).await;
             connections.push(stream);
         }
@@ -361,7 +362,7 @@ async fn slow_or_password_guessing_clients_do_not_block_others() {
     }
 }
 
-/// A bounded run of the fuzz target.
+/// Runs the HTTP fuzz target's checks on 10,000 random mutations of its seed inputs.
 #[test]
 fn mutated_requests_are_framed_unambiguously() {
     let (mut random, seeds) = (fastrand::Rng::with_seed(11), fuzzed::seeds());

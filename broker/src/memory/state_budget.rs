@@ -39,7 +39,7 @@ impl StateKind {
     }
 }
 
-/// One budget for all kinds of state.
+/// The memory budget that all kinds of long-lived state share, with the current usage of each kind.
 pub(crate) struct StateBudget {
     limit_bytes: usize,
     used_bytes: [AtomicUsize; StateKind::ALL.len()],
@@ -102,7 +102,7 @@ impl StateBudget {
     }
 }
 
-/// One owner's share of the state budget, released on drop.
+/// The memory that one component has charged to the state budget. Dropping the account releases it.
 pub(crate) struct StateAccount {
     budget: Arc<StateBudget>,
     kind: StateKind,
@@ -147,7 +147,8 @@ impl Drop for StateAccount {
 mod tests {
     use super::*;
 
-    /// The producer count is process-wide, so the limit is large enough that producers from other tests do not matter.
+    /// A huge limit. The budget counts the producers of the whole process, so those of concurrent tests must be
+    /// negligible in comparison.
     const LIMIT_BYTES: usize = 1 << 40;
 
     #[test]

@@ -55,7 +55,7 @@ pub(super) fn write(_: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     for (metric, help, histogram) in LATENCY_FAMILIES {
         let name = format!("kafka_network_requestmetrics_{metric}");
         out.family(&name, Summary, help);
-        // Unused APIs have no latencies to report.
+        // Skip APIs that have received no request, because they have no latencies to report.
         for (api, stats) in apis().filter(|(_, stats)| stats.requests().any(|(_, count)| count > 0)) {
             out.summary_ms(&name, &[("request", Text(api))], histogram(stats));
         }

@@ -24,7 +24,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The check interval while an operation is overdue or the disk is stalled.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How often to check whether a blocked worker may have left no thread polling sockets and timers.
+/// How often `keep_runtime_awake` runs. It wakes a tokio worker in case the one that polls sockets and timers is
+/// blocked on the disk.
 const WAKE_INTERVAL: Duration = Duration::from_millis(500);
 const WAKER_STACK_BYTES: usize = 128 << 10;
 
@@ -85,7 +86,7 @@ struct Watchdog {
     /// The file to flush as a probe. `None` on a single node, which has no peer to fail over to and so does not probe
     /// an idle disk.
     probe_path: Option<Arc<Path>>,
-    /// The latest probe, and when it started.
+    /// The task of the latest probe flush, and when it started.
     probe: Option<(JoinHandle<()>, Instant)>,
 }
 
@@ -124,7 +125,7 @@ impl Watchdog {
             }
             let started = Instant::now();
             if let Some(probe) = self.start_probe() {
-                // The panic hook has reported a panic already.
+                // Ignore the join error: if the probe panicked, the panic hook has already reported it.
                 let _ = probe.await;
             }
             if started.elapsed() < self.timeout && self.overdue_operation().is_none() {

@@ -78,13 +78,14 @@ pub(crate) struct SharedDisk {
     pub(crate) flusher: Flusher,
     pub(crate) space: DiskSpace,
     pub(crate) total_retention: TotalRetention,
-    /// Notified when enough has been flushed since the last checkpoint.
+    /// Notified when a log has flushed `CHECKPOINT_BYTES` since the last checkpoint, so that another is due.
     pub(crate) checkpoint_due: Notify,
     journal_signals: JournalSignals,
     pub(crate) replication_queues: ReplicationQueues,
     /// Describes the stalled disk operation, while there is one.
     stall: Mutex<Option<String>>,
-    /// Whether this broker may have lost a leadership that its metadata image still shows.
+    /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,
+    /// replicated partitions accept only acks=all writes.
     is_image_stale: AtomicBool,
     suspects: scrubber::SuspectOffsets,
 }
@@ -122,7 +123,7 @@ pub(crate) struct Partition {
     /// `is_leader` and `is_replicated` mirror `role` for lock-free reads.
     is_leader: AtomicBool,
     is_replicated: AtomicBool,
-    /// Valid only while the partition is replicated.
+    /// The high watermark. Valid only while the partition is replicated; otherwise the log end offset is used.
     high_watermark: AtomicI64,
     /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
@@ -240,7 +241,7 @@ impl Partition {
         }
     }
 
-    /// The epoch under which `offset` was or will be written, or −1.
+    /// The leader epoch in which `offset` was or will be written, or -1 if unknown.
     pub(crate) fn epoch_for_offset(&self, offset: i64) -> i32 {
         if offset >= self.log_end_offset() {
             return self.leader_epoch();
@@ -248,7 +249,7 @@ impl Partition {
         self.log.epoch_for_offset(offset).unwrap_or(-1)
     }
 
-    /// The current epoch, which the next record will carry.
+    /// The current leader epoch, which the next appended batch will carry.
     pub(crate) fn latest_epoch(&self) -> i32 {
         self.leader_epoch()
     }
@@ -260,7 +261,8 @@ impl Partition {
         }
         match epoch.cmp(&self.leader_epoch()) {
             std::cmp::Ordering::Less => {
-                // In an empty log, the current epoch is the first one and starts at the log end.
+                // An empty log has no entry for an older epoch. The current epoch is then the first one and starts at
+                // the log end offset, so the older epoch ends there.
                 self.log.end_offset_for_epoch(epoch).or_else(|| Some((epoch, self.log_end_offset())))
             }
             std::cmp::Ordering::Equal => Some((epoch, self.log_end_offset())),
@@ -281,7 +283,8 @@ impl Partition {
                 }
                 Ok(())
             }
-            // The partition was deleted. Fail the waiters that appended before the deletion but registered after it.
+            // The partition was deleted. Fail the requests that appended before the deletion but only began waiting for
+            // the flush after it.
             Err(StorageError::Closed) => {
                 self.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
                 Ok(())
@@ -339,7 +342,8 @@ impl Partition {
 
     /// Requests a background flush.
     fn request_background_flush(self: &Arc<Self>) {
-        // Flush early, because a large backlog would occupy the disk and delay awaited flushes.
+        // Flush without waiting for the periodic flush if much data is unflushed. Writing a large backlog at once would
+        // occupy the disk and delay the flushes that requests are waiting for.
         let is_backlog_large = self.log.unflushed_bytes() >= flusher::BACKGROUND_MAX_BYTES;
         let immediately = is_backlog_large || self.flush_immediately.load(Ordering::Acquire);
         self.request_flush(if immediately { FlushReason::Backlog } else { FlushReason::Periodic });
@@ -355,13 +359,14 @@ impl Partition {
         self.request_flush(FlushReason::Periodic);
     }
 
-    /// Fails all flush and commit waiters. Their records may or may not survive.
+    /// Fails all requests that wait for a flush or a commit. The records that they appended may or may not stay in the
+    /// log.
     fn fail_waiters(&self, error: ErrorCode) {
         self.durability_waiters.fail(error);
         self.fail_commit_waiters(error);
     }
 
-    /// Fails or wakes all waiters after the partition is removed, so that they see it missing.
+    /// Fails or wakes all requests that wait on this partition, so that they notice that it has been removed.
     pub(crate) fn on_removed(&self) {
         self.fail_waiters(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
         self.clear_role();

@@ -28,8 +28,8 @@ use crate::mutex::lock;
 const OPENING_THREADS: usize = 4;
 /// Threads that close logs at shutdown. Each writes and flushes a few small files, so they mostly wait.
 const CLOSING_THREADS: usize = 16;
-/// Beyond this many changed logs, shutdown flushes the whole file system instead of each file. That also waits for the
-/// unflushed data of other programs, so it does not pay for a few logs.
+/// If more logs than this have changed, shutdown syncs the whole file system instead of fsyncing each file. A file
+/// system sync also waits for other programs' unflushed data, so it is not worthwhile for a few logs.
 const FSYNCED_LOGS_MAX: usize = 128;
 
 /// The open partitions, and the state needed to open more.
@@ -52,8 +52,8 @@ pub(crate) struct Partitions {
     pub(super) last_applied: Mutex<Option<Arc<Image>>>,
 }
 
-/// The broker epoch until this broker's registration is known. While it is set, roles are assigned from any metadata
-/// image.
+/// The placeholder for `broker_epoch` until this broker's registration is known. With this value, leader and follower
+/// roles are taken from any metadata image, whichever broker epoch it shows.
 pub(super) const ANY_BROKER_EPOCH: i64 = -1;
 
 impl Partitions {
@@ -127,7 +127,8 @@ impl Partitions {
                     && topic.partition(index).is_some_and(|state| state.replicas.contains(&self.node_id))
             };
             match image.topic(&missing.partition.topic).filter(is_local_replica) {
-                // The log is missing from the disk. Trying to open it reports the loss.
+                // This broker should have the log, but it is missing from the disk. Add it to the logs to open anyway,
+                // because the failure to open it reports the loss.
                 Some(topic) => existing.push((topic, index)),
                 None => self.log_dir.remove_missing_entries(&missing.partition),
             }
@@ -135,7 +136,7 @@ impl Partitions {
         let next = AtomicUsize::new(0);
         let open_all = || {
             while let Some((topic, index)) = existing.get(next.fetch_add(1, Ordering::Relaxed)) {
-                // `open_log` logs and records any error.
+                // Ignore the error: `open_log` has logged it and marked the partition offline.
                 let _ = self.open_log(topic, *index);
             }
         };
@@ -169,7 +170,8 @@ impl Partitions {
         self.leader(topic, index)
     }
 
-    /// The metadata image used for requests: the newest one applied to the logs.
+    /// Returns the metadata image that requests use: the newest one whose changes have been applied to the local
+    /// partitions.
     pub(crate) fn image(&self) -> Arc<Image> {
         self.image.load_full()
     }
@@ -204,7 +206,8 @@ impl Partitions {
         self.offline.contains_key(&(id, index))
     }
 
-    /// Returns the free disk space that producers may not use, in bytes, and whether they are being rejected.
+    /// Returns how many bytes of disk space are reserved (producers may not fill them), and whether producers are
+    /// currently rejected for lack of space.
     pub(crate) fn disk_reserve(&self) -> (u64, bool) {
         self.disk.space.reserve()
     }
@@ -219,7 +222,8 @@ impl Partitions {
         if partition.is_leader() && self.has_lease() { Ok(partition) } else { Err(ErrorCode::NOT_LEADER_OR_FOLLOWER) }
     }
 
-    /// Looks up a partition for a follower fetch, which does not depend on this broker's lease.
+    /// Looks up a partition for a follower's fetch. Unlike a client request, such a fetch does not require this broker
+    /// to hold its leadership lease.
     ///
     /// # Errors
     /// As [`Partitions::leader_by_id`].
@@ -237,8 +241,8 @@ impl Partitions {
         if state.leader != self.node_id {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        // Opening may wait for a topic deletion, which syncs a directory. That must not block the worker's other
-        // tasks.
+        // Use `block_in_place` so that this tokio worker's other tasks keep running: opening the log may have to wait
+        // for a topic deletion, which fsyncs a directory.
         tokio::task::block_in_place(|| self.open_one(topic.id, index))
     }
 
@@ -248,7 +252,8 @@ impl Partitions {
         if let Some(partition) = self.open.get(&key) {
             return Ok(Arc::clone(&partition));
         }
-        // The image may have changed while waiting for the lock.
+        // Look the partition up again, because the metadata image may have changed while this thread waited for the
+        // lock.
         let image = self.image.load();
         let topic = image.topic_by_id(id).ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)?;
         if topic.partition(index).is_none_or(|state| state.leader != self.node_id) {
@@ -269,7 +274,7 @@ impl Partitions {
         })
     }
 
-    /// Like [`Partitions::open_log`], but a failure is left to the caller.
+    /// Like [`Partitions::open_log`], but returns the storage error instead of marking the partition offline.
     pub(super) fn try_open_log(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, StorageError> {
         let name = TopicPartition { topic: Arc::clone(&topic.name), index };
         let config = self.topic_config(&topic.name);
@@ -280,8 +285,9 @@ impl Partitions {
         } else {
             open()
         };
-        // Opening a corrupt log drops its lost records. For a replicated partition, allow that only from `repair`,
-        // which runs after the loss was reported to the controller.
+        // Whether a corrupt log may be opened without its lost records, given the operator's consent. A replicated
+        // partition must be marked as damaged first, so this happens only from `repair`, after the loss was reported to
+        // the controller.
         let may_accept = || {
             self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
         };
@@ -322,7 +328,7 @@ impl Partitions {
         self.open.remove(&(partition.topic_id, partition.index));
         partition.on_removed();
         match self.log_dir.delete_log(&partition.log) {
-            // Deleting a topic is logged once, not for each of its partitions.
+            // Log only at debug level, because the topic's deletion is already logged once for all its partitions.
             Ok(()) => debug!(%partition, "partition log deleted"),
             Err(error) => {
                 error!(
@@ -352,7 +358,8 @@ impl Partitions {
         self.log_dir.remove_deleted()
     }
 
-    /// Resolves when enough has been flushed since [`Partitions::checkpoint`]. Cancel-safe.
+    /// Resolves when a log has flushed `CHECKPOINT_BYTES` since the last [`Partitions::checkpoint`], so that another
+    /// checkpoint is due. Cancel-safe.
     pub(crate) async fn checkpoint_due(&self) {
         self.disk.checkpoint_due.notified().await;
     }
@@ -389,7 +396,7 @@ impl Partitions {
         self.log_dir.close_clean(open.iter().map(|partition| &partition.log))
     }
 
-    /// Enforces `ottla.log.retention.total.bytes`.
+    /// The state used to enforce `ottla.log.retention.total.bytes`, the limit on the combined size of all logs.
     pub(super) fn total_retention(&self) -> &TotalRetention {
         &self.disk.total_retention
     }

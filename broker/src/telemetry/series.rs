@@ -17,7 +17,7 @@ use super::otlp::{Attribute, Point, Sink, ValueKind};
 const SERIES_PER_CLIENT_MAX: usize = 2_000;
 /// Metrics with longer names are dropped.
 const NAME_BYTES_MAX: usize = 128;
-/// One client may use at most this fraction (1/n) of the budget, so that it cannot evict all other clients' series.
+/// One client may use at most 1/n of the store's memory limit, so that it cannot evict all other clients' series.
 const CLIENT_BUDGET_DIVISOR: usize = 4;
 /// Attributes with longer names are dropped.
 const LABEL_NAME_BYTES_MAX: usize = 64;
@@ -50,12 +50,12 @@ pub(crate) struct Dropped {
     pub(crate) unsupported_kind: u64,
 }
 
-/// A copy of one metric family for a scrape.
+/// A copy of all series of one metric name, made for a Prometheus scrape.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Family {
     pub(crate) name: Arc<str>,
     pub(crate) is_counter: bool,
-    /// The formatted client labels, the formatted series labels and the value.
+    /// One entry per series: the formatted labels of its client, its own formatted labels, and its value.
     pub(crate) samples: Vec<(Arc<str>, Box<str>, f64)>,
 }
 
@@ -110,7 +110,8 @@ impl SeriesStore {
         }
     }
 
-    /// Returns a sink for one push. The client's series expire at `expires_ms` unless it pushes again.
+    /// Returns a `Sink` that stores the data points of one telemetry push from client `id`. The client's series expire
+    /// at `expires_ms` unless it pushes again.
     pub(super) fn sink<'s>(
         &'s mut self,
         id: Uuid,
@@ -122,7 +123,8 @@ impl SeriesStore {
             let id_label = (CLIENT_LABELS[1], Attribute::Text(&id.to_string()));
             let labels = Arc::from(label_text(&[(CLIENT_LABELS[0], Attribute::Text(client_id)), id_label], &[]));
             let bytes = CLIENT_BYTES + str::len(&labels);
-            // If the client's own entry does not fit into the budget, the client's points are dropped too.
+            // Register the client only if its entry fits into the store's memory limit. The points of an unregistered
+            // client are dropped.
             if self.evict_to_fit(bytes, id) {
                 self.used_bytes += bytes;
                 self.clients.insert(
@@ -135,7 +137,7 @@ impl SeriesStore {
         PushSink { store: self, id, now_ms }
     }
 
-    /// Extends the client's expiry after a push, which may be empty.
+    /// Records that a client has pushed, even if the push held no metrics, and extends the expiry of its series.
     pub(super) fn touch(&mut self, id: Uuid, now_ms: u64, expires_ms: u64) {
         if let Some(client) = self.clients.get_mut(&id) {
             (client.pushed_ms, client.expires_ms) = (now_ms, expires_ms);
@@ -170,7 +172,8 @@ impl SeriesStore {
         self.used_bytes = self.used_bytes.saturating_sub(freed);
     }
 
-    /// Returns the family that follows `name` in ascending name order.
+    /// Returns the metric family (all series of one metric name) whose name sorts next after `name`, or the first
+    /// family if `name` is `None`.
     pub(super) fn family_after(&self, name: Option<&str>) -> Option<Family> {
         let from = name.map_or(Bound::Unbounded, Bound::Excluded);
         let (name, family) = self.families.range::<str, _>((from, Bound::Unbounded)).next()?;
@@ -277,7 +280,7 @@ impl SeriesStore {
     }
 }
 
-/// The sink for a push in progress.
+/// Receives the data points of one client's telemetry push and records them in the store.
 struct PushSink<'a> {
     store: &'a mut SeriesStore,
     id: Uuid,
@@ -318,7 +321,8 @@ fn sanitize_char(c: char) -> char {
 fn label_text(attributes: &[(&str, Attribute<'_>)], reserved: &[&str]) -> Box<str> {
     let mut labels = BTreeMap::new();
     for (name, value) in attributes {
-        // Check the length before allocating. Prometheus treats an empty value as an absent label.
+        // Skip names that are empty or too long, before allocating a copy. Also skip empty values, which Prometheus
+        // treats as an absent label.
         if !(1..=LABEL_NAME_BYTES_MAX).contains(&name.len()) || matches!(value, Attribute::Text("")) {
             continue;
         }

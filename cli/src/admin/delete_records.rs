@@ -7,7 +7,7 @@ use protocol::messages::delete_records::{DeleteRecordsPartition, DeleteRecordsRe
 
 use super::TIMEOUT_MS;
 
-/// The offset that deletes all records.
+/// The special DeleteRecords offset that stands for the high watermark, and so deletes all records.
 pub(crate) const ALL: i64 = -1;
 
 /// Deletes the records before each offset, or [`ALL`] records. Returns the new low watermark or the error of each

@@ -1,4 +1,4 @@
-//! Reads declaration text from a file, a directory or a stream, within a size limit.
+//! Reads the text of topic and user declarations from a file, a directory or a stream, within a size limit.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

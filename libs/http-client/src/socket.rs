@@ -4,7 +4,7 @@ use std::io::{self, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-/// The number of resolved addresses to try, since some may be unreachable.
+/// The maximum number of a host's resolved addresses to try. More than one is tried, since some may be unreachable.
 const ADDRESSES_MAX: usize = 4;
 
 /// Connects to the first reachable address of `host`.

@@ -49,7 +49,7 @@ enum LastOperand {
     Repeated(usize),
 }
 
-/// An open group.
+/// A parenthesized group whose `)` has not been reached yet.
 struct Group {
     /// The group's start position in the output.
     start: usize,
@@ -173,7 +173,7 @@ impl<'a> Translator<'a> {
         }
     }
 
-    /// Applies the current case flag, and then negation, to a class or class item.
+    /// Adds the other-case characters to `set` if the `i` flag is on, and then negates the set if `is_negated`.
     fn fold_and_negate(&self, set: CharSet, is_negated: bool) -> CharSet {
         let set = if self.flags.ignores_case { set.folded() } else { set };
         if is_negated { set.negated() } else { set }

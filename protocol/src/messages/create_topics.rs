@@ -20,9 +20,9 @@ api! {
 
     struct CreatableTopic {
         name: String,
-        /// −1 with manual assignments, or for the broker's default.
+        /// Set to -1 if `assignments` is given, or to use the broker's default.
         num_partitions: i32,
-        /// −1 with manual assignments, or for the broker's default.
+        /// Set to -1 if `assignments` is given, or to use the broker's default.
         replication_factor: i16,
         assignments: Vec<CreatableReplicaAssignment>,
         configs: Vec<CreatableTopicConfig>,

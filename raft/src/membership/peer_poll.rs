@@ -32,12 +32,14 @@ pub(super) struct PollRound {
 }
 
 impl PollRound {
-    /// The id of the latest `ottla cluster recover` that a responding node has been through.
+    /// The highest recovery id among the responding nodes. It identifies the latest `ottla cluster recover` run on any
+    /// of them.
     pub(super) fn recovery(&self) -> RecoveryId {
         self.responses.iter().filter_map(|(peer, _)| peer.recovery()).max().unwrap_or_default()
     }
 
-    /// Fails if a peer says that this node must not run.
+    /// Fails if a peer rejected this node's handshake because this node is a duplicate or is fenced, and so must not
+    /// run.
     pub(super) fn check_not_rejected(&self) -> Result<(), RaftError> {
         let rejection = self.failures.iter().find_map(|(_, error)| match error {
             CallError::HandshakeRejected(reason @ (HandshakeRejected::Duplicate(_) | HandshakeRejected::Fenced(_))) => {
@@ -107,8 +109,8 @@ impl Node {
             round.is_list_complete &= !self.connections.is_listed(&address);
             round.failures.push((address, error));
         }
-        // Ignore nodes that a later `ottla cluster recover` has fenced. A node without a log can still connect to them,
-        // but must not join them.
+        // Drop the responses of nodes that missed the latest `ottla cluster recover` and are therefore fenced. A node
+        // without a log can still connect to them, but must not join them.
         let recovery = round.recovery();
         round.responses.retain(|(peer, _)| peer.recovery().is_none_or(|peer_recovery| peer_recovery == recovery));
         round.responses.iter().for_each(|(_, info)| self.connections.record_addresses(info));

@@ -53,7 +53,8 @@ struct StoredState {
 }
 
 impl Node {
-    /// Returns when this node may start openraft. `is_formatted` says whether the directory has `meta.properties`.
+    /// Opens the data directory and waits until this node is admitted to the quorum, after which it may start openraft.
+    /// `is_formatted` says whether the directory has `meta.properties`.
     pub(crate) async fn start_up(
         &self,
         config: &Arc<QuorumConfig>,
@@ -152,8 +153,8 @@ impl Node {
                 AdmissionInputs { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
             match admission::decide(&inputs) {
                 AdmissionDecision::Resume { has_controller } => {
-                    // Support no candidate that lacks an entry which a peer reports as committed. Raft alone guarantees
-                    // this only if no voter's disk has been rolled back unnoticed.
+                    // Vote for no candidate whose log lacks an entry that a peer reports as committed. Raft's own rules
+                    // keep such a candidate from winning only if no voter's disk has been rolled back unnoticed.
                     self.elections.set_min_log_id(peers.iter().filter_map(NodeReport::committed).max());
                     return self.resume(stored, has_controller);
                 }
@@ -210,8 +211,8 @@ impl Node {
             log.wal.forget_leader();
         }
         if has_controller {
-            // Before this restart, the node may have granted the controller a lease, so reject vote requests for one
-            // lease period.
+            // Before this restart, the node may have granted the controller a leader lease: a promise not to vote for
+            // another node for a while. Keep that promise by rejecting vote requests for one lease period.
             self.elections.renew_leader_lease();
         }
         Ok(AdmittedNode { opened: OpenedDirectory::new(directory, log), initial_voters: None, keeps_own_log: true })
@@ -239,7 +240,7 @@ impl Node {
             "no majority of the voters is up to date; all of them are running, so the longest metadata log is elected"
         );
         let mut opened = self.reopen_as(config, stored, vote.leader_id.node_id).await?;
-        // The saved vote supersedes every vote that this node may have forgotten.
+        // This node may have forgotten votes that it cast. Save `vote`, which supersedes all of them.
         opened.wal.save_vote(&vote).await.map_err(RaftError::not_started)?;
         Ok(AdmittedNode { opened, initial_voters: None, keeps_own_log: false })
     }
@@ -261,7 +262,8 @@ impl Node {
         };
         run_blocking(config, move |config| {
             let disk = &*config.disk;
-            // Mark the node stale first, so that a crash cannot leave a partial log that looks intact.
+            // Persist the `is_stale` flag before touching the metadata log, so that a crash cannot leave a partial log
+            // that looks intact.
             directory.state.is_stale = true;
             directory.state.write(disk, &config.dir)?;
             let log = match log {

@@ -13,7 +13,7 @@ use crate::runtime::blocking;
 /// bounds the CPU use.
 const HASH_DUTY_DIVISOR: u32 = 20;
 
-/// The last hash of this node's image.
+/// Caches the most recently computed hash of this node's metadata image.
 #[derive(Default)]
 pub(crate) struct ImageHashes(Mutex<Option<CachedHash>>);
 
@@ -25,7 +25,8 @@ struct CachedHash {
 }
 
 impl ImageHashes {
-    /// The hash of the image after entry `index`, if that is the current image and hashing is not rate-limited.
+    /// Returns the hash of the metadata image as of log entry `index`, from the cache if possible. Returns `None` if
+    /// the hash is not cached and either the current image is at another index or the rate limit forbids hashing now.
     pub(crate) async fn hash_at(&self, handles: &RaftHandles, index: u64) -> Option<u32> {
         let (last, image, started) = (*lock(&self.0), handles.published.image(), Instant::now());
         match last {
@@ -49,7 +50,7 @@ fn hash(image: &Image) -> u32 {
     let mut json = Vec::new();
     image.records().fold(0, |hash, record| {
         json.clear();
-        // Snapshots use the same serialization, so this cannot fail.
+        // Ignore the result: metadata records always serialize to JSON, as snapshots also require.
         let _ = serde_json::to_writer(&mut json, &record);
         crc32c::crc32c_append(hash, &json)
     })

@@ -103,7 +103,8 @@ impl History {
         Entry { log_id, payload }
     }
 
-    /// Picks an uncommitted entry to truncate from, if there is one.
+    /// Truncates the model's log from a random uncommitted entry. Returns that entry's id, or `None` if there is no
+    /// such entry.
     pub(super) fn truncate(&mut self, rng: &mut Rng) -> Option<LogId> {
         let uncommitted =
             self.current().entries.iter().filter(|entry| !self.committed.contains_key(&entry.log_id.index));
@@ -113,7 +114,8 @@ impl History {
         Some(from)
     }
 
-    /// Picks an entry covered by the snapshot to purge up to, if there is one.
+    /// Purges the model's log up to a random entry that the snapshot covers. Returns that entry's id, or `None` if
+    /// there is no such entry.
     pub(super) fn purge(&mut self, rng: &mut Rng) -> Option<LogId> {
         let covered = self.current().entries.iter().filter(|entry| Some(entry.log_id) <= self.snapshot);
         let covered: Vec<LogId> = covered.map(|entry| entry.log_id).collect();
@@ -151,7 +153,8 @@ impl History {
         self.snapshot
     }
 
-    /// Checks the recovered state against the history, and continues from that state.
+    /// Checks that the log found after a power loss equals the last acknowledged state or a later one, and continues
+    /// the history from it.
     pub(super) fn check_recovered(&mut self, found: LogContent, snapshot: Option<LogId>) {
         if !self.steps[self.acknowledged..].contains(&found) {
             panic!(

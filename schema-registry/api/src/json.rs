@@ -6,7 +6,7 @@ use schemas::json_parser::{Quoted, Value};
 
 use crate::error::Error;
 
-/// A JSON object builder that omits empty members.
+/// A JSON object builder that omits members whose value is `None`, an empty string or an empty list.
 pub(crate) struct ObjectBuilder(String);
 
 impl ObjectBuilder {

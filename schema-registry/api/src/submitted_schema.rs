@@ -177,8 +177,9 @@ impl Registry {
             && exact_from().is_none_or(|first| version.id < first)
     }
 
-    /// Rejects a schema whose stored text could not be parsed again. Printing can nest an Avro schema more deeply, and
-    /// a Protobuf descriptor can have names that are invalid in text form.
+    /// Rejects a schema whose canonical text, which is what gets stored, cannot be parsed again. That happens if an
+    /// Avro schema's canonical text is nested more deeply than the submitted one, or if a Protobuf descriptor has names
+    /// that are invalid in `.proto` text.
     pub(crate) fn check_readable(&self, subject: &str, definition: &Definition) -> Result<(), Error> {
         let Definition { schema_type, text, references, .. } = definition;
         imports(&self.store, subject, references, Strictness::Stored)

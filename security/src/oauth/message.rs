@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 pub(super) const SEPARATOR: char = '\u{1}';
 
 pub(super) struct ClientFirst<'a> {
-    /// The requested authorization id.
+    /// The identity that the client asks to act as (the SASL `authzid`), if any.
     pub(super) authorization_id: Option<&'a str>,
     pub(super) token: &'a str,
 }

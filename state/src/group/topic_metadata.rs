@@ -20,7 +20,7 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// The topics of an image.
+    /// Creates a view of all topics in the metadata image.
     pub fn new(image: Arc<Image>) -> Topics {
         Topics { image, visibility: None }
     }

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::TransactionVersion;
 
-/// No producer id.
+/// The sentinel for an absent producer ID.
 pub(crate) const NO_PRODUCER_ID: i64 = -1;
-/// No epoch.
+/// The sentinel for an absent producer epoch.
 pub(crate) const NO_PRODUCER_EPOCH: i16 = -1;
 
 /// Partition indexes by topic name. No topic has an empty set.
@@ -37,7 +37,7 @@ pub enum TransactionState {
 }
 
 impl TransactionState {
-    /// All states, indexed by their code in a record.
+    /// All states. A state's index is its numeric code in `__transaction_state` records.
     pub const ALL: [TransactionState; 8] = [
         TransactionState::Empty,
         TransactionState::Ongoing,
@@ -79,12 +79,12 @@ impl TransactionState {
     }
 }
 
-/// The logged state of a transactional ID.
+/// The state of a transactional ID, as written to the transaction state log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionMetadata {
     /// The producer's id.
     pub producer_id: i64,
-    /// The producer id before this change; −1 if unknown.
+    /// The producer ID before the transition that produced this metadata; -1 if unknown.
     pub previous_producer_id: i64,
     /// The producer ID that replaces the current one when the prepared transaction completes; -1 for none.
     pub next_producer_id: i64,
@@ -99,7 +99,7 @@ pub struct TransactionMetadata {
     pub state: TransactionState,
     /// The transaction version of the client that made the last change.
     pub client_transaction_version: TransactionVersion,
-    /// The partitions in the transaction; empty unless it is open.
+    /// The partitions in the transaction; empty unless a transaction is open.
     pub partitions: Partitions,
     /// The wall-clock start time; -1 before the first transaction.
     pub start_timestamp_ms: i64,
@@ -131,7 +131,7 @@ impl TransactionMetadata {
         is_epoch_exhausted(self.producer_epoch)
     }
 
-    /// The transition for InitProducerId: sets the producer's epoch.
+    /// Returns the metadata after an InitProducerId that sets the producer's epoch.
     pub(crate) fn with_epoch(&self, epoch: i16, last_epoch: i16, timeout_ms: i32, wall_ms: i64) -> TransactionMetadata {
         TransactionMetadata {
             producer_epoch: epoch,
@@ -140,7 +140,8 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition for InitProducerId with an exhausted epoch: switches to a new producer ID.
+    /// Returns the metadata after an InitProducerId that found the producer epoch exhausted: the new `producer_id` at
+    /// epoch 0.
     pub(crate) fn with_producer_id(
         &self,
         producer_id: i64,
@@ -188,8 +189,8 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition for EndTxn. Transaction version 2 bumps the epoch; `next_producer_id` replaces the producer ID on
-    /// completion if the epoch is exhausted.
+    /// Returns the metadata after EndTxn: `PrepareCommit` or `PrepareAbort`. Transaction version 2 also bumps the
+    /// epoch. If the epoch is exhausted, `next_producer_id` replaces the producer ID when the transaction completes.
     pub(crate) fn prepared(
         &self,
         committed: bool,
@@ -219,7 +220,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition for a coordinator-initiated abort, which fences the producer.
+    /// Returns the metadata after the coordinator itself decides to abort the transaction, which fences the producer.
     pub(crate) fn fenced(
         &self,
         version: TransactionVersion,
@@ -237,7 +238,7 @@ impl TransactionMetadata {
         }
     }
 
-    /// The transition after all markers of a prepared transaction are written.
+    /// Returns the metadata after all markers of a prepared transaction have been written.
     pub(crate) fn completed(&self, wall_ms: i64) -> TransactionMetadata {
         let rotates = self.client_transaction_version.bumps_epoch() && self.next_producer_id != NO_PRODUCER_ID;
         let (producer_id, producer_epoch) = match rotates {

@@ -6,10 +6,10 @@ use protocol::internal::{self, PartitionsSchema, TransactionLogKey, TransactionL
 use super::TransactionVersion;
 use super::metadata::{NO_PRODUCER_EPOCH, Partitions, TransactionMetadata, TransactionState};
 
-/// The key prefix, which identifies the record type.
+/// The version number at the start of a record key, which identifies the record type.
 const KEY_VERSION: i16 = 0;
 
-/// One self-contained record of `__transaction_state`.
+/// One record of `__transaction_state`. It holds the complete state of a transactional ID, not a delta.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TransactionRecord {
     /// The transactional ID.

@@ -41,9 +41,9 @@ struct DiskState {
     tree: DirTree,
     /// File contents by inode. Empty for directories.
     contents: Vec<Content>,
-    /// Stale data in unallocated space.
+    /// Old file contents left in unallocated space, which a power failure can expose in another file.
     stale_data: StaleData,
-    /// Whether stale data is never exposed.
+    /// Whether unwritten space always reads as zeros instead of as `stale_data`.
     hides_stale_data: bool,
     /// The number of changes until the power fails; `None` means never.
     changes_left: Option<u64>,

@@ -15,7 +15,7 @@ use crate::topic_partition::TopicPartition;
 
 /// The suffix of a complete compacted segment that has not replaced the old segments yet.
 const SWAP_SUFFIX: &str = ".log.swap";
-/// Files that hold records and that recovery would delete.
+/// The suffixes of leftover files that still hold records, and that normal log recovery would delete.
 const LEFTOVER_SUFFIXES: [&str; 3] = [".log.deleted", ".log.cleaned", ".log.tmp"];
 
 /// The contents of a partition directory, and the salvage plan for it.
@@ -34,11 +34,11 @@ pub(super) struct SegmentFile {
     pub(super) bytes: u64,
     /// The length of the intact batches at the start of the file.
     pub(super) intact_bytes: u64,
-    /// The offset after the last of those batches.
+    /// The offset after the last intact batch.
     end_offset: i64,
     /// Why the bytes after the intact batches are invalid.
     tail_error: Option<String>,
-    /// Whether compaction has removed records from it.
+    /// Whether compaction has removed records from this segment.
     is_compacted: bool,
 }
 
@@ -164,8 +164,8 @@ fn without_superseded(mut segments: Vec<SegmentFile>, set_aside: &mut Vec<SetAsi
 struct ContinuityRules {
     /// Records below this offset were deleted.
     log_start: i64,
-    /// Whether the log is compacted. Compaction leaves gaps between segments, which are indistinguishable from missing
-    /// records.
+    /// Whether the log is compacted. If so, an offset gap after an undamaged segment is accepted, because gaps left by
+    /// compaction cannot be told from lost records.
     is_compacted: bool,
 }
 

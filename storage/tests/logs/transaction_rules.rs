@@ -1,4 +1,4 @@
-//! Directed tests of the log's transaction rules.
+//! Hand-picked scenarios that test the log's transaction rules.
 
 use std::fs;
 
@@ -19,7 +19,8 @@ fn pair(key: &str) -> (String, String) {
     (key.to_owned(), "value".to_owned())
 }
 
-/// Appends a transactional record, with verification if needed.
+/// Appends a transactional record. If the producer has no ongoing transaction in the log, acts as if the coordinator
+/// had verified it.
 fn append_transactional(
     log: &PartitionLog,
     id: i64,
@@ -151,7 +152,7 @@ fn later_batch_cannot_overtake_one_awaiting_verification() {
     assert_eq!(verify(1, 5, false), check);
     assert!(matches!(send(1, 7, check), Err(AppendError::OutOfOrderSequence { expected: 5, .. })));
     send(1, 5, check).unwrap();
-    // With an epoch bump per transaction, the sequence must start at 0.
+    // If the producer bumps its epoch for every transaction (transaction version 2), its first sequence must be 0.
     let check = verify(2, 3, true);
     assert!(matches!(send(2, 3, check), Err(AppendError::OutOfOrderSequence { expected: 0, .. })));
     send(2, 0, check).unwrap();
@@ -325,7 +326,7 @@ fn missing_or_invalid_txn_index_is_rebuilt_identically() {
     let intact = content();
     assert!(intact.len() > 3, "{intact:?}");
 
-    // After a kill, recovery rereads everything that was not checkpointed.
+    // Simulate a kill and delete the indexes and the checkpoint. Recovery must rebuild the indexes from the segments.
     drop(open_first_partition(&disk, path.path(), config.clone()));
     for file in files(path.path(), "").iter().filter(|file| !file.to_string_lossy().ends_with(".log")) {
         if !file.ends_with("partition.metadata") {
@@ -412,7 +413,8 @@ fn a_key_that_was_deleted_in_a_transaction_stays_deleted() {
     append_transactional(&log, 1, 0, 0, "a").unwrap();
     end_txn(&log, 1, 0, false);
     append(&log, batch((-1, -1), -1, false, &[pair("x")], NOW_MS)).unwrap();
-    // The first pass ends at this open transaction, which follows the other producer's aborted transaction.
+    // Leave producer 2's transaction open, so that the first compaction pass stops here, after producer 1's aborted
+    // transaction.
     append_transactional(&log, 2, 0, 0, "b").unwrap();
     let deletion = || {
         let mut builder = BatchBuilder::new(0).producer(1, 0, 1).transactional();

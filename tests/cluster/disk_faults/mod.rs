@@ -32,7 +32,8 @@ const FIRST_SEED: u64 = 1;
 const STEPS_PER_SEED: u64 = 6;
 /// A run with default options starts no further fault after this time.
 const DEFAULT_RUN_DURATION: Duration = Duration::from_secs(60);
-/// Seeds that are a multiple of this begin with a metadata snapshot. Forcing one for every seed would take too long.
+/// A run whose seed is a multiple of this first forces a metadata snapshot. Doing so for every seed would take too
+/// long.
 const SNAPSHOT_SEED_INTERVAL: u64 = 8;
 /// The number of metadata changes that forces a snapshot. A node takes one after 10,000 metadata log entries.
 const SNAPSHOT_CHANGES: u64 = 10_240;

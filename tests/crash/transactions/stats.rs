@@ -5,7 +5,8 @@ use super::history::History;
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RunStats {
-    /// Kills per phase. The last entry counts kills for which no producer reached the target phase.
+    /// The number of broker kills in each transaction phase. The extra last entry counts kills that were aimed at a
+    /// phase which no producer reached.
     pub(crate) kills: [u64; PHASES.len() + 1],
     /// Records in the final logs, all of which were checked.
     pub(crate) records: u64,
@@ -61,7 +62,8 @@ impl RunStats {
         self.copied += other.copied;
     }
 
-    /// Asserts that the run did enough work. Full phase coverage is required only with several seeds.
+    /// Asserts that each kind of event occurred often enough for the run to be meaningful. With more than three seeds,
+    /// the broker must also have been killed in every transaction phase.
     pub(crate) fn assert_sufficient_coverage(&self, seed_count: u64) {
         let each = [self.aborted, self.abandoned, self.transfers, self.copied, self.reads, self.probes];
         assert!(

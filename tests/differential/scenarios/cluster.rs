@@ -203,7 +203,8 @@ fn log_dirs(pair: &mut BrokerPair) {
     let too_long_name = "l".repeat(249);
     let longest_name = "l".repeat(213);
     create_topic(pair, &longest_name, 1, &[]);
-    /// A directory, a path suffix and the partitions to move there.
+    /// One directory in a request: its path (or the alias of the broker's log directory), a suffix to append to that
+    /// path, and the topics with the partitions to move there.
     type Dir<'a> = (&'a str, &'a str, &'a [(&'a str, &'a [i32])]);
     let cases: &[(&str, &[Dir<'_>])] = &[
         ("the current directory", &[(LOG_DIR_ALIAS, "", &[("moved", &[0, 1])])]),

@@ -44,7 +44,7 @@ impl BrokerProcess {
         BrokerProcess::start_with_command(Command::new(ottla_path()), settings)
     }
 
-    /// Like `start`, using `command`.
+    /// Like `start`, but runs `command`, with the broker's arguments appended, instead of the default binary.
     pub fn start_with_command(command: Command, settings: &[&str]) -> BrokerProcess {
         let directory = Arc::new(tempfile::tempdir().expect("a temporary directory"));
         let settings = settings.iter().map(|setting| setting.to_string()).collect();

@@ -101,7 +101,8 @@ fn non_kafka_server_is_identified_with_remedy() {
     assert!(failed_check(&closing, "protocol").contains("closed it without a response"));
     let unresponsive = mock_server(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
     assert!(failed_check(&unresponsive, "protocol").contains("did not respond"));
-    // One server sends an alert immediately, like OpenSSL. The other closes on plaintext, like Java.
+    // Two mock TLS servers. On receiving plaintext, one sends a TLS alert, like OpenSSL, and the other closes the
+    // connection, like Java.
     let alerting = tls_alert_server();
     let java = mock_server(|mut stream| {
         let mut first = [0; 2];

@@ -23,7 +23,8 @@ const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 /// Timeout of one test, which normally takes a few seconds. A mutant that makes the test hang does not count as caught.
 const TEST_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The packages at the top of the dependency graph. Their mutants are half of the work and run on a second thread.
+/// The packages at the top of the dependency graph. Testing their mutants takes about half of the total work, so it
+/// runs on a second thread.
 const UPPER_PACKAGES: [&str; 2] = ["broker", "ottla"];
 
 /// A test binary: the package, and an integration test name or `lib`.
@@ -152,7 +153,7 @@ impl MutantResult {
     }
 }
 
-/// The workspace in which mutants are tested.
+/// The copy of the source tree in which mutants are applied and tested, with its build and log directories.
 struct Workspace {
     tree: WorkTreeCopy,
     build: PathBuf,

@@ -47,7 +47,8 @@ pub(crate) fn topic_key(name: &str) -> Option<&'static ConfigKey> {
 /// Returns the broker keys that are synonyms of `name`, including itself, in order of precedence. For example,
 /// retention can be given in milliseconds, minutes or hours.
 pub(crate) fn synonyms(name: &str) -> impl Iterator<Item = &'static ConfigKey> {
-    // `log.flush.scheduler.interval.ms` provides the default for `log.flush.interval.ms`, but has no synonyms itself.
+    // A special case: this key provides the default for `log.flush.interval.ms` and so appears in its synonym list, but
+    // a lookup of this key must return only the key itself.
     const WITHOUT_SYNONYMS: &str = "log.flush.scheduler.interval.ms";
     let has_synonym = |key: &&ConfigKey| key.synonyms.iter().any(|synonym| synonym.broker_key == name);
     let names: Vec<&str> = match topic_keys().find(has_synonym).filter(|_| name != WITHOUT_SYNONYMS) {

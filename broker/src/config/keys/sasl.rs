@@ -175,8 +175,8 @@ fn check_jwt_validator(class: &str) -> Result<(), std::string::String> {
 }
 
 fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
-    // The handler for unsecured OAuth tokens is Kafka's default, so its name passes this check. A later error points
-    // the user to `ottla.oauthbearer.unsecured`.
+    // `OAuthBearerUnsecuredValidatorCallbackHandler` is Kafka's default, so its name is accepted here. A later check
+    // reports an error that points the user to `ottla.oauthbearer.unsecured`.
     const KNOWN_CLASSES: &[&str] = &[
         "",
         "OAuthBearerUnsecuredValidatorCallbackHandler",
@@ -189,7 +189,8 @@ fn check_callback_handler(class: &str) -> Result<(), std::string::String> {
     check_known_class(class, KNOWN_CLASSES, remedy)
 }
 
-/// Accepts a known class name in any Kafka package, because these classes have moved between packages.
+/// Checks that the simple name of `class` is in `known`. Any package under `org.apache.kafka` is accepted, because
+/// Kafka has moved these classes between packages.
 fn check_known_class(class: &str, known: &[&str], remedy: &str) -> Result<(), std::string::String> {
     let (package, name) = class.rsplit_once('.').unwrap_or(("org.apache.kafka.", class));
     if known.contains(&name) && format!("{package}.").starts_with("org.apache.kafka.") {

@@ -25,9 +25,10 @@ pub(crate) struct Membership {
     pub(crate) nodes: Vec<MemberAddress>,
     /// This node's entry in `nodes`. `None` if it is not listed, or before its identity is determined.
     pub(crate) own_node: Option<MemberAddress>,
-    /// The controller listeners configured in `listeners`.
+    /// The controller listeners named in the `listeners` setting.
     pub(in crate::config) listeners: Vec<Listener>,
-    /// Name and security of the quorum listener if `listeners` has none.
+    /// The name and security settings of the quorum listener, used if the `listeners` setting has no controller
+    /// listener.
     pub(in crate::config) default_listener: Listener,
     pub(in crate::config) unlisted: Option<UnlistedEndpoint>,
     /// This machine's host name.
@@ -45,7 +46,7 @@ pub(crate) struct Membership {
 }
 
 impl Membership {
-    /// Whether `listeners` includes a controller listener.
+    /// Whether the `listeners` setting includes a controller listener.
     pub(crate) fn has_listeners(&self) -> bool {
         !self.listeners.is_empty()
     }
@@ -81,7 +82,8 @@ impl Membership {
         self.secret.is_some() || self.requires_certificates
     }
 
-    /// Returns `ottla.cluster.secret`, but not the SASL password that can stand in for it.
+    /// Returns `ottla.cluster.secret`. Returns `None` if it is unset, even if nodes then use the controller listener's
+    /// SASL password as their shared secret.
     pub(crate) fn cluster_secret(&self) -> Option<Secret> {
         self.secret.clone().filter(|secret| Some(secret) != self.password.as_ref())
     }
@@ -101,7 +103,8 @@ impl Membership {
         ))
     }
 
-    /// Returns the quorum listeners: those in `listeners`, or else a default on the port that the other nodes expect.
+    /// Returns the quorum listeners: the controller listeners in the `listeners` setting, or else a default listener on
+    /// the port that the other nodes expect.
     pub(crate) fn listeners(&self) -> Vec<Listener> {
         if !self.listeners.is_empty() {
             return self.listeners.clone();
@@ -128,7 +131,8 @@ impl Membership {
         let default_listener = &mut self.default_listener;
         if self.listeners.is_empty() {
             if default_listener.security.protocol == Plaintext && layers.source().accounts.enables_secure_defaults {
-                // With `ottla.users`, quorum traffic is encrypted too.
+                // Setting `ottla.users` turns on secure defaults, so the default quorum listener uses TLS instead of
+                // plaintext.
                 default_listener.security = Arc::new(ListenerSecurity { protocol: Ssl, ..ListenerSecurity::default() });
             }
             resolver.resolve_default_quorum_listener(default_listener)?;

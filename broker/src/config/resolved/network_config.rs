@@ -184,7 +184,8 @@ impl TypedReader<'_> {
         let source = self.0.source();
         let nodes = source.nodes().unwrap_or_default();
         if nodes.is_empty() {
-            // Errors in the controller list were already reported by `listeners`.
+            // This is a single node, or the controller list is invalid. `Self::listeners` has already reported that
+            // error.
             return Ok(None);
         }
         let (interval_key, session_key) = ("broker.heartbeat.interval.ms", "broker.session.timeout.ms");
@@ -218,8 +219,9 @@ impl TypedReader<'_> {
         Ok(Some(membership))
     }
 
-    /// The quorum listener if `listeners` has none. As in Kafka, a broker-only node takes the security protocol of the
-    /// controllers from `controller.listener.names` and the protocol map.
+    /// Returns the quorum listener to use if the `listeners` setting has no controller listener. As in Kafka, a
+    /// broker-only node takes the controllers' security protocol from `controller.listener.names` and
+    /// `listener.security.protocol.map`.
     fn default_quorum_listener(&self) -> Result<Listener, String> {
         let source = self.0.source();
         let names = source.controller_names();
@@ -239,8 +241,8 @@ impl TypedReader<'_> {
     ) -> Result<Option<UnresolvedHttpListener>, String> {
         let source = self.0.source();
         let (setting, authn_level) = (self.text(service.key), self.text("ottla.http.login"));
-        // `ottla.users` opens the Kafka listener to other machines, but the HTTP listeners stay on loopback by
-        // default.
+        // With `ottla.users`, a standalone broker's default Kafka listener is open to other machines. Do not let the
+        // HTTP listeners inherit that host: by default they stay on loopback.
         let stays_on_loopback =
             source.accounts.enables_secure_defaults && source.is_standalone() && source.get("listeners").is_none();
         let loopback = kafka_listener

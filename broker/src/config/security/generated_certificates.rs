@@ -54,7 +54,8 @@ impl GeneratedCertificates {
         self.directory.join(CA_CERT_FILE)
     }
 
-    /// Returns the value of an `ssl.*` setting that refers to the generated files.
+    /// Returns the value that the `ssl.*` setting `key` needs in order to use the generated files, or `None` for an
+    /// unrelated key.
     pub(in crate::config) fn setting(&self, key: &str) -> Option<String> {
         let path = |name: &str| Some(self.directory.join(name).to_string_lossy().into_owned());
         match key {
@@ -125,7 +126,7 @@ impl GeneratedCertificates {
     }
 }
 
-/// Whether the host can appear in a certificate, which a wildcard address cannot.
+/// Whether the host can be a name in a certificate. An empty host or a wildcard address such as `0.0.0.0` cannot.
 fn is_certificate_name(host: &str) -> bool {
     !host.is_empty() && host.parse().map_or(true, |address: IpAddr| !address.is_unspecified())
 }

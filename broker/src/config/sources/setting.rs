@@ -14,9 +14,10 @@ pub(crate) enum Origin {
     CommandLine,
     Environment(String),
     File(PathBuf, usize),
-    /// Derived from the cluster's node list.
+    /// Not set by the user: `node.id` was derived from the configured list of cluster nodes.
     NodeList,
-    /// Implied by a container image's convention, because this file exists.
+    /// Not set by the user: implied by the key store file at this path, which a Kafka container image would use by
+    /// convention.
     ImageConvention(PathBuf),
 }
 
@@ -54,13 +55,13 @@ impl Setting {
         Setting { value: if trimmed.is_empty() { value } else { trimmed }.into(), origin }
     }
 
-    /// Whether the value has a placeholder such as `${KAFKA_PASSWORD}`. Used literally as a password, such a
-    /// placeholder would be easy to guess.
+    /// Whether the value contains an unexpanded placeholder such as `${KAFKA_PASSWORD}`. This matters for passwords,
+    /// because the literal placeholder text would be easy to guess.
     pub(in crate::config) fn has_placeholder(&self) -> bool {
         self.placeholders().next().is_some()
     }
 
-    /// The text inside each placeholder.
+    /// Returns the text between the braces of each `${...}` placeholder in the value.
     pub(super) fn placeholders(&self) -> impl Iterator<Item = &str> {
         let is_variable = |c: char| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_';
         let names = self.value.split("${").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));

@@ -11,7 +11,8 @@ const CLUSTER_DENIED: &[ErrorCode] = &[ErrorCode::CLUSTER_AUTHORIZATION_FAILED];
 const NO_SASL: &[ErrorCode] = &[ErrorCode::ILLEGAL_SASL_STATE];
 const NO_TOKENS: &[ErrorCode] = &[ErrorCode::DELEGATION_TOKEN_REQUEST_NOT_ALLOWED];
 
-/// Config resource types. A broker's name must be a number, but an unauthorized client is rejected before that check.
+/// Config resource type codes. The tests use the same resource name for every type. A broker resource's name must be a
+/// number, but an unauthorized client is rejected before that is checked.
 pub(super) const TOPIC_RESOURCE: i8 = 2;
 const BROKER_RESOURCE: i8 = 4;
 const LOGGER_RESOURCE: i8 = 8;
@@ -48,7 +49,7 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(CLUSTER_DENIED, incremental_alter_configs::<CLIENT_METRICS_RESOURCE>),
         api_case(CLUSTER_DENIED, |_| ListConfigResourcesRequest::default()),
         api_case(CLUSTER_DENIED, alter_replica_log_dirs),
-        // Older versions have no top-level error code.
+        // Versions 0 to 2 have no top-level error code in which to report the denial.
         api_case(&[], |_| DescribeLogDirsRequest { topics: None }).in_versions(0..=2),
         api_case(CLUSTER_DENIED, |_| DescribeLogDirsRequest { topics: None }).in_versions(3..=i16::MAX),
         api_case(CLUSTER_DENIED, elect_leaders),

@@ -39,7 +39,9 @@ impl From<Value> for Listing {
     }
 }
 
-/// Runs a route whose memory use is proportional to the broker's long-lived state.
+/// Runs a route that builds a long list, and turns the list into the HTTP response. Such a route needs memory in
+/// proportion to the broker's long-lived state (topics, groups and so on), so it first waits for a permit if that state
+/// is large.
 pub(super) async fn respond<L: Into<Listing>>(
     session: &ConsoleSession,
     route: impl Future<Output = Result<L, ApiError>>,

@@ -85,7 +85,8 @@ impl Simulation {
     fn register(&mut self, subject: &str) {
         let at = self.rng.usize(..SCHEMAS.len());
         let schema = SCHEMAS[at];
-        // Imported IDs use a separate range, with one ID per schema.
+        // Some requests import the schema under an explicit ID. Each schema has one such ID, from a separate range
+        // starting at 100.
         let import = format!("{{\"id\":{},{}", 100 + at, &schema[1..]);
         let schema = if self.rng.u32(..4) == 0 { &import } else { schema };
         let (status, response) = self.send("POST", &format!("/subjects/{subject}/versions"), schema);

@@ -177,7 +177,7 @@ impl<'a> Encoder<'a> {
     }
 
     fn count(&mut self, count: usize) {
-        // No input has more than `i64::MAX` items.
+        // The fallback is never used, because no input has more than `i64::MAX` items.
         self.long(i64::try_from(count).unwrap_or(i64::MAX));
     }
 
@@ -186,7 +186,8 @@ impl<'a> Encoder<'a> {
         self.out.extend_from_slice(bytes);
     }
 
-    /// The content of a `bytes` or `fixed` value, given in the readable form of its logical type or as characters.
+    /// Returns the bytes of a `bytes` or `fixed` value. The JSON is either the readable form of the logical type, or a
+    /// string with one character per byte.
     fn binary(&mut self, type_id: TypeId, value: &Value) -> Result<Vec<u8>, SchemaError> {
         if let Some(Logical::Binary(logical)) = self.logical.get(self.types, type_id)
             && let Some(parsed) = logical.parse(value)

@@ -11,7 +11,7 @@ use crate::group::config::MAX_SUBSCRIBED_TOPICS;
 use crate::group::record::{Assignment, ClassicMember, OwnedPartitions};
 use crate::group::topic_metadata::Topics;
 
-/// The protocol type of consumers.
+/// The `protocol_type` that consumers send in JoinGroup.
 pub(super) const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
 /// A classic member's decoded subscription.

@@ -32,7 +32,7 @@ pub(crate) struct Member {
 pub(super) struct Timers {
     /// When the session expires.
     pub(super) session_deadline_ms: Option<u64>,
-    /// The deadline for revoking partitions.
+    /// The time by which the member must have revoked the partitions that it was told to give up.
     pub(super) revocation_deadline_ms: Option<u64>,
     /// When the member started waiting for other members to release partitions in its target assignment.
     pub(super) waiting_since_ms: Option<u64>,
@@ -50,7 +50,7 @@ impl Timers {
     }
 }
 
-/// A group of the consumer protocol.
+/// A group that uses the consumer rebalance protocol (KIP-848), as opposed to the classic protocol.
 pub(crate) struct ConsumerGroup {
     pub(super) id: Arc<str>,
     pub(super) epoch: i32,
@@ -58,13 +58,13 @@ pub(crate) struct ConsumerGroup {
     /// The group epoch for which the target assignment was computed.
     pub(super) assignment_epoch: i32,
     pub(super) members: BTreeMap<Arc<str>, Member>,
-    /// Instance id to member id.
+    /// The member ID of each static member, by group instance ID.
     pub(super) static_members: BTreeMap<String, Arc<str>>,
-    /// The owner of each partition, whether assigned or pending revocation.
+    /// The ID of the member that owns each partition. A member still owns a partition whose revocation is pending.
     pub(super) owners: BTreeMap<(Uuid, i32), Arc<str>>,
     pub(super) patterns: BTreeMap<String, ResolvedPattern>,
-    /// The topic metadata that the metadata hash and the regular expressions were last checked against. Not stored in
-    /// the log.
+    /// The topic metadata against which `metadata_hash` and the regex subscriptions in `patterns` were last checked.
+    /// Not stored in the log.
     pub(super) checked_topics: Option<Topics>,
     /// The topic metadata of the latest request, used to look up topic names for classic members' assignments. Not
     /// stored in the log.
@@ -173,7 +173,7 @@ impl ConsumerGroup {
                 self.epoch = *epoch;
                 self.metadata_hash = *metadata_hash;
             }
-            // This tombstone deletes the whole group, which `GroupRegistry` does.
+            // This tombstone deletes the whole group. `GroupRegistry` handles that, so there is nothing to do here.
             ConsumerRecord::Epoch(None) => {}
             ConsumerRecord::Member { member_id, value: Some(value) } => self.apply_member(member_id, value),
             ConsumerRecord::Member { member_id, value: None } => self.apply_member_tombstone(member_id),

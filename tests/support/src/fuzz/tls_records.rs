@@ -39,7 +39,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
         &[21, 0, 0, 2, 2, 80],
         &[22, 0, 0, 5, 24, 0, 0, 1, 1],
         &[20, 0, 0, 1, 1],
-        // TLS 1.3 reads this record as application data with padding.
+        // TLS 1.3 takes the last non-zero plaintext byte as the content type, so it reads this record as application
+        // data (23) followed by zero padding.
         &[0, 0, 0, 4, 7, 23, 0, 0],
     ];
     (0..SUITES.len() as u8).flat_map(|suite| records.map(|record| [&[suite], data, record, data].concat())).collect()
@@ -55,7 +56,7 @@ enum Corruption {
     MajorVersion,
     Unencrypted,
     Truncate,
-    /// The payload is extended to a length of 256 bytes times the corruption's argument.
+    /// The payload is extended by 256 bytes times the corruption's argument (capped at 80).
     Lengthen,
 }
 
@@ -66,7 +67,8 @@ struct RecordSpec<'a> {
     payload: &'a [u8],
 }
 
-/// Returns whether the connection was ended by an error.
+/// Sends the records that `bytes` describes to both Ottla and rustls, and compares the results. Returns whether the
+/// connection was ended by an error.
 pub fn check(bytes: &[u8]) -> bool {
     let Some((suite, mut rest)) = bytes.split_first() else { return false };
     let (tls, client) = &configurations()[usize::from(*suite) % SUITES.len()];
@@ -139,7 +141,8 @@ fn receive(server: &mut ServerConnection, mut record: &[u8]) -> Result<(Vec<u8>,
     while !record.is_empty() {
         server.read_tls(&mut record).map_err(|error| Error::General(error.to_string()))?;
         is_closed = server.process_new_packets()?.peer_has_closed();
-        // Returns `WouldBlock` while the connection is open.
+        // Ignore the error: after reading the available data, this returns `WouldBlock` if the connection is still
+        // open.
         let _ = server.reader().read_to_end(&mut data);
     }
     Ok((data, is_closed))
@@ -194,7 +197,8 @@ impl RawClient {
         RawClient { is_tls13: suite.tls13().is_some(), encrypter, write_seq, decrypter, read_seq }
     }
 
-    /// Encrypts and corrupts a record. The length in its header is always correct.
+    /// Encrypts a record and applies the corruption that `step` specifies. The length in the record's header stays
+    /// correct.
     fn encrypt(&mut self, step: &RecordSpec<'_>) -> Vec<u8> {
         let (argument, mut payload) = (usize::from(step.argument), step.payload.to_vec());
         if step.corruption == Corruption::Lengthen {
