@@ -31,8 +31,9 @@ pub(crate) struct MemoryInfo {
     pub(crate) swap_bytes: u64,
     /// The transparent huge page mode: always, madvise or never.
     pub(crate) huge_pages: String,
-    /// The rates in MB/s at which a large file was written the first and the second time. A much slower first write
-    /// means that it used memory pages that had never been accessed, and more such pages may remain.
+    /// The rates in MB/s at which a large file was written the first and the second time. On a fresh VM, the first
+    /// access to a memory page is slow. A much slower first write shows that the machine had such untouched pages, and
+    /// may have more.
     pub(crate) first_touch_mb_per_second: f64,
     #[serde(rename = "again_mb_per_second")]
     pub(crate) second_touch_mb_per_second: f64,

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 /// The maximum line length. A broker would reject a larger record anyway.
 const LINE_MAX_BYTES: u64 = 64 << 20;
-/// A chunk ends with the line that brings it to this size.
+/// A chunk of lines is complete once it has at least this many bytes, or `CHUNK_LINES` lines.
 const CHUNK_BYTES: usize = 512 << 10;
 const CHUNK_LINES: usize = 10_000;
 /// The number of chunks to read ahead.
@@ -74,7 +74,8 @@ impl Lines {
                 return Ok(lines);
             }
         }
-        // If the input has only blank lines, as from `echo`, they are the intended records.
+        // At the end of the input, drop trailing blank lines. But if the input had nothing else, as with a bare `echo`,
+        // return them as the intended records.
         Ok(if self.has_content { lines } else { std::mem::take(&mut self.pending_blank) })
     }
 
@@ -95,7 +96,7 @@ impl Lines {
             line.drain(..UTF8_BOM.len());
         }
         if !has_line_feed && is_first && line.contains(&b'\r') && is_text(&line) {
-            // Text without any LF uses CR line endings, as classic Mac OS and its spreadsheets do.
+            // The input has CRs but no LF, so treat CR as the line ending, as classic Mac OS and its spreadsheets do.
             line.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
             self.replace_input(line);
             return self.next_line();

@@ -95,7 +95,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// `leader_lease` records which members accept this node as the leader.
+    /// Creates the network layer. It records in `leader_lease` which members accept this node as the leader.
     pub(crate) fn new(transport: Arc<dyn Transport>, leader_lease: Arc<LeaderLease>) -> Network {
         Network { transport, leader_lease }
     }
@@ -161,9 +161,12 @@ fn step_down_vote(term: u64) -> Vote {
     Vote::new(term, RaftId::MAX)
 }
 
-/// Adjusts a follower's vote before it is reported to the leader. The follower may have voted for the leader's own node
-/// in a later term, during a campaign that overlapped the election. openraft would adopt such a vote without stepping
-/// down and never campaign again, so this returns a vote that forces it to step down.
+/// Returns the vote to pass to openraft on the leader, given the vote in a follower's reply. Normally that is the
+/// follower's vote unchanged.
+///
+/// The exception is a vote for the leader's own node in a later term, cast during a campaign that overlapped the
+/// election. openraft would adopt such a vote without stepping down and never campaign again, so it is replaced by a
+/// vote that forces the leader to step down.
 fn to_step_down_vote(leader: Vote, follower: Vote) -> Vote {
     let is_own_later_vote = follower > leader && follower.leader_id.node_id == leader.leader_id.node_id;
     if is_own_later_vote { step_down_vote(follower.leader_id.term) } else { follower }

@@ -14,13 +14,13 @@ use state::cluster::{
 
 const PARTITION: PartitionId = PartitionId { topic_id: Uuid([1; 16]), partition: 0 };
 
-/// Brokers 1 to 3 and one partition.
+/// The metadata of a test cluster with brokers 1 to 3 and one partition.
 struct Cluster {
     image: Image,
     incarnations: u8,
 }
 
-/// A log from offset 0 to `end`, with the first offset of each epoch.
+/// Summarizes a log from offset 0 to `end`. `epochs` lists each leader epoch with its first offset.
 fn log(epochs: &[(i32, i64)], high_watermark: i64, end: i64) -> LogSummary {
     let epochs = epochs.iter().map(|(epoch, start)| EpochStart { epoch: *epoch, start: *start }).collect();
     LogSummary { start: 0, high_watermark, end, epochs }

@@ -126,7 +126,7 @@ impl TestCluster {
         }
     }
 
-    /// The address of a broker.
+    /// Returns a broker's IP address.
     pub(crate) fn host(&self, id: i32) -> String {
         let (subnet, _) = self.bootstrap.split(',').next().unwrap().rsplit_once('.').unwrap();
         format!("{subnet}.{id}")
@@ -162,8 +162,8 @@ impl TestCluster {
         self
     }
 
-    /// Registers brokers that were started concurrently. If one failed to start, the other brokers' logs may show the
-    /// cause.
+    /// Records concurrently started brokers as running. If one failed to start, panics with the other brokers' logs,
+    /// which may show the cause.
     fn register_started(&mut self, started: Vec<std::thread::Result<(i32, BrokerProcess)>>) {
         let failure = started.iter().find_map(|result| result.as_ref().err());
         let failure = failure.map(|panic| panic.downcast_ref::<String>().cloned().unwrap_or_default());

@@ -22,7 +22,7 @@ const SET_OPERATION: i8 = 0;
 /// Records written to each new topic, in one batch.
 const RECORDS: usize = 3;
 
-/// Whether the topic contains its records.
+/// Whether the test's batch of records has been written to the topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FillState {
     Empty,

@@ -39,7 +39,8 @@ fn normalize(output: &ToolOutput) -> (i32, Vec<String>, String) {
         out.push((name, line));
         out[run_start..].sort();
     }
-    // argparse wraps lines at the terminal width, and Ottla appends a line about `--help`.
+    // Compare only the words of the error message: Kafka's argument parser wraps lines at the terminal width, and Ottla
+    // appends a line about `--help`.
     let words: Vec<&str> = output.stderr.split_whitespace().collect();
     let error = words.iter().position(|word| *word == "error:");
     let end = words.iter().position(|word| word.starts_with("kafka-")).unwrap_or(words.len());

@@ -13,10 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Prefixes of the words that express a restriction.
+/// Prefixes of the attributes in `programs.txt` that restrict an interface. A later release may relax or remove such an
+/// attribute, but not add one.
 const RESTRICTION_PREFIXES: [&str; 5] = ["default-only", "from=", "needs=", "one-of=", "to="];
 
-/// Interface names with their attribute words.
+/// Maps each interface's name to its attributes, such as `default=1`.
 #[derive(Default)]
 struct Interfaces(BTreeMap<String, BTreeSet<String>>);
 
@@ -36,7 +37,7 @@ impl Interfaces {
         attributes.fold(format!("{name}:"), |line, attribute| format!("{line} {attribute}"))
     }
 
-    /// Returns each released interface that `current` breaks, with a description of the change.
+    /// Returns each interface of `self` (the last release) that `current` breaks, with a description of the change.
     fn breaking_changes(&self, current: &Interfaces) -> BTreeMap<&str, String> {
         let describe_change = |(name, released): (&'_ String, _)| match current.0.get(name) {
             None => Some("is gone".to_owned()),

@@ -43,7 +43,7 @@ async fn ipv6_listener_address_is_accepted_without_brackets() {
         return;
     }
     let broker = BrokerProcess::start(&["listeners=PLAINTEXT://::1:0", "ottla.http.listener=::1:0"]);
-    // `BrokerProcess` cuts the address at the first bracket, so parse the log line here.
+    // `BrokerProcess` cannot parse an IPv6 address, because it stops at the first `]`. Read the port from the log here.
     let line = broker.await_line(&["ready", "listeners=["]);
     let port = line.split_once("[::1]:").expect("the address").1.split(']').next().expect("its port");
     Connection::connect(&format!("[::1]:{port}"), "test").await.unwrap();

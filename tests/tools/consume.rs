@@ -84,7 +84,8 @@ fn run_with_discovery(broker: &BrokerProcess, line: &str, input: &str) -> (Optio
 #[test]
 fn registry_is_discovered_from_each_broker() {
     let files = tempfile::tempdir().unwrap();
-    // Each broker's registry gives its schema ID 1, so using the wrong registry would decode with the wrong field name.
+    // The two brokers' registries each store a different schema under ID 1, so using the wrong registry would decode a
+    // record with the wrong field name.
     let brokers = ["price", "age"].map(|field| {
         let broker = start_with_registry(&free_address());
         let file = files.path().join(format!("{field}.avsc"));

@@ -227,7 +227,7 @@ fn equivalent_value_spellings_are_unchanged() {
     for again in [UNUSUAL_SPELLINGS, PLAIN_SPELLINGS, UNUSUAL_SPELLINGS] {
         assert_eq!(apply(&broker, again), "odd: unchanged\n");
     }
-    // Equivalent values that another client wrote in a different form.
+    // Create a topic whose settings are spelled differently from, but equivalent to, those that are applied next.
     let args =
         ["topic", "create", "theirs", "--config", "cleanup.policy=compact, delete", "--config", "preallocate=TRUE"];
     assert_eq!(tool(&broker, &args, "").0, Some(0));

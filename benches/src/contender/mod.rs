@@ -31,8 +31,8 @@ pub(crate) const BROKER_IDS: [i32; 3] = [1, 2, 3];
 /// Timeout for a process to report its listen address.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Settings for all brokers. By default a deleted topic's files remain for a minute, but the next round needs the disk
-/// space and page cache.
+/// Settings for all brokers. They remove a deleted topic's files after 100 ms instead of a minute, because the next
+/// round needs the disk space and page cache.
 const SETTINGS: [&str; 1] = ["log.segment.delete.delay.ms=100"];
 
 /// Broker settings for a TLS listener that uses `key_store`.
@@ -54,7 +54,7 @@ pub(crate) enum Contender {
     Kafka512m,
     /// Another broker in Rust, on SQLite.
     Nisshi,
-    /// The minimal baseline server, which shows what the machine can do.
+    /// A minimal server that serves as the reference for the best performance that this machine allows.
     #[serde(rename = "limit")]
     Baseline,
 }

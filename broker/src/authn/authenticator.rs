@@ -21,7 +21,7 @@ pub(crate) struct Authenticator {
     pub(super) certificates: Option<Arc<ListenerCertificates>>,
     pub(super) accounts: Option<Arc<ListenerAccounts>>,
     pub(super) failures: Arc<FailureTracker>,
-    /// `connection.failed.authentication.delay.ms`.
+    /// How long to delay the response to a failed authentication (`connection.failed.authentication.delay.ms`).
     pub(super) failure_delay: Duration,
     pub(super) clock: Clock,
     pub(super) traffic: Arc<ListenerTraffic>,

@@ -10,7 +10,7 @@ use state::group::{GroupRequest, GroupResponse};
 use crate::context::{Context, HandlerOutcome};
 use crate::coordinator::expect_response;
 
-/// Responds without waiting for a commit.
+/// Passes the heartbeat to the group coordinator, which responds without waiting for its log to be committed.
 pub(crate) async fn handle(context: Context, request: HeartbeatRequest) -> HandlerOutcome<HeartbeatResponse> {
     if let Err(code) = context.check(Operation::Read, Resource::group(&request.group_id)) {
         return HandlerOutcome::Respond(response(code));

@@ -58,7 +58,7 @@ impl Exchange {
             Some(broker) if !client.authorize(broker.authorizer(), operation, Resource::CLUSTER) => {
                 Err(self.forbid(&client, operation))
             }
-            // Before the broker has started, there is no data to protect.
+            // The client is authorized, or the broker has not started yet and so has no data to protect.
             _ => Ok(client),
         }
     }

@@ -7,7 +7,8 @@ use super::scrape_snapshot::ScrapeView;
 use crate::cluster::METADATA_ERRORS;
 use crate::instruments::RateWindow;
 
-/// Appended entries, committed entries and total commit latency in microseconds.
+/// Recent samples of three counters, for computing rates: appended entries, committed entries and total commit latency
+/// in microseconds.
 static RATE_WINDOW: RateWindow<3> = RateWindow::new();
 
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
@@ -79,8 +80,8 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 fn write_applied(view: &ScrapeView<'_>, is_leader: bool, out: &mut Exposition<'_>) {
     let quorum = view.broker.cluster().quorum();
     let (status, totals) = (quorum.status(), quorum.metrics());
-    // Committed entries are applied almost immediately, so a node lags only when it is partitioned from the controller.
-    // Report the time since its lease from the controller expired.
+    // Committed entries are applied almost immediately, so a node lags only when it cannot reach the controller. Its
+    // lease from the controller then expires, so report the time since that expiry as the lag.
     let lag_ms = if is_leader { 0 } else { view.broker.partitions().lease_expired_ms() };
     let errors = METADATA_ERRORS.get() + view.broker.telemetry().invalid_subscriptions.get();
     for (suffix, help, value) in [

@@ -38,7 +38,7 @@ async fn with_timeout<T>(limit: Duration, counting: impl Future<Output = Option<
     counted
 }
 
-/// Returns `None` if a coordinator is reloading.
+/// Sums the transaction counts of all coordinators on this broker. Returns `None` if one of them is reloading.
 async fn count(broker: &Arc<Broker>) -> Option<TransactionView> {
     let mut view = TransactionView::default();
     for receiver in broker.transactions().submit_to_all(|| TransactionRequest::Count).await {

@@ -10,7 +10,7 @@ use super::{DurabilityResult, Partition};
 use crate::clock::wall_ms;
 use crate::disk_pool::{self, WriterClass};
 
-/// The result of appending a marker. The receiver resolves when it is durable.
+/// The result of appending a transaction marker. The receiver resolves when the marker is durable.
 pub(crate) type MarkerAppendResult = Result<oneshot::Receiver<DurabilityResult>, AppendError>;
 
 /// Writes a marker to each of these partitions.
@@ -20,7 +20,8 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
         let write_marker = |partition: &Arc<Partition>| match partition.check_acks_all() {
             Ok(()) => write_marker(partition, marker, partition.leader_epoch()),
             Err(code) => {
-                // The marker cannot be committed now; the transaction coordinator retries.
+                // Too few replicas are in sync, so return the error without appending. The transaction coordinator
+                // retries.
                 let (sender, receiver) = oneshot::channel();
                 let _ = sender.send(Err(code));
                 Ok(receiver)
@@ -29,7 +30,7 @@ pub(crate) async fn append_markers(partitions: Vec<Arc<Partition>>, marker: TxnM
         partitions.iter().map(write_marker).collect()
     })
     .await;
-    // A blocking task is cancelled only when the runtime shuts down.
+    // Report `Closed` if the blocking task was cancelled, which happens only when the runtime shuts down.
     written.unwrap_or_else(|_| (0..count).map(|_| Err(AppendError::Closed)).collect())
 }
 
@@ -54,8 +55,8 @@ fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32
     let appended = partition.log.append_marker(marker, leader_epoch, wall_ms())?;
     let written =
         LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
-    // The coordinator forgets the transaction afterwards, so the marker is flushed regardless of the topic's
-    // durability setting.
+    // The coordinator forgets the transaction once its markers are acknowledged, and would not resend a lost one. So
+    // wait for a flush regardless of the topic's durability setting.
     partition.publish_append(&written, AckCondition::COMMITTED_AND_FLUSHED).ok_or(AppendError::Closed)
 }
 
@@ -71,7 +72,7 @@ impl Partition {
         written.unwrap_or(Err(AppendError::Closed))
     }
 
-    /// Determines whether a transactional batch written by a coordinator needs verification.
+    /// Like `begin_verifications`, for one transactional batch that a coordinator writes to this partition.
     pub(crate) async fn begin_verification(
         self: &Arc<Self>,
         request: VerificationRequest,
@@ -149,7 +150,7 @@ mod tests {
     async fn waiting_for_a_marker_fails_if_the_topic_is_deleted() {
         let fixture = Fixture::new(0);
         write(&fixture).await;
-        // Delete the topic between the append and the wait.
+        // Delete the topic after appending the marker, but before waiting for the marker to become durable.
         let appended = fixture.partition.log.append_marker(marker(true), 0, wall_ms()).unwrap();
         fixture.delete();
         let receiver = fixture.partition.wait_durable(appended.last_offset + 1);
@@ -186,7 +187,7 @@ mod tests {
         let limits = ReadLimits { total_bytes: 1 << 20, allow_zstd: true, read_committed: true, is_follower: false };
         let resolve = || vec![PartitionRead::from_lookup(Ok(Arc::clone(&fixture.partition)))];
         let is_inline = |offset| try_read_cached(&[target(&fixture, offset)], &mut resolve(), limits, usize::MAX);
-        // The abort marker is at offset 1, and the log ends at 4.
+        // The abort marker is at offset 1, so only reads from offset 2 to the log end (4) may run on the async worker.
         assert_eq!([0, 1, 2, 3, 4].map(is_inline), [false, false, true, true, true]);
         for (offset, expected) in [(0, vec![0]), (2, vec![])] {
             let reads = read_all_partitions(&[target(&fixture, offset)], resolve(), limits).await;

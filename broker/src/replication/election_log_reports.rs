@@ -16,8 +16,8 @@ use super::replica_reports::{partition_id, send_reports};
 use crate::cluster::Cluster;
 use crate::partition::{PartitionKey, Partitions, RepairStage, flush_all};
 
-/// A replica that may have lost unflushed records waits this many session timeouts for the other replicas. A replica
-/// that cannot have lost any waits one session timeout.
+/// How long, in session timeouts, a replica that may have lost unflushed records waits for other replicas to start
+/// before it lets the controller hold an election without them. Any other replica waits one session timeout.
 const POWER_LOSS_WAIT_SESSION_TIMEOUTS: u32 = 5;
 
 #[derive(Default)]
@@ -47,9 +47,10 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         let mut found = BTreeMap::new();
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let Some(partition) = partitions.get_open(topic.id, index) else { continue };
-            // The scrubber reports a log that cannot be read.
+            // Skip a log that cannot be read: the scrubber (the background checksum scan) reports those.
             let Ok(Some(offset)) = partition.log().first_implausible_offset(state.leader_epoch) else { continue };
-            // If a leader was elected meanwhile, the log has changed during the check.
+            // Discard the result if a leader was elected meanwhile, because the log may then have changed during the
+            // check.
             if partition.leader_epoch() == state.leader_epoch {
                 let reason = format!("a batch at offset {offset} or later has a wrong offset or leader epoch");
                 partitions.report_corruption(topic.id, index, &reason);
@@ -65,13 +66,15 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
 fn leaderless_partitions(image: &Image, node_id: i32) -> impl Iterator<Item = (&Arc<Topic>, i32, &PartitionState)> {
     let topics = image.topics().filter(|_| image.metadata_version() >= MetadataVersion::V2);
     let all = topics.flat_map(|topic| (0..).zip(&topic.partitions).map(move |(index, state)| (topic, index, state)));
-    // An eligible leader replica (ELR) is elected without a report as soon as it is unfenced.
+    // Skip partitions for which this node is an eligible leader replica (ELR). The controller elects such a replica as
+    // soon as it is unfenced, so no log report is needed.
     all.filter(move |(_, _, state)| {
         state.leader == NO_LEADER && state.replicas.contains(&node_id) && !state.elr.contains(&node_id)
     })
 }
 
-/// A partition of `node_id` that is about to elect a leader, if there is one.
+/// Returns the name of a leaderless partition with a replica on `node_id` for which the controller is still collecting
+/// the replicas' log reports, if there is one.
 pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
     let mut all = leaderless_partitions(image, node_id);
     let (topic, index, _) =
@@ -80,7 +83,8 @@ pub(crate) fn pending_election(image: &Image, node_id: i32) -> Option<String> {
 }
 
 impl LogReporter {
-    /// Sends the reports that the controller lacks. Returns whether any partition of this broker has no leader.
+    /// Sends the controller a report on each of this broker's logs of leaderless partitions, unless it already has the
+    /// same report. Returns whether there is any such partition.
     pub(super) async fn report(&mut self, cluster: &Arc<Cluster>) -> bool {
         let (image, node_id) = (cluster.image(), cluster.node_id());
         if image.is_active(node_id) {
@@ -138,7 +142,8 @@ impl LogReporter {
                 let log = partition.log_summary(state.leader_epoch, problems.implausible.get(&key).copied())?;
                 (log, partition.is_offline() || !partition.meets_durability())
             }
-            // The log is not open. A sole replica without files is opened only once it leads, so report it as empty.
+            // The log is not open. If this is the partition's only replica, report an empty log, because a sole replica
+            // without files is not opened until it leads. Otherwise send no report yet.
             (None, None) => (state.replicas.len() == 1).then(|| (LogSummary::default(), false))?,
         };
         let broker_id = cluster.node_id();

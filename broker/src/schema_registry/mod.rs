@@ -46,7 +46,7 @@ pub(crate) use work_queues::internal_error;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The backoff between attempts. A metadata change ends it early.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// The maximum number of batches decompressed concurrently for validation.
+/// The maximum number of record batches that are decompressed concurrently to validate their records' schemas.
 const CONCURRENT_DECOMPRESSIONS_MAX: usize = 2;
 /// The timeout for a write to be committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -200,7 +200,7 @@ impl SchemaRegistry {
         }
         match uncontained(self.cluster.internal_topic(SCHEMAS_TOPIC)).await {
             Ok(_) => Err(RetryLater),
-            // The cluster briefly has no controller, or this broker has not yet seen the topic.
+            // Retry: for example, the cluster briefly has no controller, or this broker has not yet seen the new topic.
             Err(code) if code.is_retriable() => Err(RetryLater),
             Err(code) => {
                 let reason = format!("The topic _schemas could not be created: {code}");
@@ -220,7 +220,8 @@ impl SchemaRegistry {
         loaded.catch_up(partition).await?;
         if let Outcome::Respond(mut response) = self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
             if response.status >= 400 && partition.high_watermark() < partition.log_end_offset() {
-                // A new leader's high watermark may not yet cover the last committed records.
+                // The error may come from stale state, because a new leader's high watermark may not yet cover the last
+                // committed records. Wait for it to reach the log end, then run the request again.
                 self.wait_until_committed(partition).await?;
                 loaded.catch_up(partition).await?;
                 match self.execute(&loaded, raw_request, caller, Access::ReadOnly).await {
@@ -229,7 +230,8 @@ impl SchemaRegistry {
                 }
             }
             if raw_request.method != "GET" {
-                // A concurrent request may have just registered the schema. Wait until its write is committed.
+                // The response may rely on a schema that a concurrent request has just registered. That request holds
+                // the write lock until its write is committed, so wait for the lock before responding.
                 drop(self.write_lock.lock().await);
             }
             return Ok(response);
@@ -240,8 +242,9 @@ impl SchemaRegistry {
         self.wait_until_committed(partition).await?;
         loaded.catch_up(partition).await?;
         let next_offset = loaded.next_offset();
-        // Check that no other Schema Registry writes to `_schemas`. It is safe if one takes over after this check: a
-        // new writer appends a record before it decides anything, so this broker's append at `next_offset` then fails.
+        // Reject the write if another Schema Registry is the writer of `_schemas`. If one takes over after this check,
+        // there is still no conflict: it appends a record before it handles any write, so this broker's append at
+        // `next_offset` fails.
         if let Some(other) = uncontained(self.other_writer()).await? {
             let reason = format!(
                 "The Schema Registry at {other} writes to the same topic; send the request there, or stop it so that \
@@ -283,8 +286,8 @@ impl SchemaRegistry {
             batch.append(now_ms, Some(&record.key), record.value.as_deref(), &[]);
         }
         let batch: Bytes = batch.build().into();
-        // The client may disconnect and cancel this future. The write lock must be held until the append's result is
-        // known, or the next writer would not see these records.
+        // Append in a separate task that owns the write lock, because a client disconnect cancels this future. The lock
+        // must be held until the append's result is known, or the next writer would not see these records.
         let log = Arc::clone(partition);
         let appending =
             tokio::spawn(async move { (log.append_internal_at(next_offset, batch, leader_epoch).await, write_guard) });

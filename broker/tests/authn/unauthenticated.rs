@@ -13,7 +13,8 @@ const UNAUTHENTICATED_PEERS: usize = 200;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stalled_and_oversized_unauthenticated_peers_do_not_block_clients() {
     let fixture = Fixture::start(&[]).await;
-    // Open connections that send nothing, that never finish a message, and that announce a 100 MB frame.
+    // Open connections that stall in different ways: by sending nothing, part of a TLS record, part of a Kafka frame,
+    // or the start of a 100 MB frame.
     let prefixes: [&[u8]; 4] = [b"", &[0x16, 3, 1], &[0, 7, 0, 0, 0, 17], &[6, 0x40, 0, 0, 0, 17]];
     let protocols = [Protocol::SaslSsl, Protocol::SaslPlaintext];
     let peers: Vec<TcpStream> = (0..UNAUTHENTICATED_PEERS)

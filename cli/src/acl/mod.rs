@@ -141,7 +141,7 @@ pub(crate) fn format_acl(acl: &AclBinding) -> String {
 }
 
 async fn list(connection: &Connection, args: &AclListArgs) -> Outcome {
-    // Wildcard and prefixed ACLs also apply to a literal name.
+    // For a literal name, use a MATCH filter, so that the wildcard and prefixed ACLs that apply to it are listed too.
     let pattern = args.resource.clone().map(|pattern| match pattern.pattern_type {
         Pattern::LITERAL => ResourcePattern { pattern_type: Pattern::MATCH, ..pattern },
         _ => pattern,
@@ -200,7 +200,7 @@ fn expand_acls(
     Ok(bindings.into_iter().collect())
 }
 
-/// Returns the first error if every item is an error.
+/// Returns the first rejection reason if every item is a rejection (`Some`), or else `None`.
 fn first_if_all_rejected(rejections: impl Iterator<Item = Option<String>>) -> Option<String> {
     rejections.collect::<Option<Vec<String>>>()?.into_iter().next()
 }
@@ -241,7 +241,8 @@ async fn remove(connection: &Connection, args: &AclRemoveArgs) -> Outcome {
 struct AuthorizerSettings {
     super_users: Vec<String>,
     allows_everyone_if_no_acl: bool,
-    /// False if this user may not describe the broker's configuration.
+    /// Whether the settings could be read. False if the caller is not authorized to describe the broker's
+    /// configuration.
     is_known: bool,
 }
 
@@ -306,7 +307,7 @@ async fn fetch_authorizer_settings(cluster: &Cluster) -> Result<AuthorizerSettin
         return Ok(AuthorizerSettings::default());
     };
     let described = match configs::describe(cluster, ResourceType::Broker, &broker_id.to_string()).await {
-        // The caller may be authorized to describe ACLs but not configs.
+        // The caller may be authorized to describe ACLs but not configs. Continue with the settings marked as unknown.
         Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => {
             return Ok(AuthorizerSettings::default());
         }

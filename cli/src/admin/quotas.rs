@@ -13,7 +13,8 @@ pub(crate) type EntityComponent<'a> = (&'static str, &'a str);
 
 /// Quotas of one entity.
 pub(crate) struct EntityQuotas {
-    /// Entity names by type. `None` is the default entity.
+    /// Maps each entity type, such as `user` or `client-id`, to the entity's name. `None` means that type's default
+    /// entity.
     pub(crate) entity: BTreeMap<String, Option<String>>,
     pub(crate) values: BTreeMap<String, f64>,
 }

@@ -39,7 +39,7 @@ impl Route {
 /// The connections of one producer, at most one per broker. Entries are never removed, so their indexes are stable.
 pub(crate) struct Routes {
     pub(crate) all: Vec<Route>,
-    /// The index of each partition's connection, by index into the partition list.
+    /// For each entry of the producer's partition list, the index in `all` of the connection that serves it.
     route_by_partition: Vec<usize>,
 }
 

@@ -31,21 +31,22 @@ struct Shard {
     measured: Counts,
 }
 
-/// The statistics of one time span.
+/// The statistics of one period of a run, such as the warm-up or the measured part.
 pub(crate) struct Counts {
     pub(crate) records: u64,
     pub(crate) bytes: u64,
     pub(crate) requests: u64,
     /// The number of failed records or fetches, by reason.
     pub(crate) errors: BTreeMap<String, u64>,
-    /// The records resent to a new leader. Their final outcome is counted as well.
+    /// The number of records resent to a new leader. Each is also counted in `records` or `errors` once it succeeds or
+    /// fails.
     pub(crate) retried: u64,
     /// For producers, the time from a record's scheduled send time to its acknowledgement. For consumers, the fetch
     /// round-trip time.
     pub(crate) latency: Histogram<u64>,
     /// The time from a record's scheduled send time until it was consumed.
     pub(crate) end_to_end: Histogram<u64>,
-    /// The time of the last counted event.
+    /// When the last counted produce or fetch completed. It marks the end of the period for computing rates.
     pub(crate) last_ns: u64,
 }
 
@@ -79,7 +80,7 @@ impl Counts {
         for (reason, count) in &other.errors {
             *self.errors.entry(reason.clone()).or_default() += count;
         }
-        // An auto-resizing histogram accepts any value.
+        // Merging cannot fail, because the histograms resize themselves to fit any value.
         let _ = self.latency.add(&other.latency);
         let _ = self.end_to_end.add(&other.end_to_end);
     }

@@ -9,7 +9,7 @@ api! {
 
     request DescribeClientQuotasRequest {
         components: Vec<ComponentData>,
-        /// Whether to exclude entities that have additional entity types.
+        /// Whether to exclude entities that also have an entity type that `components` does not list.
         strict: bool,
     }
 

@@ -30,9 +30,11 @@ pub struct BatchBuilder {
     producer_id: i64,
     producer_epoch: i16,
     base_sequence: i32,
-    /// The minimum value for the header's last offset delta.
+    /// A lower bound for the header's last offset delta. It lets a batch keep its offset range after compaction has
+    /// removed its last records.
     min_last_offset_delta: i64,
-    /// The maximum timestamp of the records so far, or the header's value while there are none.
+    /// The maximum timestamp of the records so far. Until the first is added, it is -1 or the value that `like` copied
+    /// from the original batch.
     max_timestamp: i64,
     first_timestamp: Option<i64>,
     /// The next record's offset, relative to the base offset.
@@ -128,8 +130,8 @@ impl BatchBuilder {
         self
     }
 
-    /// Extends the batch to `last_offset` if its last record is earlier. The offset must be less than 2^31 after the
-    /// base offset.
+    /// Makes the batch's offset range reach at least `last_offset`, even if its last record has a lower offset.
+    /// `last_offset` must be less than 2^31 after the base offset.
     pub fn last_offset(mut self, last_offset: i64) -> BatchBuilder {
         self.min_last_offset_delta = last_offset.saturating_sub(self.base_offset);
         self
@@ -191,7 +193,7 @@ impl BatchBuilder {
         Ok(self.finish())
     }
 
-    /// Passes the encoded records to `write` instead of keeping them.
+    /// Encodes `records` and passes the bytes to `write` piece by piece, so that they do not accumulate in the buffer.
     fn stream_records<'r>(
         &mut self,
         records: impl Iterator<Item = Record<'r>>,

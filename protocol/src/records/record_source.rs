@@ -3,7 +3,7 @@
 use super::compression::Stream;
 use super::{BatchError, CodecError};
 
-/// Bytes that are read once, in order.
+/// A batch's uncompressed record bytes, read once and in order through a buffer.
 pub(super) trait RecordSource {
     /// Returns the buffered, unread bytes.
     fn rest(&self) -> &[u8];
@@ -14,10 +14,11 @@ pub(super) trait RecordSource {
     /// Refills an empty buffer. Returns false at the end.
     fn refill(&mut self) -> Result<bool, CodecError>;
 
-    /// Returns the total bytes buffered so far, read or not.
+    /// Returns the number of uncompressed bytes that the source has made available so far, read or not.
     fn total_bytes(&self) -> usize;
 
-    /// Whether every Kafka client can decompress this stream.
+    /// Whether every Kafka client can decompress this stream. For example, gzip data with several members does not
+    /// qualify.
     fn is_portable(&self) -> bool;
 
     /// How many bytes were read.
@@ -120,13 +121,13 @@ pub(super) fn byte(source: &mut impl RecordSource) -> Result<u8, ReadError> {
     }
 }
 
-/// A 32-bit number of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
+/// Reads a zigzag-encoded 32-bit varint of at most 5 bytes. Bits beyond the 32nd are dropped, as Java's readers do.
 pub(super) fn varint(source: &mut impl RecordSource) -> Result<i32, ReadError> {
     let raw = unsigned(source, 5)? as u32;
     Ok((raw >> 1) as i32 ^ -((raw & 1) as i32))
 }
 
-/// A 64-bit number of at most 10 bytes.
+/// Reads a zigzag-encoded 64-bit varint of at most 10 bytes.
 pub(super) fn varlong(source: &mut impl RecordSource) -> Result<i64, ReadError> {
     let raw = unsigned(source, 10)?;
     Ok((raw >> 1) as i64 ^ -((raw & 1) as i64))

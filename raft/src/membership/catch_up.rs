@@ -26,8 +26,8 @@ const LOG_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const FIRST_PROMOTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Node {
-    /// Returns when the metadata image includes everything committed before the call, and no earlier Raft id
-    /// (generation) of this node is still a voter.
+    /// Waits until the metadata image includes everything committed before the call. If this node rejoined with an
+    /// empty disk, which gives it a new Raft id, also waits until its old id is no longer a voter.
     pub(crate) async fn catch_up(&self, handles: &RaftHandles) -> Result<(), RaftError> {
         let reason = Mutex::new(None);
         let steps = async {
@@ -85,8 +85,8 @@ impl Node {
         }
     }
 
-    /// Waits until this node has replaced its earlier Raft id (generation) as a voter. Until then, one more node
-    /// failure could cost the quorum its majority.
+    /// Waits until this node's current Raft id has replaced its old one as a voter. A node gets a new id when it
+    /// rejoins with an empty disk. Until the replacement, one more node failure could cost the quorum its majority.
     async fn await_promotion(&self, handles: &RaftHandles) {
         let mut metrics = handles.raft.metrics();
         let is_predecessor = |id| node_id(id) == self.me.node_id && generation(id) < generation(handles.id);

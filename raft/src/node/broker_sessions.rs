@@ -44,7 +44,7 @@ impl BrokerSessions {
         Duration::from_millis(self.liveness.heartbeat_interval_ms)
     }
 
-    /// Records a broker heartbeat immediately, regardless of the controller's backlog.
+    /// Records a broker's heartbeat. It does not wait behind the controller's other queued work.
     pub(crate) fn record_heartbeat(
         &self,
         image: &Image,

@@ -43,8 +43,8 @@ impl Stream {
     pub(crate) async fn accept(tcp: TcpStream, tls: Option<&Arc<MemberTls>>, origin: Origin) -> Result<Stream> {
         let Some(tls) = tls.map(Arc::clone) else { return Ok(Stream::Plain(tcp)) };
         let hello = LazyConfigAcceptor::new(Acceptor::default(), tcp).await?;
-        // Take a permit for every step of the TLS handshake, because a client can defer the server's expensive
-        // signature until its second message.
+        // Take a permit for every step of the TLS handshake, not just the first: a client can make the server compute
+        // its expensive signature only after the client's second message.
         let permits = if origin.is_unknown() { &UNKNOWN_PEER_PERMITS } else { &NODE_PERMITS };
         let handshake = run_with_permits(permits, async move { hello.into_stream((tls.server)()).await });
         let stream = handshake.await.map_err(io::Error::other)??;

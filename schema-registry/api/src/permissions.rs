@@ -36,8 +36,8 @@ impl Registry {
     pub(crate) fn route_permissions(&self, parsed: &ParsedRequest) -> Vec<Permission> {
         let on_subject = |operation, subject: &str| {
             let subject = normalized(subject);
-            // A name without a subject denotes a context. A context does not map to a topic, so it requires
-            // registry-wide permission.
+            // A qualified name with an empty subject part, such as `:.staging:`, denotes a whole schema context. A
+            // context does not map to a topic, so it requires registry-wide permission.
             let is_subject = !QualifiedName::parse(&subject).subject.is_empty();
             vec![Permission { operation, subjects: if is_subject { vec![subject] } else { Vec::new() } }]
         };
@@ -101,8 +101,8 @@ impl Registry {
         };
         let mut permissions: Vec<Permission> =
             submission.references.iter().map(|reference| permission(&reference.subject)).collect();
-        // Storing a schema under an explicit ID needs registry-wide permission. Only the IMPORT and FORWARD modes store
-        // such a schema, and they reject schemas without an ID.
+        // Registering a schema under an explicit ID needs registry-wide permission. That is possible only in the IMPORT
+        // and FORWARD modes. Those modes reject a schema without an ID, so such a request needs no extra check.
         let imports = submission.id.is_some() && self.effective_mode(&parent).is_import_or_forward();
         if imports && matches!(parsed.route, Route::Register { .. }) {
             permissions.push(on_registry(Operation::Write));

@@ -14,7 +14,8 @@ use crate::der::{INTEGER, OCTET_STRING, OID, Reader, SEQUENCE};
 use crate::distinguished_name::dotted;
 use crate::secret::constant_time_eq;
 
-/// 1.2.840.113549.1.12.1. Arcs 3 to 6 are the PKCS12 encryption schemes.
+/// The OID prefix 1.2.840.113549.1.12.1. Followed by 3, 4, 5 or 6, it names one of the supported PKCS12 encryption
+/// schemes.
 const PKCS12_PBE: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 12, 1];
 /// 1.3.6.1.4.1.42.2.17.1.1, the key encryption scheme of JKS stores.
 const JKS_KEY_PROTECTOR: &[u8] = &[0x2b, 6, 1, 4, 1, 0x2a, 2, 17, 1, 1];
@@ -78,7 +79,8 @@ pub(super) fn decrypt(
     let mut parameters = reader.enter(SEQUENCE).ok_or_else(corrupt)?;
     let salt = parameters.take(OCTET_STRING).ok_or_else(corrupt)?;
     let iterations = parameters.small_integer().ok_or_else(corrupt)?;
-    // Implementations encode an empty password either as no bytes at all or as just the two-byte terminator.
+    // Try each encoding of the password: implementations encode an empty one either as no bytes at all or as just the
+    // two-byte terminator.
     let kdf = Pkcs12KdfParams { algorithm: &SHA1_FOR_LEGACY_USE_ONLY, salt, iterations };
     for password in password_encodings(password) {
         let key = pkcs12_kdf(&kdf, 1, &password, key_bytes, budget)?;

@@ -14,7 +14,7 @@ const UNCLEAN_LEADER_ELECTION: &str = "unclean.leader.election.enable";
 pub(super) struct ElectionRules {
     /// `min.insync.replicas`.
     pub(super) min_isr: usize,
-    /// Whether the preferred replica replaces a healthy leader.
+    /// Whether to move leadership to the preferred replica, if it is eligible, even when the current leader is healthy.
     pub(super) use_preferred_leader: bool,
     /// Whether a replica that may lack committed records can be elected.
     pub(super) allow_unclean: bool,
@@ -29,9 +29,10 @@ enum ElectionMethod {
     /// The leader came from the ISR or the eligible leader replicas (ELR), or was chosen by the rules of metadata
     /// version 1, so no replica logs were compared. Also used when no leader was elected.
     Direct,
-    /// By comparing the replicas' logs. `is_complete` means that the winner is known to have all committed records.
+    /// The leader was chosen by comparing the replicas' logs. `is_complete` means that it is known to have all
+    /// committed records.
     ByLog { is_complete: bool },
-    /// Uncleanly: an operator or `unclean.leader.election.enable` accepted the loss of records.
+    /// The leader may lack committed records. An operator or `unclean.leader.election.enable` accepted that loss.
     Unclean,
 }
 
@@ -93,8 +94,8 @@ impl Image {
         next
     }
 
-    /// Records the election's outcome for the followers and the next election. Call it after the leader epoch has been
-    /// bumped.
+    /// Records in the partition state whether the election was unclean and which replicas' logs it compared. The
+    /// followers and the next election need this. Call it after the leader epoch has been bumped.
     fn record_election(&self, method: ElectionMethod, partition: &mut PartitionState) {
         match method {
             ElectionMethod::Direct => {}
@@ -113,8 +114,8 @@ impl Image {
             return;
         }
         if partition.replicas.len() == 1 {
-            // A sole replica commits records without first confirming its ISR with the controller. That confirmation
-            // normally clears the election state, so clear the state here instead.
+            // The log election state is normally cleared when the new leader confirms its ISR with the controller. A
+            // sole replica commits records without that step, so clear the state here.
             partition.log_election = LogElection::default();
         }
         let isr = &partition.isr;

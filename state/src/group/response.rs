@@ -8,7 +8,7 @@ use super::group_state::{ClassicGroupState, ConsumerGroupState};
 use super::record::{Assignment, ConsumerMemberMetadata};
 use crate::cluster::ApiError;
 
-/// The response to the request variant of the same name.
+/// The coordinator's response. Each variant answers the `GroupRequest` variant of the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupResponse {
     /// JoinGroup.
@@ -44,12 +44,12 @@ pub enum GroupResponse {
     TopicsDeleted,
 }
 
-/// JoinGroup.
+/// The response to JoinGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinResponse {
     /// `NONE`, or the reason the join failed.
     pub error: ErrorCode,
-    /// -1 on errors.
+    /// The group's generation, or -1 on errors.
     pub generation_id: i32,
     /// On success, the group's protocol type.
     pub protocol_type: Option<String>,
@@ -77,7 +77,7 @@ pub struct JoinedMember {
     pub metadata: Bytes,
 }
 
-/// SyncGroup.
+/// The response to SyncGroup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncResponse {
     /// `NONE`, or the reason there is no assignment.
@@ -90,7 +90,7 @@ pub struct SyncResponse {
     pub assignment: Bytes,
 }
 
-/// LeaveGroup. Versions 0 to 2 have no member list, so the handler sends the first member's error.
+/// The response to LeaveGroup. Versions 0 to 2 have no member list, so the handler sends the first member's error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveResponse {
     /// The request-level error.
@@ -102,9 +102,9 @@ pub struct LeaveResponse {
 /// The LeaveGroup result for one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaveMemberResult {
-    /// As in the request.
+    /// The member ID, copied from the request.
     pub member_id: String,
-    /// As in the request.
+    /// The static member's instance ID, copied from the request.
     pub group_instance_id: Option<String>,
     /// `NONE`, or the reason the member was not removed.
     pub error: ErrorCode,
@@ -113,18 +113,18 @@ pub struct LeaveMemberResult {
 /// The commit results for one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitTopicResult {
-    /// As in the request.
+    /// The topic name, copied from the request.
     pub name: String,
-    /// As in the request.
+    /// The topic ID, copied from the request.
     pub topic_id: Uuid,
-    /// Partition and result.
+    /// Each partition's index and the result of its commit.
     pub partitions: Vec<(i32, ErrorCode)>,
 }
 
 /// The committed offsets of one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FetchedGroup {
-    /// As in the request.
+    /// The group ID, copied from the request.
     pub group_id: String,
     /// The group-level error.
     pub error: ErrorCode,
@@ -152,7 +152,7 @@ pub struct FetchedPartition {
     pub committed_offset: i64,
     /// -1 if unknown.
     pub committed_leader_epoch: i32,
-    /// Empty if nothing is committed.
+    /// The metadata committed with the offset; empty if nothing is committed.
     pub metadata: String,
     /// The partition's error. A partition without a committed offset also gets `NONE`.
     pub error: ErrorCode,
@@ -171,7 +171,7 @@ impl FetchedPartition {
     }
 }
 
-/// OffsetDelete.
+/// The response to OffsetDelete.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetDeleteResponse {
     /// The request-level error.
@@ -180,7 +180,7 @@ pub struct OffsetDeleteResponse {
     pub topics: Vec<(String, Vec<(i32, ErrorCode)>)>,
 }
 
-/// ConsumerGroupHeartbeat.
+/// The response to ConsumerGroupHeartbeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ConsumerHeartbeatResponse {
     /// `NONE`, or the reason the heartbeat was rejected.
@@ -197,7 +197,7 @@ pub struct ConsumerHeartbeatResponse {
     pub assignment: Option<Assignment>,
 }
 
-/// ConsumerGroupDescribe.
+/// One group in a ConsumerGroupDescribe response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedConsumerGroup {
     /// The group.
@@ -229,14 +229,14 @@ pub struct DescribedConsumer {
     pub target_assignment: Assignment,
 }
 
-/// DescribeGroups.
+/// One group in a DescribeGroups response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedGroup {
     /// The group.
     pub group_id: String,
-    /// `Dead` if and only if there is no such classic group. Version 6 then also returns `GROUP_ID_NOT_FOUND`.
+    /// `Dead` if and only if there is no such classic group. DescribeGroups v6 then also returns `GROUP_ID_NOT_FOUND`.
     pub state: ClassicGroupState,
-    /// Empty if none.
+    /// The group's protocol type, such as `consumer`; empty if it has none.
     pub protocol_type: String,
     /// The selected protocol, only in state `Stable`.
     pub protocol_data: String,
@@ -266,11 +266,11 @@ pub struct DescribedMember {
 pub struct ListedGroup {
     /// The group.
     pub group_id: String,
-    /// Empty if none.
+    /// The group's protocol type, such as `consumer`; empty if it has none.
     pub protocol_type: String,
     /// The name of the group's state.
     pub state: &'static str,
-    /// `classic` or `consumer`, as Kafka writes a group type.
+    /// The group type: `classic` or `consumer`.
     pub group_type: &'static str,
 }
 
@@ -281,11 +281,11 @@ pub struct GroupCounts {
     pub groups: usize,
     /// Members of all groups.
     pub members: usize,
-    /// Member IDs that were issued but have not been used yet.
+    /// Member IDs that were issued with `MEMBER_ID_REQUIRED` and with which no client has joined yet.
     pub pending_members: usize,
     /// Committed offsets (`NumOffsets`).
     pub offsets: usize,
-    /// Offsets of open transactions.
+    /// Offsets that were committed within transactions that are still open.
     pub pending_transactional_offsets: usize,
 }
 
@@ -296,7 +296,7 @@ pub struct GroupTotals {
     pub offset_commits: u64,
     /// Offsets expired by retention.
     pub offset_expirations: u64,
-    /// Offsets deleted by request, with their group or with their topic.
+    /// Offsets deleted by an OffsetDelete request, or because their group or topic was deleted.
     pub offset_deletions: u64,
     /// Rebalances that ended with an assignment.
     pub completed_rebalances: u64,

@@ -7,7 +7,7 @@ use crate::cluster::{EpochStart, LogSummary};
 /// The maximum number of leader epochs in a `LogSummary`, which bounds its size in the metadata log.
 const SUMMARY_EPOCHS_MAX: usize = 32;
 
-/// The offsets of a log.
+/// The start and end offsets of a replica's log, and its last leader epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogRange {
     /// The log start offset.
@@ -38,7 +38,7 @@ impl LogRange {
     }
 
     /// Summarizes the log's offsets and leader epochs, so that the controller can compare replicas in an election.
-    /// `end_of_epoch` queries the log.
+    /// `end_of_epoch` must return where a given leader epoch ends in this log.
     pub fn summary(&self, high_watermark: i64, end_of_epoch: impl Fn(i32) -> EpochEnd) -> LogSummary {
         let high_watermark = high_watermark.clamp(self.start, self.end);
         let (mut epochs, mut epoch) = (Vec::new(), self.last_epoch);
@@ -55,13 +55,14 @@ impl LogRange {
     }
 }
 
-/// A leader epoch and its end offset in a log. When queried for an epoch without records, a log returns the largest
-/// earlier epoch. An epoch older than all known epochs ends where the first known epoch starts.
+/// The answer to "where does this leader epoch end in the log?". If the requested epoch has no records, the answer
+/// describes the latest earlier epoch that has. If it is older than all of the log's epochs, `end` is where the log's
+/// first epoch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EpochEnd {
-    /// The epoch.
+    /// The leader epoch, which may be earlier than the requested one.
     pub epoch: i32,
-    /// The offset after its last record.
+    /// The offset after the epoch's last record.
     pub end: i64,
 }
 

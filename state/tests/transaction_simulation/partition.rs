@@ -10,7 +10,7 @@ use state::transaction::Markers;
 pub(crate) struct Record {
     /// A unique ID, used to detect duplicates.
     pub(crate) id: u64,
-    /// The producer's number for the record's transaction.
+    /// The number by which the simulation identifies the record's transaction.
     pub(crate) transaction: u64,
     pub(crate) producer_id: i64,
     pub(crate) producer_epoch: i16,

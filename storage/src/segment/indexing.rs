@@ -48,8 +48,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Starts an in-place rebuild of the indexes. Existing entries are kept only as long as they match the rebuilt
-    /// entries.
+    /// Starts rebuilding the indexes in their existing files. A file's entries are kept up to the first one that
+    /// differs from the rebuilt entry.
     pub(crate) fn start_index_rebuild_in_place(&self) {
         let indexes = &mut *lock(&self.indexes);
         indexes.offset.start_rebuild_in_place();

@@ -40,17 +40,18 @@ pub(crate) use restart_point::RestartPoint;
 pub(crate) use truncation::TruncationPlan;
 use zero_copy_range::ReadEnds;
 
-/// The bounds of the preallocation step, which grows with the segment. Larger steps are not measurably faster.
+/// The bounds on how much file space is preallocated at a time. The amount grows with the segment; larger amounts are
+/// not measurably faster.
 const PREALLOCATE_MIN_BYTES: u64 = 64 * 1024;
 const PREALLOCATE_MAX_BYTES: u64 = 4 << 20;
-/// The largest flush size for which the file is preallocated. Preallocation makes small flushes cheap. For larger
-/// flushes it gains nothing, and allocating blocks would make the writer wait behind all of the file system's pending
-/// writes.
+/// Space is not preallocated automatically while flushes are larger than this. Preallocation makes small flushes cheap.
+/// For larger flushes it gains nothing, and allocating blocks would make the writer wait behind all of the file
+/// system's pending writes.
 const PREALLOCATE_FLUSH_MAX_BYTES: u64 = 1 << 20;
 
 /// Marks a timestamp that has not been read from the file yet.
 const NOT_READ: i64 = i64::MIN;
-/// Marks an unknown position of the last batch.
+/// The value of `last_position` while the position of the last batch is unknown.
 const NO_BATCH: u64 = u64::MAX;
 /// The position of the maximum timestamp in a batch header.
 const MAX_TIMESTAMP_POSITION: usize = 35;
@@ -60,15 +61,15 @@ const MAX_TIMESTAMP_POSITION: usize = 35;
 pub(crate) struct Segment {
     base_offset: i64,
     path: PathBuf,
-    /// The published size. Everything below it is whole batches that are visible to readers.
+    /// The size of the file's readable part, in bytes. It holds only whole batches, and grows in `publish`.
     size: AtomicU64,
     /// The position of the last batch.
     last_position: AtomicU64,
     preallocated_bytes: AtomicU64,
-    /// The size at the last successful flush. `last_flush_bytes` is how much that flush covered.
+    /// The segment's size at the last successful flush. `last_flush_bytes` is the number of new bytes in that flush.
     synced_size: AtomicU64,
     last_flush_bytes: AtomicU64,
-    /// The file position up to which the segment was copied to the journal, or 0 if nothing was copied.
+    /// The file position up to which the segment was copied to the write-ahead journal, or 0 if nothing was copied.
     journaled_size: AtomicU64,
     /// Serializes fsyncs and writebacks. The kernel reports an error only once, so a concurrent call could miss it.
     sync_lock: Mutex<()>,
@@ -91,13 +92,15 @@ pub(crate) struct Segment {
     /// The data file, kept open while the segment is written.
     file: Mutex<Option<Arc<dyn DiskFile>>>,
     indexes: Mutex<Indexes>,
-    /// The file's mapping for zero-copy sends.
+    /// The data file's memory mapping, from which records are sent to readers without copying.
     send_mapping: MappingSlot,
-    /// The end positions of recent zero-copy reads, where those readers will continue.
+    /// The next offset and file position after each recent zero-copy read, so that a reader that continues from there
+    /// needs no index lookup.
     read_ends: Mutex<ReadEnds>,
     /// Held shared while searching the file for batches, and exclusively while truncating.
     truncation_lock: RwLock<()>,
-    /// The highest file position that any reader has received as memory-mapped data.
+    /// The highest file position that any reader has received as memory-mapped data. A truncation below it must copy
+    /// the file instead of shortening it.
     mapped_until: AtomicU64,
     /// The corrupt ranges that the scrubber (the background checksum scan) found, in file order.
     damage: Mutex<Vec<Damage>>,
@@ -167,7 +170,8 @@ impl Segment {
 
     fn create_data_file(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = disk.open(&self.path, true).map_err(StorageError::io("create", &self.path))?;
-        // A failed attempt may have left data. Nothing beyond the log end was ever published, so it can be discarded.
+        // Empty the file, in case an earlier failed attempt to create this segment left data in it. Such data is beyond
+        // the log end, so no reader has seen it.
         file.truncate(0).map_err(StorageError::io("truncate", &self.path))?;
         *lock(&self.file) = Some(file);
         Ok(())
@@ -346,7 +350,7 @@ impl Segment {
         let file = self.file(disk)?;
         let position = self.size();
         if self.torn.load(Ordering::Acquire) {
-            // Writing a shorter batch over a torn batch would leave the torn batch's tail in the file.
+            // Remove the leftover partial batch first. If the new batch is shorter, it would not overwrite all of it.
             self.truncate_file_at(&*file, position)?;
         }
         self.preallocate(&*file, position + bytes.len() as u64, preallocate_bytes)?;
@@ -369,7 +373,7 @@ impl Segment {
         Ok(())
     }
 
-    /// Makes the next written batch visible to readers: updates the indexes, timestamps and size.
+    /// Makes the first written but unpublished batch visible to readers: updates the indexes, timestamps and size.
     pub(crate) fn publish(&self, disk: &dyn Disk, summary: BatchSummary, interval_bytes: u64) {
         let position = self.size();
         if position == 0 {
@@ -476,12 +480,13 @@ impl Segment {
         can_close
     }
 
-    /// Releases the mapping for zero-copy sends, which holds the data file and the offset index open.
+    /// Releases the memory mapping for zero-copy sends, which holds the data file and the offset index open.
     pub(crate) fn release_mapping(&self) {
         self.send_mapping.release();
     }
 
-    /// Durably truncates the file at the published size, dropping invalid bytes and preallocated space.
+    /// Durably truncates the file after the last batch that is visible to readers, dropping invalid bytes and
+    /// preallocated space.
     pub(crate) fn truncate_to_size(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         let file = self.file(disk)?;
         self.truncate_file_at(&*file, self.size())?;
@@ -497,7 +502,8 @@ impl Segment {
         Ok(if position < self.size() { position } else { 0 })
     }
 
-    /// Returns the last indexed offset that precedes every record with `timestamp` or later.
+    /// Returns the offset from which to scan for the first record at or after `timestamp`: that of the last time index
+    /// entry with an earlier timestamp, or else the base offset.
     pub(crate) fn offset_before_time(&self, disk: &dyn Disk, timestamp: i64) -> Result<i64, StorageError> {
         let entry = lock(&self.indexes).time.last_where(disk, |entry| parse_time_entry(entry).0 < timestamp)?;
         Ok(entry.map_or(self.base_offset, |entry| self.base_offset + i64::from(parse_time_entry(&entry).1)))

@@ -57,7 +57,8 @@ fn flip_bit(disk: &SimDisk, position: u64) {
     replace(disk, JOURNAL, &journal);
 }
 
-/// Returns a disk after a kill. With `loses_power`, the journal has the only copy of the committed records.
+/// Returns the disk of a broker that was killed after committing records to the journal. With `loses_power`, the
+/// segment file has lost those records, so the journal has the only copy.
 fn crashed_disk(loses_power: bool) -> SimDisk {
     let disk = SimDisk::default();
     let dir = open_sim(&disk);
@@ -162,7 +163,8 @@ fn no_log_opens_after_journal_damage_until_the_loss_is_accepted() {
         assert!(dir.is_journal_loss_accepted());
         dir.discard_damaged_journal().unwrap();
         assert!(dir.check_journal().is_ok() && !dir.is_journal_loss_accepted());
-        // If later journal frames prove that this log is incomplete, the log needs its own `.accept-loss` file.
+        // Accepting the journal's loss is not enough if the frames after the corrupt one prove that this log lacks
+        // records. The log then stays corrupt until it has its own `.accept-loss` file.
         let is_known_to_be_incomplete = matches!(open_first(&dir), Err(StorageError::Corrupt { .. }));
         assert_eq!(is_known_to_be_incomplete, reason == "a flushed frame is corrupt", "{reason}");
     }

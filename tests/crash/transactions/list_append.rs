@@ -1,4 +1,5 @@
-//! Transactional list-append: each transaction appends unique values to several lists.
+//! The list-append workload: each partition acts as a list, and each transaction appends unique values to several of
+//! them.
 
 use std::collections::BTreeMap;
 
@@ -103,7 +104,8 @@ async fn transact(producer: &mut Producer, plan: &TransactionPlan) -> Result<(),
     }
 }
 
-/// Starts a new instance while the old one carries on as a zombie.
+/// Starts a new producer instance with the same transactional ID. The old one (the zombie) then tries to write or
+/// commit, and any error must show that it was fenced.
 async fn replace_with_zombie(
     context: &ClientContext,
     config: &ProducerConfig,
@@ -149,7 +151,7 @@ pub(crate) async fn abandon(context: ClientContext, name: String, mut random: fa
         let transactional_id = format!("{name}-{started}");
         let config = ProducerConfig { transactional_id, protocol, timeout_ms: ABANDONED_TIMEOUT_MS };
         let mut producer = Producer::init(context.clone(), &config).await;
-        // The transaction may time out during the write.
+        // Ignore the result, because the transaction may time out during the write.
         let _ = producer.write(&random_writes(&mut random)).await;
         started += 1;
         for _ in 0..random.u32(20..60) {

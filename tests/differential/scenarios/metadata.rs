@@ -8,7 +8,7 @@ use protocol::messages::*;
 use super::create_topic;
 use crate::broker_pair::BrokerPair;
 
-/// A label, the topics, the partition limit and the cursor.
+/// A DescribeTopicPartitions test case: its label, the topics, the response partition limit and the pagination cursor.
 type PageCase<'a> = (&'a str, &'a [&'a str], i32, Option<(&'a str, i32)>);
 
 pub(crate) fn run(pair: &mut BrokerPair) {

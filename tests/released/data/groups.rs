@@ -57,7 +57,7 @@ async fn commit(cluster: &Cluster, group: &str, member_id: &str, epoch: i32) {
     assert_eq!(response.topics[0].partitions[0].error_code, ErrorCode::NONE);
 }
 
-/// Uses a static member, whose instance ID is stable.
+/// Creates a classic group with one static member and a committed offset.
 async fn create_classic_group_with_member(cluster: &Cluster) {
     let group_id = "classic, alive";
     let session_timeout_ms = i32::try_from(SESSION_TIMEOUT.as_millis()).unwrap();

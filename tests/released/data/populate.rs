@@ -21,14 +21,15 @@ use super::coordinator_state::await_transaction_markers;
 use super::state_listing::{leader_connection, record_line};
 use super::{IDEMPOTENT_TOPIC, OPEN_TRANSACTION_ID, TRANSACTIONAL_TOPIC, settings};
 
-/// Base timestamp of the records: 2100-01-01, to match the broker's shifted clock.
+/// Base timestamp of the records: 2100-01-01. The broker's clock is set 75 years ahead while the sample data directory
+/// is written (see `sample.rs`).
 const BASE_TIMESTAMP_MS: i64 = 4_102_444_800_000;
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
 /// The number of idempotent batches to write. It exceeds the five batches that the broker remembers per producer.
 const IDEMPOTENT_BATCHES: i64 = 7;
 const CODECS: [Codec; 5] = [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
-/// The acknowledged records, formatted as a consumer must find them.
+/// The acknowledged records, one line of text each, for comparison with what a consumer reads back.
 #[derive(Default)]
 pub(super) struct AcknowledgedRecords(pub(super) Vec<String>);
 
@@ -192,7 +193,8 @@ async fn write_segments(cluster: &Cluster, acknowledged: &mut AcknowledgedRecord
     create_topic(cluster, "segments", 1, &[("segment.ms", &day), ("index.interval.bytes", "0")]).await;
     let mut producer = Producer::new(cluster, Acks::All, Codec::None);
     for i in 0..15 {
-        // Three batches per segment.
+        // Timestamps advance by half a day per batch and `segment.ms` is one day, which gives three batches per
+        // segment.
         let records = [record(None, Some(format!("{i}")), i * DAY_MS / 2), record(None, None, i * DAY_MS / 2)];
         let written = producer.send("segments", 0, &records).await.unwrap();
         if written.base_offset >= first - 1 {
@@ -231,7 +233,7 @@ async fn write_compacted(broker: &BrokerProcess, cluster: &Cluster, acknowledged
     broker.await_line(&["INFO", "compacted", "partition=compacted-0"]);
 }
 
-/// An idempotent producer.
+/// Writes batches with an idempotent producer.
 async fn write_idempotent(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
     create_topic(cluster, IDEMPOTENT_TOPIC, 1, &[]).await;
     let mut producer = Producer::idempotent(cluster, Codec::None).await.unwrap();
@@ -279,7 +281,8 @@ async fn write_ended_transactions(cluster: &Cluster, acknowledged: &mut Acknowle
 async fn write_transactions(cluster: &Cluster, acknowledged: &mut AcknowledgedRecords) {
     write_ended_transactions(cluster, acknowledged).await;
     for (id, txn_protocol) in [("old", TransactionProtocol::V1), (OPEN_TRANSACTION_ID, TransactionProtocol::V2)] {
-        // The longest timeout that is allowed: the open transaction must outlast the writing of the sample.
+        // Use the maximum transaction timeout (15 minutes), so that the open transaction does not time out while the
+        // sample data directory is being written.
         let mut producer = RawTransactionalProducer::init(cluster, id, txn_protocol, 900_000).await;
         for partition in [0, 1] {
             assert!(!producer.send(TRANSACTIONAL_TOPIC, partition, &[id, "more"]).await.is_error());

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// The check that builds the broker for the client suites.
+/// The name of the check that builds the broker for the client test suites.
 pub(crate) const BUILD: &str = "build";
 
 /// Determines which checks may run concurrently.
@@ -23,13 +23,13 @@ pub(crate) enum Lane {
     LowPriority,
     /// Each of these checks runs alone, because it measures time.
     Exclusive,
-    /// These checks run alongside one client test suite. They wait about as much as they compute.
+    /// These checks spend about half of their time waiting, so each shares the machine with one client test suite.
     Shared,
     /// Client test suites, which mostly wait. Each runs alongside a `Shared` check or another client suite.
     Client,
 }
 
-/// Which `cargo xtask test` runs include a check.
+/// Selects the modes of `cargo xtask test` in which a check runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Schedule {
     /// Every run, including `--quick`.
@@ -47,7 +47,8 @@ pub(crate) struct Check {
     pub(crate) env: Vec<(String, String)>,
     /// Required programs.
     pub(crate) needs: Vec<String>,
-    /// Expected maximum duration of a clean build on two slow cores. Exceeding it is reported but is not a failure.
+    /// The check's expected maximum duration, from a clean build on two slow cores. Exceeding it is reported but is not
+    /// a failure.
     pub(crate) budget: Duration,
     /// Time after which the check is killed.
     pub(crate) timeout: Duration,
@@ -199,7 +200,8 @@ const CHECKS: &[CheckSpec] = &[
         lane: Lane::LowPriority,
         schedule: Schedule::Default,
     },
-    // The gate's benchmark is built separately, so that its compilation does not hold up the exclusive checks.
+    // Builds the benchmark for the performance check `gate` separately. `gate` runs alone, so compiling as part of it
+    // would hold up the other checks that run alone.
     CheckSpec {
         name: "gate-build",
         command: &["cargo", "xtask", "gate", "--build-only"],
@@ -336,8 +338,8 @@ struct BrokerBinary {
     build: Check,
 }
 
-/// Uses the shipped image's binary to avoid an extra build. Falls back to `cargo build --release` without the musl
-/// toolchain.
+/// Chooses the broker binary for the client suites: the one built for the container image, which avoids an extra build,
+/// or a `cargo build --release` if the musl toolchain is missing.
 fn broker() -> BrokerBinary {
     let (program, command) = if is_installed("musl-gcc") {
         (image::program(), &["cargo", "xtask", "image", "program"][..])
@@ -363,7 +365,8 @@ fn from_spec(spec: &CheckSpec) -> Check {
     let schemas = paths::target().join("oracle/schemas").display().to_string();
     let is_linted = spec.command.starts_with(&["cargo", "test"]) || spec.command.ends_with(&["simulate"]);
     let linted = if is_linted { &CLIPPY_ENV[..] } else { &[] };
-    // The tests' JVMs are short-lived, so their optimizing compiler would cost more CPU time than it saves.
+    // The tests' JVMs are short-lived, so turn off their optimizing compiler: it would cost more CPU time than it
+    // saves.
     let env = [("OTTLA_SCHEMAS", schemas.as_str()), ("ORACLE_JVM", "-XX:TieredStopAtLevel=1")];
     let env = env.into_iter().chain(linted.iter().copied());
     Check {

@@ -74,7 +74,7 @@ pub(crate) struct TopicConfig {
     pub(crate) producer_id_expiration_ms: u64,
 }
 
-/// Values of topic keys by name.
+/// Topic settings, by config name.
 pub(crate) type TopicValues = BTreeMap<&'static str, Value>;
 
 impl TopicConfig {
@@ -184,7 +184,7 @@ fn compression(values: &TopicValueReader<'_>) -> TopicCompression {
     }
 }
 
-/// Typed access to values. The key table guarantees their types.
+/// Typed access to topic settings. Each value is guaranteed to have the type that `key_table` declares for its key.
 struct TopicValueReader<'a>(&'a TopicValues);
 
 impl TopicValueReader<'_> {
@@ -208,7 +208,7 @@ impl TopicValueReader<'_> {
         u64::try_from(self.integer(name)).ok().filter(|number| *number < i64::MAX as u64)
     }
 
-    /// Reads a number that the key table restricts to a non-negative `i32`.
+    /// Reads a setting whose definition in `key_table` restricts it to a non-negative `i32`.
     fn size(&self, name: &'static str) -> u32 {
         u32::try_from(self.integer(name)).unwrap_or(0)
     }

@@ -17,7 +17,8 @@ use crate::config::values::byte_size::{VolumeShare, parse_size};
 use crate::config::values::connections_per_ip::ConnectionsPerIp;
 
 const DEFAULT_NODE_ID: i64 = 1;
-/// The bytes reserved for the batch around a `__consumer_offsets` record.
+/// An allowance for batch overhead. It is subtracted from `message.max.bytes` to get the maximum size of a
+/// `__consumer_offsets` record.
 const RECORD_OVERHEAD_BYTES: usize = 1024;
 
 /// The maximum number of samples per quota. It limits memory use, because the samples are kept for every client that
@@ -33,7 +34,7 @@ pub(super) fn or_report<T: Default>(value: Result<T, String>, problems: &mut Vec
     })
 }
 
-/// Typed access to values. The key table guarantees their types.
+/// Typed access to broker settings. Each value is guaranteed to have the type that `key_table` declares for its key.
 pub(super) struct TypedReader<'a>(pub(in crate::config) &'a Layers);
 
 impl TypedReader<'_> {

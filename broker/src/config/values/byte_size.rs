@@ -32,7 +32,7 @@ pub(crate) fn check_memory_size(text: &str) -> Result<(), String> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum VolumeShare {
     Bytes(u64),
-    /// 1 to 100.
+    /// A percentage of the volume, from 1 to 100.
     Percent(u8),
 }
 

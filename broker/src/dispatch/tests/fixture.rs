@@ -103,7 +103,7 @@ impl Fixture {
         self.dispatch_as(user, request).await.chunks.concat().into()
     }
 
-    /// Like `send_as`, but returns the response as the socket writer would get it.
+    /// Like `send_as`, but returns the response's separate chunks and whether the handler deferred it.
     pub(super) async fn dispatch_as(&self, user: &str, request: Bytes) -> Dispatched {
         let broker = self.running.broker();
         let address = self.running.addresses()[0];

@@ -104,7 +104,8 @@ pub(super) async fn read(session: ConsoleSession, name: &str, query: &Query) -> 
     }
     let (spans, skipped) = spans(&session, &topic, from, query.number("partition")?, isolation_level).await?;
     let is_page = output_format == OutputFormat::Page;
-    // Only a newest-first search has to be sorted. An export that is streamed without sorting needs no record limit.
+    // Only a newest-first search has to be sorted. `MAX_LIMIT` applies to sorted results and to pages; any other export
+    // is streamed and needs no record limit.
     let is_sorted = from.direction() == Direction::Backward;
     let limit_max = if is_sorted || is_page { MAX_LIMIT } else { usize::MAX };
     let limit = query.number("limit")?.unwrap_or(if is_page { DEFAULT_LIMIT } else { limit_max }).clamp(1, limit_max);

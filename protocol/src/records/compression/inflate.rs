@@ -28,7 +28,7 @@ pub(super) struct InflateCounts {
 pub(super) fn inflate(data: &[u8], out: &mut [u8]) -> Option<InflateCounts> {
     let mut inflater = INFLATER.try_with(Cell::take).ok().flatten().or_else(Inflater::new)?;
     let inflated = inflater.inflate(data, out);
-    // The thread-local is unavailable while the thread exits.
+    // Cache the inflater for the next call. This fails harmlessly if the thread is exiting.
     let _ = INFLATER.try_with(|cached| cached.set(Some(inflater)));
     inflated
 }

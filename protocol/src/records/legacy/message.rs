@@ -12,7 +12,8 @@ const CRC_LEN: usize = 4;
 /// Parsing checks the structure but not the checksum. Call [`Message::is_crc_valid`] before trusting the contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message<'a> {
-    /// The stored offset. It is meaningless in produced messages, and may be relative inside a wrapper.
+    /// The stored offset. It is meaningless in messages from a producer. For a magic 1 message nested in a compressed
+    /// (wrapper) message, it is relative to the first nested message.
     pub offset: i64,
     /// The message format version.
     pub format: MessageFormat,
@@ -64,7 +65,7 @@ impl<'a> Message<'a> {
         fields().ok_or(MessageError::Invalid("the key and value lengths of a message do not match its size"))
     }
 
-    /// The size in bytes, with offset and size field.
+    /// The message's size in bytes, including its offset and size fields.
     pub fn size_bytes(&self) -> usize {
         self.bytes.len()
     }
@@ -74,7 +75,7 @@ impl<'a> Message<'a> {
         self.crc == crc32fast::hash(&self.bytes[MAGIC_AT..])
     }
 
-    /// The codec ID; 0 unless the message is a wrapper.
+    /// The compression codec's ID. It is 0 unless the message is a wrapper, whose value is a compressed message set.
     pub fn codec_id(&self) -> u8 {
         self.attributes & CODEC_MASK
     }
@@ -85,7 +86,8 @@ impl<'a> Message<'a> {
     }
 }
 
-/// Iterates over the messages in `bytes`, without unpacking wrappers. Iteration ends after the first error.
+/// Iterates over the messages in `bytes`, without unpacking compressed (wrapper) messages. Iteration ends after the
+/// first error.
 pub fn messages(bytes: &[u8]) -> Messages<'_> {
     Messages { rest: bytes }
 }
@@ -121,7 +123,7 @@ pub(super) struct MessageFields<'a> {
 }
 
 impl MessageFields<'_> {
-    /// Bytes that the message takes in `format`, with offset and size field.
+    /// The message's size in bytes in `format`, including its offset and size fields.
     pub(super) fn size_bytes(&self, format: MessageFormat) -> usize {
         LOG_OVERHEAD + overhead(format) + self.key.map_or(0, <[u8]>::len) + self.value.map_or(0, <[u8]>::len)
     }

@@ -14,7 +14,7 @@ fn member(node_id: i32) -> Member {
     Member { node_id, directory_id: Uuid([node_id as u8; 16]).to_string(), address: None }
 }
 
-/// One of three voters, with a log that is committed up to its end.
+/// Builds the status report of one of three voters, whose log ends at `index` and is fully committed.
 fn report(node_id: i32, health: LogHealth, index: u64) -> NodeReport {
     let status = NodeStatus {
         health,

@@ -4,8 +4,8 @@ use super::numbers;
 use super::types::{Primitive, Record, TypeId, TypeKind, Types};
 use crate::json_parser::Value;
 
-/// The maximum number of value-type comparisons per schema. Nested unions of records would otherwise take exponential
-/// time.
+/// The maximum number of times per schema that a value is checked against a type. Nested unions of records would
+/// otherwise take exponential time.
 const COMPARED_MAX: usize = 2_000_000;
 
 /// The state of default validation for one schema.

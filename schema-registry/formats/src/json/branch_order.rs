@@ -1,4 +1,5 @@
-//! The order in which Confluent numbers the branches of an `allOf`, `anyOf` or `oneOf` in tag paths.
+//! The order in which Confluent numbers the branches of an `allOf`, `anyOf` or `oneOf`. The numbers appear in the paths
+//! that select where a schema tag goes, such as `object.payment.oneof.1.object.iban`.
 
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -6,12 +7,13 @@ use std::rc::Rc;
 use super::model::{Model, NodeId, Rule};
 use crate::json_parser::Value;
 
-/// The sort key of a schema. The sort is stable.
+/// The sort key of a schema. Schemas with equal keys keep their original order.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SortKey {
     kind: Kind,
     annotations: [Option<String>; 3],
-    /// Lists of names, each preceded by its length so that shorter lists sort first.
+    /// Sorted lists of strings, such as an object's property names or an enum's values. Each list is preceded by its
+    /// length, so that shorter lists sort first.
     names: Vec<(usize, Vec<String>)>,
     schemas: (usize, Vec<Rc<SortKey>>),
 }

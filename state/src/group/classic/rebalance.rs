@@ -143,7 +143,8 @@ impl ClassicGroup {
         true
     }
 
-    /// Removes the members and ends the rebalance phases whose deadlines have passed, then computes when to run next.
+    /// Handles expired deadlines: removes members that have timed out and ends overdue rebalance phases. Then computes
+    /// the time of the next deadline.
     pub(crate) fn expire(&mut self, ctx: &mut CallContext<'_>) {
         self.expire_pending_members(ctx);
         self.expire_sessions(ctx);

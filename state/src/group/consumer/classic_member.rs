@@ -86,8 +86,8 @@ impl ConsumerGroup {
         read_subscription(&request.protocols.first()?.1)
     }
 
-    /// Finds the member or prepares a new one. An unknown member ID is assumed to have been issued with
-    /// `MEMBER_ID_REQUIRED`.
+    /// Finds the joining member or prepares a new one. A dynamic member with an unknown ID is admitted, on the
+    /// assumption that it got the ID in an earlier `MEMBER_ID_REQUIRED` response.
     fn admit_classic(&self, request: &JoinRequest) -> Result<MemberSnapshot, ErrorCode> {
         let has_no_id = request.member_id.is_empty();
         let member_id = if has_no_id { &request.fresh_member_id } else { &request.member_id };
