@@ -80,6 +80,12 @@ const CRATE_RULES: &[CrateRules] = &[
         forbidden: &["tokio", "std::fs", "std::net", CLOCKS[0], CLOCKS[1]],
     },
     CrateRules {
+        name: "replica-planner",
+        dir: "libs/replica-planner",
+        may_import: &[],
+        forbidden: &["tokio", "std::fs", "std::net", "HashMap", "HashSet", CLOCKS[0], CLOCKS[1]],
+    },
+    CrateRules {
         name: "schemas",
         dir: "schema-registry/formats",
         may_import: &["re2"],
@@ -126,6 +132,7 @@ const CRATE_RULES: &[CrateRules] = &[
             "schemas",
             "console",
             "readable",
+            "replica-planner",
             "snippets",
             "cpu-limiter",
             "http-client",
@@ -143,6 +150,7 @@ const CRATE_RULES: &[CrateRules] = &[
             "declared",
             "re2",
             "readable",
+            "replica-planner",
             "schemas",
             "snippets",
             "load",

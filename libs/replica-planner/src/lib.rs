@@ -1,0 +1,16 @@
+//! Plans the partition reassignments that balance a cluster, drain brokers or change a topic's replication factor.
+//!
+//! Planning is deterministic and does no I/O: the same [`Layout`] always gives the same moves. A plan never puts a
+//! replica on a broker that is down, and never moves a replica in a way that spreads its partition over fewer racks,
+//! unless the replica is on a broker that is being drained.
+
+mod balance;
+mod disk_usage;
+mod layout;
+mod leaders;
+mod placement;
+mod replication_factor;
+
+pub use balance::balance;
+pub use layout::{Broker, Layout, Move, Partition, PlanError};
+pub use replication_factor::change_replication_factor;
