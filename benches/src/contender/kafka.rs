@@ -34,7 +34,7 @@ pub(super) fn start_all(directory: &Path, heap: &str, nodes: usize) -> Result<Ve
     let (host, port) = output.trim().rsplit_once(':').ok_or_else(invalid_address)?;
     let port: usize = port.parse().map_err(|_| invalid_address())?;
     // Each node takes two consecutive ports, for clients and for the controller, so client ports are two apart.
-    Ok((0..nodes).map(|running_node| format!("{host}:{}", port + 2 * running_node)).collect())
+    Ok((0..nodes).map(|index| format!("{host}:{}", port + 2 * index)).collect())
 }
 
 /// Starts a broker and returns its TLS address. The broker also has a plaintext listener, which the readiness check

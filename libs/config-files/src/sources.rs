@@ -87,24 +87,24 @@ pub fn read_file(path: &Path, bytes_max: u64) -> Result<Vec<u8>, String> {
 
 fn list_declaration_files(directory: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let problem = |error: io::Error| SourceError(format!("{}: {error}", directory.display()));
-    let mut list_declaration_files = Vec::new();
+    let mut files = Vec::new();
     for entry in fs::read_dir(directory).map_err(problem)? {
         let path = entry.map_err(problem)?.path();
         let has_known_extension =
             path.extension().and_then(|extension| extension.to_str()).is_some_and(|e| EXTENSIONS.contains(&e));
         // A mounted ConfigMap consists of symlinks, which `is_file` follows.
         if has_known_extension && path.is_file() {
-            list_declaration_files.push(path);
+            files.push(path);
         }
     }
-    if list_declaration_files.is_empty() {
+    if files.is_empty() {
         return Err(SourceError(format!(
             "{}: the directory contains no .yaml, .yml or .json files",
             directory.display()
         )));
     }
-    list_declaration_files.sort();
-    Ok(list_declaration_files)
+    files.sort();
+    Ok(files)
 }
 
 #[cfg(test)]

@@ -198,7 +198,7 @@ impl PartitionLeader {
             // The fetching broker is not a known replica, so the leader or the follower has stale metadata.
             return FetchDecision::Rejected(ErrorCode::UNKNOWN_LEADER_EPOCH);
         };
-        let last_broker_epoch = follower.last_fetch.map_or(-1, |on_fetch| on_fetch.broker_epoch);
+        let last_broker_epoch = follower.last_fetch.map_or(-1, |fetch| fetch.broker_epoch);
         if fetch.replica.broker_epoch < follower.replica.incarnation.broker_epoch.max(last_broker_epoch) {
             // The fetch was sent before the follower restarted, and the follower may have lost records since.
             return FetchDecision::Rejected(ErrorCode::NOT_LEADER_OR_FOLLOWER);

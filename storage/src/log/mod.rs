@@ -567,7 +567,7 @@ impl PartitionLog {
 
     /// Closes the log for deletion, and returns whether it has a directory. Skips the flush, unless one is needed to
     /// remove the log's entries from the write-ahead journal.
-    pub(crate) fn close_without_flush(&self) -> bool {
+    pub(crate) fn close_for_deletion(&self) -> bool {
         // This flag aborts a running compaction and prevents later ones, which would write into the directory of the
         // next topic with this name.
         self.closed.store(true, Ordering::Release);

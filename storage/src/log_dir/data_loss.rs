@@ -91,7 +91,7 @@ impl LogDir {
 
     /// Closes a damaged log without writing to it. The next [`LogDir::open_log`] recovers it as after a crash.
     pub fn release_log(&self, log: &PartitionLog) {
-        log.close_without_flush();
+        log.close_for_deletion();
         self.needs_recovery().insert(log.partition().clone());
     }
 

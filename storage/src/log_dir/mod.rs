@@ -319,7 +319,7 @@ impl LogDir {
 
     /// Deletes a log by durably renaming its directory. [`LogDir::remove_deleted`] removes the files later.
     pub fn delete_log(&self, log: &PartitionLog) -> Result<(), StorageError> {
-        if log.close_without_flush() && log.path().starts_with(&self.path) {
+        if log.close_for_deletion() && log.path().starts_with(&self.path) {
             self.shared.inventory.mark_removed(&*self.shared.disk, log.partition());
             drop(self.rename_aside(log.partition(), DELETE_SUFFIX, log.file_delete_delay())?);
         }

@@ -94,10 +94,10 @@ impl CompactionModel {
     /// Compares the log with the model and returns the log's records. Set `is_exact` if every compaction pass so far
     /// succeeded: the check then also requires that superseded records were removed.
     pub fn check(&self, log: &PartitionLog, is_exact: bool) -> BTreeMap<i64, WrittenRecord> {
-        let (start, compacted_end) = (log.log_start_offset(), log.log_end_offset());
+        let (start, end) = (log.log_start_offset(), log.log_end_offset());
         assert_eq!(
             self.written.keys().next_back().map_or(start, |last| last + 1).max(start),
-            compacted_end,
+            end,
             "the log end offset changed"
         );
         let found = read(log);

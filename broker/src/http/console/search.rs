@@ -93,9 +93,9 @@ impl Round {
     pub(super) fn would_keep(&mut self, sort_key: SortKey) -> bool {
         let is_better_than_worst = match self.direction {
             Direction::Backward => {
-                self.matches.first_key_value().map(|(is_better_than_worst, _)| sort_key > *is_better_than_worst)
+                self.matches.first_key_value().map(|(worst, _)| sort_key > *worst)
             }
-            _ => self.matches.last_key_value().map(|(is_better_than_worst, _)| sort_key < *is_better_than_worst),
+            _ => self.matches.last_key_value().map(|(worst, _)| sort_key < *worst),
         };
         let is_kept = self.matches.len() < self.max || is_better_than_worst == Some(true);
         self.is_truncated |= !is_kept;

@@ -146,8 +146,8 @@ impl Temporal {
 /// second, on overflow, or if the time would have to be rounded.
 fn to_units(seconds: i64, nanos: u32, digits: u32) -> Option<i64> {
     let unit_nanos = 10_u32.pow(9 - digits);
-    let to_units = i128::from(seconds) * 10_i128.pow(digits) + i128::from(nanos / unit_nanos);
-    i64::try_from(to_units).ok().filter(|_| nanos < 1_000_000_000 && nanos.is_multiple_of(unit_nanos))
+    let units = i128::from(seconds) * 10_i128.pow(digits) + i128::from(nanos / unit_nanos);
+    i64::try_from(units).ok().filter(|_| nanos < 1_000_000_000 && nanos.is_multiple_of(unit_nanos))
 }
 
 impl Binary {

@@ -172,14 +172,14 @@ impl<'a> Normalizer<'a> {
     /// Converts a default value to its field's type, so that `1` becomes `1.0` for a double. Returns `None` where
     /// Java's conversion fails. Like Java, considers only the first branch of a union.
     fn default(&self, ty: Option<TypeId>, value: &Value) -> Option<Value> {
-        let write_kind_attributes = ty.map(|ty| &self.types[ty].kind);
-        if let Some(TypeKind::Union(branches)) = write_kind_attributes {
+        let kind = ty.map(|ty| &self.types[ty].kind);
+        if let Some(TypeKind::Union(branches)) = kind {
             return self.default(branches.first().copied(), value);
         }
         match value {
             Value::Null | Value::Bool(_) => Some(value.clone()),
-            Value::Number(digits) => default_number(write_kind_attributes, digits).map(Value::Number),
-            Value::String(text) => match write_kind_attributes {
+            Value::Number(digits) => default_number(kind, digits).map(Value::Number),
+            Value::String(text) => match kind {
                 None | Some(TypeKind::Enum(_) | TypeKind::Primitive(Primitive::String)) => Some(value.clone()),
                 Some(TypeKind::Fixed(_) | TypeKind::Primitive(Primitive::Bytes)) => {
                     Some(Value::String(text.chars().map(|char| if char > '\u{ff}' { '?' } else { char }).collect()))
@@ -187,11 +187,11 @@ impl<'a> Normalizer<'a> {
                 _ => None,
             },
             Value::Array(items) => {
-                let ty = if let Some(TypeKind::Array(ty)) = write_kind_attributes { Some(*ty) } else { None };
+                let ty = if let Some(TypeKind::Array(ty)) = kind { Some(*ty) } else { None };
                 Some(Value::Array(items.iter().map(|item| self.inner_default(ty, item)).collect()))
             }
             Value::Object(members) => {
-                let ty = |name: &str| match write_kind_attributes? {
+                let ty = |name: &str| match kind? {
                     TypeKind::Map(ty) => Some(*ty),
                     TypeKind::Record(record) => record.field(name).map(|field| field.type_id),
                     _ => None,

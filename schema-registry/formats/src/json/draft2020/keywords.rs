@@ -131,23 +131,23 @@ impl<'a> KeywordParser<'a, '_> {
 
     /// Parses each keyword of the schema object into a node, and combines the nodes into one.
     fn join_all_keywords(&mut self) -> Result<Node, SchemaError> {
-        let mut join_all_keywords = None;
+        let mut joined = None;
         for (name, value) in self.ordered(self.members) {
             if let Some(node) = self.keyword(name, value)? {
-                join_all_keywords = Some(self.join(join_all_keywords, node)?);
+                joined = Some(self.join(joined, node)?);
             }
         }
-        let mut join_all_keywords = join_all_keywords.unwrap_or_else(empty_all_of);
+        let mut joined = joined.unwrap_or_else(empty_all_of);
         for node in
             [self.properties()?, self.pattern_properties()?, self.unevaluated_items()?, self.unevaluated_properties()?]
                 .into_iter()
                 .flatten()
         {
-            join_all_keywords = self.join(Some(join_all_keywords), node)?;
+            joined = self.join(Some(joined), node)?;
         }
-        if is_implicit_combination(&join_all_keywords, Criterion::All) {
-            let mut schemas = all_of_branches(&mut self.parser.nodes, join_all_keywords).unwrap_or_default();
-            join_all_keywords = match schemas.as_slice() {
+        if is_implicit_combination(&joined, Criterion::All) {
+            let mut schemas = all_of_branches(&mut self.parser.nodes, joined).unwrap_or_default();
+            joined = match schemas.as_slice() {
                 [] => Rule::Empty.into(),
                 [only] => self.parser.nodes.get(*only).clone(),
                 _ => Rule::Combined(Combined {
@@ -158,7 +158,7 @@ impl<'a> KeywordParser<'a, '_> {
                 .into(),
             };
         }
-        Ok(join_all_keywords)
+        Ok(joined)
     }
 
     fn keyword(&mut self, name: &str, value: &'a Value) -> Result<Option<Node>, SchemaError> {
