@@ -42,8 +42,9 @@ pub(super) async fn register(
     let is_cluster_member = config.membership.is_some();
     let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
     if is_cluster_member {
-        // Store the incarnation id before registering, because the process may die before it learns the outcome. Always
-        // keep the first id in the list, which is the most recent id known to have registered.
+        // Store the incarnation id before registering, because the process may die before it learns the outcome. The
+        // stored list starts with the last id known to have registered, followed by the later attempts, oldest first.
+        // If it is full, drop the oldest attempt, never its first entry.
         let (registered, others) = incarnations.split_at(incarnations.len().min(1));
         let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
         log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;

@@ -184,7 +184,7 @@ pub(super) struct SplitStruct<'a> {
     /// The fields after the list.
     pub(super) tail: Range<usize>,
     /// The total length of the strings that precede the list, in this struct and the enclosing ones. It adds to the
-    /// cost of every list item, because each item may copy those strings.
+    /// cost of every list item, because a handler may copy them for each item, such as a topic's name for each partition.
     pub(super) inherited_bytes: usize,
     /// The memory cost of the `head` and `tail` fields.
     pub(super) cost: Cost,
