@@ -1,12 +1,11 @@
-//! Replication throttling, as set by a reassignment's `--throttle` (KIP-73). Topic configs list the throttled
-//! replicas, and each broker has one rate limit as leader and one as follower.
+//! Replication throttling. Each broker has one rate limit as leader and one as follower.
+//!
+//! Kafka's limits (KIP-73) apply to the replicas that topic configs list, as set by a reassignment's `--throttle`. Any
+//! other replica that a reassignment adds is limited by `ottla.reassignment.bytes.per.second`, which needs no cleanup.
 //!
 //! In-sync replicas are never delayed, because producers wait for them.
 
 use std::time::Duration;
-
-use protocol::Uuid;
-use state::cluster::Image;
 
 use crate::cluster::Cluster;
 use crate::partition::PartitionKey;
@@ -36,44 +35,37 @@ impl ReplicaThrottle<'_> {
         partition: PartitionKey,
         follower: i32,
     ) -> Option<ReplicaThrottle<'a>> {
-        let (config, quotas) = (cluster.config(), cluster.quotas());
+        let (limits, quotas) = (cluster.config().replication_throttles, cluster.quotas());
         let (limit, quota, key) = match side {
             ReplicationSide::Leader => {
-                (config.leader_throttle, &quotas.replication_out, "leader.replication.throttled.replicas")
+                (limits.leader, &quotas.replication_out, "leader.replication.throttled.replicas")
             }
             ReplicationSide::Follower => {
-                (config.follower_throttle, &quotas.replication_in, "follower.replication.throttled.replicas")
+                (limits.follower, &quotas.replication_in, "follower.replication.throttled.replicas")
             }
         };
-        let (limit, image) = (limit?, cluster.image());
-        let replicas = throttled_replicas(&image, key, partition.0)?;
-        contains_replica(&replicas, partition.1, cluster.node_id()).then(|| ReplicaThrottle {
-            quota,
-            limit,
-            is_in_sync: is_in_sync(&image, partition, follower),
-            now_ms: cluster.partitions().clock().monotonic_ms(),
-        })
+        let ((topic_id, index), image) = (partition, cluster.image());
+        let topic = image.topic_by_id(topic_id)?;
+        let state = topic.partition(index)?;
+        let is_listed = || {
+            let replicas = image.topic_configs(&topic.name).and_then(|configs| configs.get(key));
+            replicas.is_some_and(|replicas| contains_replica(replicas, index, cluster.node_id()))
+        };
+        let reassignment_limit = limits.reassignment.filter(|_| state.adding.contains(&follower));
+        let limit = limit.filter(|_| is_listed()).or(reassignment_limit)?;
+        let now_ms = cluster.partitions().clock().monotonic_ms();
+        Some(ReplicaThrottle { quota, limit, is_in_sync: state.isr.contains(&follower), now_ms })
     }
 
     /// Counts replicated bytes against the throttle's rate limit.
     pub(crate) fn record(&self, bytes: usize) {
-        self.quota.record(bytes, self.now_ms);
+        self.quota.record(bytes, self.limit, self.now_ms);
     }
 
     /// How long replication must pause, if at all.
     pub(crate) fn delay(&self) -> Option<Duration> {
         if self.is_in_sync { None } else { self.quota.delay(self.limit, self.now_ms) }
     }
-}
-
-fn throttled_replicas(image: &Image, key: &str, topic_id: Uuid) -> Option<String> {
-    image.topic_configs(&image.topic_by_id(topic_id)?.name)?.get(key).cloned()
-}
-
-fn is_in_sync(image: &Image, key: PartitionKey, replica: i32) -> bool {
-    let (topic_id, index) = key;
-    let partition = image.topic_by_id(topic_id).and_then(|topic| topic.partition(index));
-    partition.is_some_and(|partition| partition.isr.contains(&replica))
 }
 
 /// Whether a list such as `0:1,0:2,1:1` includes this partition and broker. `*` matches all.

@@ -203,6 +203,16 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          Testcontainers and startup scripts wait for them. The image's startup scripts and `kafka-server-start` \
          enable this setting.",
     ),
+    Key::broker(
+        "ottla.reassignment.bytes.per.second",
+        Long,
+        "104857600",
+        "The maximum rate at which this broker sends records to, and separately receives records for, the replicas that \
+         reassignments add. It never applies to in-sync replicas or to a broker that catches up after a restart. \
+         `kafka-reassign-partitions --throttle` takes precedence. 0 means no limit.",
+    )
+    .at_least(0)
+    .cluster_wide(),
     Key::unset(
         "ottla.registry.listener",
         String,

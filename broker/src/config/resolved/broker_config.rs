@@ -15,7 +15,9 @@ use storage::SharedLimits;
 
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
-use super::subsystems::{CleanerConfig, DiskConfig, LeaderRebalanceConfig, TransactionTopicConfig};
+use super::subsystems::{
+    CleanerConfig, DiskConfig, LeaderRebalanceConfig, ReplicationThrottles, TransactionTopicConfig,
+};
 use super::topic_config::{TopicConfig, TopicValues};
 use super::typed_reader::{TypedReader, or_report};
 use crate::config::keys::key::Value;
@@ -106,10 +108,7 @@ pub(crate) struct BrokerConfig {
     /// The size limit across all partitions in a follower's fetch.
     pub(crate) replica_fetch_response_max_bytes: i32,
     pub(crate) replica_fetch_wait_max_ms: i32,
-    /// The outbound replication limit for throttled replicas, in bytes per second.
-    pub(crate) leader_throttle: Option<u64>,
-    /// The inbound replication limit for throttled replicas, in bytes per second.
-    pub(crate) follower_throttle: Option<u64>,
+    pub(crate) replication_throttles: ReplicationThrottles,
     /// `replica.selector.class`: whether consumers are redirected to a replica in their own rack.
     pub(crate) selects_by_rack: bool,
 
@@ -191,8 +190,7 @@ impl BrokerConfig {
             replica_fetch_min_bytes: values.int("replica.fetch.min.bytes"),
             replica_fetch_response_max_bytes: values.int("replica.fetch.response.max.bytes"),
             replica_fetch_wait_max_ms: values.int("replica.fetch.wait.max.ms"),
-            leader_throttle: values.unsigned_if_set("leader.replication.throttled.rate"),
-            follower_throttle: values.unsigned_if_set("follower.replication.throttled.rate"),
+            replication_throttles: values.replication_throttles(),
             selects_by_rack: values.text(REPLICA_SELECTOR_KEY).as_deref() == Some(RACK_AWARE_SELECTOR),
             cleaner: values.cleaner(),
             log_retention_check_interval: Duration::from_millis(values.unsigned("log.retention.check.interval.ms")),

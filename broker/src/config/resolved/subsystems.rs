@@ -47,3 +47,14 @@ pub(crate) struct TransactionTopicConfig {
     pub(crate) segment_bytes: i32,
     pub(crate) min_isr: i32,
 }
+
+/// The rate limits for replicas that are not in sync, in bytes per second. `None` means no limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReplicationThrottles {
+    /// The outbound limit for the replicas that a topic's `leader.replication.throttled.replicas` lists.
+    pub(crate) leader: Option<u64>,
+    /// The inbound limit for the replicas that a topic's `follower.replication.throttled.replicas` lists.
+    pub(crate) follower: Option<u64>,
+    /// The limit in each direction for other replicas that a reassignment adds.
+    pub(crate) reassignment: Option<u64>,
+}

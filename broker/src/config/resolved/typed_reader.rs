@@ -8,7 +8,7 @@ use state::group::{Assignor, GroupConfig, MigrationPolicy};
 use state::transaction::TransactionConfig;
 
 use super::quota_windows::{QuotaWindows, SampleWindows};
-use super::subsystems::{CleanerConfig, DiskConfig, TransactionTopicConfig};
+use super::subsystems::{CleanerConfig, DiskConfig, ReplicationThrottles, TransactionTopicConfig};
 use crate::config::keys::key::Value;
 use crate::config::keys::topic::MIN_SEGMENT_BYTES;
 use crate::config::memory_limits::{self, Limits, MemoryShares};
@@ -111,6 +111,14 @@ impl TypedReader<'_> {
         QuotaWindows {
             clients: windows("quota.window.num", "quota.window.size.seconds"),
             mutations: windows("controller.quota.window.num", "controller.quota.window.size.seconds"),
+        }
+    }
+
+    pub(super) fn replication_throttles(&self) -> ReplicationThrottles {
+        ReplicationThrottles {
+            leader: self.unsigned_if_set("leader.replication.throttled.rate"),
+            follower: self.unsigned_if_set("follower.replication.throttled.rate"),
+            reassignment: Some(self.unsigned("ottla.reassignment.bytes.per.second")).filter(|rate| *rate > 0),
         }
     }
 
