@@ -71,3 +71,15 @@ pub(crate) async fn log_dirs(
     ClientError::check("the log directories", response.error_code, None)?;
     Ok(response.results)
 }
+
+/// Like [`log_dirs`], but returns `None` if the broker is down or unreachable.
+pub(crate) async fn log_dirs_if_reachable(
+    cluster: &Cluster,
+    broker: i32,
+    topics: Option<&[String]>,
+) -> Result<Option<Vec<DescribeLogDirsResult>>, ClientError> {
+    match log_dirs(cluster, broker, topics).await {
+        Err(error) if error.is_retriable() => Ok(None),
+        dirs => dirs.map(Some),
+    }
+}

@@ -12,11 +12,10 @@ use protocol::messages::list_partition_reassignments::{
 use protocol::messages::{AlterPartitionReassignmentsRequest, ListPartitionReassignmentsRequest};
 
 use super::TIMEOUT_MS;
-use super::endpoint::Endpoint;
 
 /// Starts reassignments, or cancels them where the replicas are `None`. Returns a result per partition.
 pub(crate) async fn alter(
-    endpoint: &Endpoint,
+    connection: &Connection,
     reassignments: &BTreeMap<TopicPartition, Option<Vec<i32>>>,
     allow_replication_factor_change: bool,
 ) -> Result<BTreeMap<TopicPartition, Result<(), ClientError>>, ClientError> {
@@ -31,7 +30,7 @@ pub(crate) async fn alter(
         allow_replication_factor_change,
         topics: topics.into_iter().map(|(name, partitions)| ReassignableTopic { name, partitions }).collect(),
     };
-    let response: AlterPartitionReassignmentsResponse = endpoint.send(&request).await?;
+    let response: AlterPartitionReassignmentsResponse = connection.send(&request).await?;
     ClientError::check("the reassignment", response.error_code, response.error_message)?;
     let mut results = BTreeMap::new();
     for topic in response.responses {
@@ -46,14 +45,6 @@ pub(crate) async fn alter(
 
 /// Lists the ongoing reassignments of the given partitions, or of all partitions if `None`.
 pub(crate) async fn list(
-    endpoint: &Endpoint,
-    partitions: Option<&[TopicPartition]>,
-) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {
-    list_with_connection(&endpoint.connection, partitions).await
-}
-
-/// Like [`list`], but over an existing connection.
-pub(crate) async fn list_with_connection(
     connection: &Connection,
     partitions: Option<&[TopicPartition]>,
 ) -> Result<BTreeMap<TopicPartition, OngoingPartitionReassignment>, ClientError> {

@@ -321,7 +321,7 @@ async fn ongoing_reassignments(cluster: &Cluster, topics: &[Topic]) -> Result<Re
                 .map(|partition| topic_partition(topic.name.as_deref().unwrap_or_default(), partition))
         })
         .collect();
-    match reassignments::list_with_connection(&*cluster.any().await?, Some(&partitions)).await {
+    match reassignments::list(&*cluster.any().await?, Some(&partitions)).await {
         Err(ClientError::Unsupported { .. }) => Ok(Reassignments::new()),
         Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => Ok(Reassignments::new()),
         result => result,

@@ -30,7 +30,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
     plan::validate(&planned)?;
     let endpoint = cluster_endpoint(parsed).await?;
-    let ongoing = reassignments::list(&endpoint, None).await.map_err(to_java_failure)?;
+    let ongoing = reassignments::list(endpoint.connection(), None).await.map_err(to_java_failure)?;
     if !parsed.has("additional") && !ongoing.is_empty() {
         print_text(&format!("{REASSIGNMENT_IN_PROGRESS_MESSAGE}\n"))?;
         return Err(Failure::AlreadyReported);
@@ -67,7 +67,8 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let moves =
         planned.iter().map(|planned| (planned.topic_partition.clone(), Some(planned.replicas.clone()))).collect();
     let allow_factor_change = !parsed.has("disallow-replication-factor-change");
-    let outcomes = reassignments::alter(&endpoint, &moves, allow_factor_change).await.map_err(to_java_failure)?;
+    let outcomes =
+        reassignments::alter(endpoint.connection(), &moves, allow_factor_change).await.map_err(to_java_failure)?;
     require_all_succeeded(&outcomes, "Error reassigning partition(s):")?;
     let plural = if partitions.len() == 1 { "" } else { "s" };
     print_text(&format!(
@@ -117,14 +118,14 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
     let partitions: Vec<TopicPartition> = planned.iter().map(|planned| planned.topic_partition.clone()).collect();
     let ongoing = match partitions.is_empty() {
         true => BTreeMap::new(),
-        false => reassignments::list(&endpoint, Some(&partitions)).await.map_err(to_java_failure)?,
+        false => reassignments::list(endpoint.connection(), Some(&partitions)).await.map_err(to_java_failure)?,
     };
     if ongoing.is_empty() {
         print_text("None of the specified partition reassignments are active.\n")?;
     } else {
         let plural = if ongoing.len() == 1 { "" } else { "s" };
         let cancelled = ongoing.keys().map(|partition| (partition.clone(), None)).collect();
-        let outcomes = reassignments::alter(&endpoint, &cancelled, true).await.map_err(to_java_failure)?;
+        let outcomes = reassignments::alter(endpoint.connection(), &cancelled, true).await.map_err(to_java_failure)?;
         require_all_succeeded(&outcomes, &format!("Error cancelling partition reassignment{plural} for:"))?;
         print_text(&format!(
             "Successfully cancelled partition reassignment{plural} for: {}\n",

@@ -130,7 +130,8 @@ fn validate_options(parsed: &ParsedArgs) -> Result<&'static str, Failure> {
 }
 
 async fn list(parsed: &ParsedArgs) -> Outcome {
-    let moves = reassignments::list(&cluster_endpoint(parsed).await?, None).await.map_err(to_java_failure)?;
+    let moves =
+        reassignments::list(cluster_endpoint(parsed).await?.connection(), None).await.map_err(to_java_failure)?;
     if moves.is_empty() {
         return print_text("No partition reassignments found.\n");
     }
@@ -174,14 +175,15 @@ fn java_exception_failure(code: ErrorCode, message: String) -> Failure {
 
 type LogDirs = BTreeMap<(TopicPartition, i32), String>;
 
-/// Returns the log directory of each replica that its broker reports.
+/// Returns the log directory of each replica that its broker reports. Brokers that are down report none.
 async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32>>) -> Result<LogDirs, Failure> {
     let topics: BTreeSet<String> = replicas.keys().map(|topic_partition| topic_partition.topic.to_string()).collect();
     let topics: Vec<String> = topics.into_iter().collect();
     let brokers: BTreeSet<i32> = replicas.values().flatten().copied().collect();
     let mut found = LogDirs::new();
     for broker in brokers {
-        for dir in nodes::log_dirs(cluster, broker, Some(&topics)).await.map_err(to_java_failure)? {
+        let dirs = nodes::log_dirs_if_reachable(cluster, broker, Some(&topics)).await.map_err(to_java_failure)?;
+        for dir in dirs.unwrap_or_default() {
             for topic in &dir.topics {
                 for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
                     let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
@@ -197,12 +199,14 @@ async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32
 async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssignment]) -> Outcome {
     let mut brokers: BTreeSet<i32> =
         nodes::describe(cluster).await?.brokers.iter().map(|broker| broker.broker_id).collect();
+    let running = brokers.clone();
     brokers.extend(assignments.iter().flat_map(|assignment| &assignment.replicas));
     let plural = |count: usize| if count == 1 { "" } else { "s" };
     let broker_list = joined(brokers.iter(), ",");
     print_text(&format!("Clearing broker-level throttles on broker{} {broker_list}\n", plural(brokers.len())))?;
     let deletions = |keys: &[&str]| keys.iter().map(|key| (key.to_string(), None)).collect::<Vec<configs::Change>>();
-    for broker in &brokers {
+    // A broker that is down keeps its rates. They have no effect once the topics list no throttled replicas.
+    for broker in &running {
         let changes = deletions(&BROKER_THROTTLES);
         configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
             .await

@@ -21,7 +21,7 @@ struct ReplicaMove {
 
 type Moves = BTreeMap<TopicPartition, ReplicaMove>;
 
-/// Sets the throttle on every broker involved in the planned or ongoing reassignments.
+/// Sets the throttle on every running broker involved in the planned or ongoing reassignments.
 pub(super) async fn set(
     cluster: &Cluster,
     bytes_per_second: i64,
@@ -39,6 +39,7 @@ pub(super) async fn set(
         .values()
         .flat_map(|replica_move| replica_move.sources.iter().chain(&replica_move.destinations))
         .copied()
+        .filter(|broker| cluster.broker_ids().contains(broker))
         .collect();
     for broker in brokers {
         let changes = [LEADER_RATE_KEY, FOLLOWER_RATE_KEY].map(|key| (key.into(), Some(bytes_per_second.to_string())));

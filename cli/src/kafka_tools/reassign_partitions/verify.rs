@@ -19,7 +19,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let mut planned = plan::read(&read_text(parsed.required("reassignment-json-file")?)?)?;
     let endpoint = cluster_endpoint(parsed).await?;
     let cluster = connect(parsed).await?;
-    let ongoing = reassignments::list(&endpoint, None).await.map_err(to_java_failure)?;
+    let ongoing = reassignments::list(endpoint.connection(), None).await.map_err(to_java_failure)?;
     let mut current: BTreeMap<TopicPartition, Vec<i32>> = BTreeMap::new();
     for planned in &planned {
         match cluster.topic(&planned.topic_partition.topic).await {
