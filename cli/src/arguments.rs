@@ -20,6 +20,7 @@ use crate::kafka_tools::{self, BrokerLaunch, KafkaToolCall};
 use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
+use crate::reassignment::balance::BalanceArgs;
 use crate::recover::RecoverArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
@@ -83,6 +84,7 @@ pub(crate) enum NativeCommand {
     Quota(QuotaCommand),
     Cert(CertCommand),
     Cluster(OutputArgs),
+    Balance(BalanceArgs),
     Recover(RecoverArgs),
     Doctor(DoctorArgs),
     Perf(Box<PerfCommand>),
@@ -200,7 +202,7 @@ enum Command {
     /// Generate TLS certificates for brokers and clients (works offline)
     #[command(subcommand)]
     Cert(CertCommand),
-    /// Show the cluster's brokers and health, or recover a cluster from one data directory
+    /// Show the cluster's brokers and health, balance it, or recover it from one data directory
     Cluster(ClusterArgs),
     /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
@@ -232,6 +234,10 @@ enum ClusterCommand {
     /// Show the brokers, the controller and unhealthy partitions (the default)
     #[command(visible_aliases = ["info", "status"])]
     Describe(OutputArgs),
+    /// Even out replicas, leaders and disk usage over the brokers, or drain brokers
+    ///
+    /// Without --execute, this only shows the plan, or the progress of the reassignments that are running.
+    Balance(BalanceArgs),
     /// Recover a cluster from one stopped node's data directory, after losing the quorum or from a backup
     Recover(RecoverArgs),
 }
@@ -288,6 +294,9 @@ impl CommandLine {
             }
             Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Recover(args)), .. }) => {
                 NativeCommand::Recover(args)
+            }
+            Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Balance(args)), .. }) => {
+                NativeCommand::Balance(args)
             }
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
             Command::Doctor(args) => NativeCommand::Doctor(args),
@@ -411,6 +420,11 @@ mod tests {
             "consume t --filter $.a=1",
             "consume t --csv --json",
             "topic grow t",
+            "topic alter t --replication-factor 0",
+            "topic alter t --partitions 2 --no-wait",
+            "cluster balance --throttle 1MiB",
+            "cluster balance --execute --throttle fast",
+            "cluster balance --execute --cancel",
             "topic purge t --before 5",
             "group describe",
             "group reset g",

@@ -39,6 +39,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "ottla topic alter orders --config retention.ms=30d",
             "ottla topic alter orders --delete-config retention.ms",
+            "ottla topic alter orders --replication-factor 3",
         ],
     ),
     ("ottla topic purge", &["ottla topic purge orders --partition 0 --before 1000", "ottla topic purge orders"]),
@@ -124,6 +125,14 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("ottla schema export", &["ottla schema export backup"]),
     ("ottla schema import", &["ottla schema import backup"]),
     ("ottla cluster describe", &["ottla cluster describe -o json"]),
+    (
+        "ottla cluster balance",
+        &[
+            "ottla cluster balance",
+            "ottla cluster balance --execute --throttle 20MiB",
+            "ottla cluster balance --drain 4,5 --execute",
+        ],
+    ),
     (
         "ottla cluster recover",
         &["ottla cluster recover /var/lib/ottla", "ottla cluster recover /var/lib/ottla --execute"],

@@ -47,6 +47,7 @@ mod produce;
 mod properties;
 mod quorum_loss;
 mod quota;
+mod reassignment;
 mod record_printer;
 mod recover;
 mod registry_error;
@@ -154,6 +155,7 @@ fn needs_controller(subcommand: &NativeCommand) -> bool {
         NativeCommand::Config(subcommand) => !matches!(subcommand, ConfigCommand::Show(_)),
         NativeCommand::User(subcommand) => !matches!(subcommand, UserCommand::List(_)),
         NativeCommand::Acl(subcommand) => !matches!(subcommand, AclCommand::List(_) | AclCommand::Check(_)),
+        NativeCommand::Balance(args) => args.execute || args.cancel,
         NativeCommand::Quota(subcommand) => !matches!(subcommand, QuotaCommand::List(_)),
         _ => false,
     }
@@ -187,6 +189,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         NativeCommand::Acl(subcommand) => acl::run(cluster, subcommand).await,
         NativeCommand::Quota(subcommand) => quota::run(cluster, subcommand).await,
         NativeCommand::Cluster(output) => cluster::run(cluster, *output).await,
+        NativeCommand::Balance(args) => reassignment::balance::run(cluster, args).await,
         NativeCommand::Doctor(_)
         | NativeCommand::Perf(_)
         | NativeCommand::Log(_)

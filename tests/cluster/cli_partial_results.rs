@@ -1,45 +1,12 @@
 //! The command-line tools never present a partial or stale result as complete.
 
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
-use test_support::binary_under_test::{ottla_path, run_to_completion};
 
+use crate::cli_commands::{run, run_failing, run_ok, run_with_stdin};
 use crate::direct_requests::until_readyz;
 use crate::test_cluster::{TestCluster, create_topic};
-
-#[derive(Debug)]
-struct CommandOutput {
-    code: Option<i32>,
-    stdout: String,
-    stderr: String,
-}
-
-fn run_with_stdin(nodes: &TestCluster, command_line: &str, input: &str) -> CommandOutput {
-    let mut command = Command::new(ottla_path());
-    command.args(command_line.split(' ')).args(["-b", &nodes.bootstrap]).env("OTTLA_REGISTRY_URL", "none");
-    let output = run_to_completion(command, input);
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    CommandOutput { code: output.status.code(), stdout: text(output.stdout), stderr: text(output.stderr) }
-}
-
-fn run(nodes: &TestCluster, command_line: &str) -> CommandOutput {
-    run_with_stdin(nodes, command_line, "")
-}
-
-fn run_ok(nodes: &TestCluster, command_line: &str) -> String {
-    let output = run(nodes, command_line);
-    assert_eq!(output.code, Some(0), "{command_line}: {output:?}");
-    output.stdout
-}
-
-/// Runs a command that must fail with `reason` in its error output.
-fn run_failing(nodes: &TestCluster, command_line: &str, reason: &str) -> String {
-    let output = run(nodes, command_line);
-    assert!(output.code == Some(1) && output.stderr.contains(reason), "{command_line}: {output:?}");
-    output.stdout
-}
 
 /// Kills a broker, and waits until the others no longer see it as a leader or in an ISR of `replicated`.
 async fn kill_and_settle(nodes: &mut TestCluster, id: i32) {

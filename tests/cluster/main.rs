@@ -4,9 +4,11 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod acked_record_checks;
+mod balance;
 mod bootstrap;
 mod broker_failover;
 mod chaos;
+mod cli_commands;
 mod cli_partial_results;
 mod cluster_growth;
 mod console;
@@ -28,6 +30,7 @@ mod outage_monitoring;
 mod process_roles;
 mod reassignment_throttle;
 mod replica_repair;
+mod replication_factor;
 mod restore_from_backup;
 mod runbook;
 mod schema_registry;

@@ -4,6 +4,7 @@ import { ApiError, get, poll } from "./api.js";
 import { staleNotice } from "./availability.js";
 import { brokerTable } from "./brokers.js";
 import { IEC_UNITS, count, el, facts, patch, prose, size, table, utcTime } from "./dom.js";
+import { reassignmentNotice } from "./reassignments.js";
 
 const POLL_MS = 5000;
 const DAY_MS = 24 * 3600 * 1000;
@@ -12,9 +13,13 @@ const DAY_MS = 24 * 3600 * 1000;
 
 /** @type {import("./app.js").Page} */
 export async function showHealth(main, signal) {
+  const loadReassignments = reassignmentNotice(signal);
   async function load() {
     try {
-      patch(main, render(await get("cluster", signal)));
+      const cluster = await get("cluster", signal);
+      // A starting broker and a controller-only node serve the cluster's status but not this route.
+      const reassignments = await loadReassignments().catch(() => null);
+      if (!signal.aborted) patch(main, render(cluster, reassignments));
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof ApiError && error.isForbidden) throw error;
@@ -27,8 +32,11 @@ export async function showHealth(main, signal) {
   poll(load, signal, POLL_MS, true);
 }
 
-/** @param {any} cluster */
-function render(cluster) {
+/**
+ * @param {any} cluster
+ * @param {HTMLElement | null} reassignments
+ */
+function render(cluster, reassignments) {
   /** @type {Finding[]} */
   const findings = cluster.findings;
   const [failed, warned, passed] = ["fail", "warn", "ok"].map((level) => findings.filter((finding) => finding.level === level));
@@ -37,6 +45,7 @@ function render(cluster) {
     el("h1", { class: `state ${failed.length || cluster.stale ? "bad" : warned.length ? "warn" : "good"}` },
       failed.length || cluster.stale ? "Cluster is unhealthy" : warned.length ? "Cluster has warnings" : "Cluster is healthy"),
     staleNotice(cluster),
+    el("div", null, reassignments),
     el("div", { role: "status" }, [...failed, ...warned].map((finding) =>
       el("div", { class: `notice ${finding.level === "fail" ? "bad" : "warn"}` },
         el("p", null, el("strong", null, prose(capitalize(finding.what)))), finding.cure && el("p", null, prose(capitalize(finding.cure)), ".")))),

@@ -7,6 +7,7 @@ import { attempt, deleteForm, select } from "./forms.js";
 import { topicGroups } from "./groups.js";
 import { listing } from "./listing.js";
 import { messages } from "./messages.js";
+import { replicationFactorForm } from "./reassignments.js";
 import { recordPage } from "./record.js";
 import { settings } from "./settings.js";
 
@@ -61,7 +62,7 @@ function partitions(topic) {
     ["Partitions", count(all.length)],
     ["Records (estimated)", all.some(isOffline) ? "unknown" : count(sum((one) => one.next_offset - one.first_offset))],
     ["Size (one replica)", size(all.some((/** @type {any} */ one) => one.bytes === null) ? null : sum((one) => one.bytes))]);
-  return [summary, list.element, topic.internal ? "" : addPartitionsForm(topic)];
+  return [summary, list.element, topic.internal ? "" : addPartitionsForm(topic), replicationFactorForm(topic)];
 }
 
 /** @param {any} topic */

@@ -32,6 +32,7 @@ pub const ASSETS: &[Asset] = &[
     script("console/listing.js", asset!("listing.js")),
     script("console/new_topic.js", asset!("new_topic.js")),
     script("console/topic.js", asset!("topic.js")),
+    script("console/reassignments.js", asset!("reassignments.js")),
     script("console/settings.js", asset!("settings.js")),
     script("console/messages.js", asset!("messages.js")),
     script("console/record.js", asset!("record.js")),

@@ -3,16 +3,22 @@
 //! An error in the file is logged but does not fail readiness, because that would take all other topics out of service
 //! too.
 
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::sync::Arc;
 
 use declared::{Change, DeclaredTopic, ExistingTopic, ParsedTopic, Plan};
 use protocol::ErrorCode;
-use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource};
+use replica_planner::change_replication_factor;
+use state::cluster::{
+    ApiError, Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, MetadataVersion, PartitionId,
+    PartitionState, Reassignment,
+};
 use tracing::{error, info};
 
-use super::Cluster;
 use super::topic_admin::layout;
+use super::{Cluster, replica_layout};
+use crate::error::not_committed;
 
 /// The maximum total size of the topics files, equal to the size limit of a Kubernetes ConfigMap.
 const FILES_MAX_BYTES: u64 = 1 << 20;
@@ -93,7 +99,7 @@ async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bo
 fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
     let image = cluster.image();
     let topic = image.topic(name)?;
-    let replicas = topic.partition(0).map_or(0, |partition| partition.replicas.len());
+    let replicas = topic.partition(0).map_or(0, PartitionState::replication_factor);
     let config = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
     Some(ExistingTopic {
         partitions: topic.partition_count(),
@@ -105,7 +111,7 @@ fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
 async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -> Result<(), ApiError> {
     let operation =
         |new_value: &Option<String>| new_value.clone().map_or(ConfigOperation::Delete, ConfigOperation::Set);
-    let settings = changes.iter().filter(|change| change.name != declared::PARTITIONS);
+    let settings = changes.iter().filter(|change| change.is_setting());
     let operations: std::collections::BTreeMap<_, _> =
         settings.map(|change| (change.name.clone(), operation(&change.to))).collect();
     let alteration = (!operations.is_empty()).then(|| ConfigAlteration {
@@ -116,15 +122,48 @@ async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -
     if let Some(alteration) = &alteration {
         cluster.alter_configs(alteration.clone(), true).await?;
     }
+    let factor = changes.iter().find_map(Change::replication_factor);
+    if let Some(factor) = factor {
+        added_replicas(cluster, name, factor)?;
+    }
     let count = changes.iter().find(|change| change.name == declared::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
         let not_a_number = || ApiError::new(ErrorCode::INVALID_PARTITIONS, format!("{count} is not a valid number"));
         cluster.create_partitions(name, count.parse().map_err(|_| not_a_number())?, None, false).await?;
     }
+    if let Some(factor) = factor {
+        // Plan again, to include the new partitions.
+        let result = cluster.propose(Command::AddReplicas(added_replicas(cluster, name, factor)?)).await;
+        result.map_err(not_committed)?.into_items().into_iter().collect::<Result<(), _>>()?;
+    }
     match alteration {
         Some(alteration) => cluster.alter_configs(alteration, false).await,
         None => Ok(()),
     }
+}
+
+/// Plans the reassignments that raise a topic's replication factor. A lower factor is rejected, because a file that
+/// was written for a smaller cluster must not remove replicas at the next restart.
+fn added_replicas(cluster: &Cluster, name: &str, factor: NonZeroUsize) -> Result<Vec<Reassignment>, ApiError> {
+    let invalid = |message: String| ApiError::new(ErrorCode::INVALID_REPLICATION_FACTOR, message);
+    let image = cluster.image();
+    let topic = image.topic(name).ok_or_else(|| invalid("the topic was deleted".to_owned()))?;
+    if topic.partitions.iter().any(|partition| partition.replication_factor() > factor.get()) {
+        return Err(invalid(format!(
+            "the topic has more than the declared {factor} replicas, and a broker never removes replicas at startup; \
+             change the file, or run `ottla topic alter {name} --replication-factor {factor}`"
+        )));
+    }
+    if image.metadata_version() < MetadataVersion::V2 {
+        return Err(invalid("replicas can be added at startup only after all nodes have been upgraded".to_owned()));
+    }
+    let layout = replica_layout(&image);
+    let moves = change_replication_factor(&layout, name, factor).map_err(|error| invalid(error.to_string()))?;
+    let reassignments = moves.into_iter().map(|planned| Reassignment {
+        partition: PartitionId { topic_id: topic.id, partition: planned.partition.index },
+        replicas: Some(planned.replicas),
+    });
+    Ok(reassignments.collect())
 }
 
 fn format_error(error: ApiError) -> String {

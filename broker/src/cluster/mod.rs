@@ -12,6 +12,7 @@ mod peer_credentials;
 mod peers;
 mod producer_ids;
 mod random_id;
+mod replica_layout;
 mod schemas_topic_guard;
 mod token_expiry;
 mod topic_admin;
@@ -49,6 +50,7 @@ pub(crate) use internal_topic_replication::replicate_internal_topics;
 pub(crate) use peer_credentials::PeerCredentials;
 pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
 pub(crate) use random_id::{new_id, random_uuid};
+pub(crate) use replica_layout::replica_layout;
 pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
 pub(crate) use token_expiry::remove_expired_tokens;
 

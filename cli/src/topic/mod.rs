@@ -5,6 +5,7 @@ mod apply;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::io::IsTerminal;
+use std::num::NonZeroUsize;
 
 use clap::{Args, Subcommand};
 use client::{ClientError, Cluster, PartitionMetadata, StartOffset, TopicMetadata, TopicPartition, list_offsets};
@@ -18,6 +19,7 @@ use crate::admin::topics::{self, BROKER_DEFAULT};
 use crate::admin::{delete_records, partial_queries};
 use crate::error::{Outcome, add_failure};
 use crate::quorum_loss::warn_if_stale;
+use crate::reassignment::{self, WaitArgs};
 use crate::table::Table;
 use crate::terminal_output::{OutputArgs, commas, or_empty, print_as, print_text};
 use crate::value_parsers::config_entry;
@@ -37,7 +39,7 @@ pub(crate) enum TopicCommand {
     /// Increase the partition count of a topic
     #[command(visible_alias = "add-partitions")]
     Grow(TopicGrowArgs),
-    /// Change the configuration or the partition count of a topic
+    /// Change the configuration, partition count or replication factor of a topic
     Alter(TopicAlterArgs),
     /// Delete records from a topic without deleting the topic
     #[command(visible_alias = "delete-records")]
@@ -99,6 +101,7 @@ pub(crate) struct TopicGrowArgs {
 
 #[derive(Debug, Args)]
 #[command(group = clap::ArgGroup::new("change").required(true).multiple(true))]
+#[command(mut_group("WaitArgs", |group| group.requires("replication_factor")))]
 pub(crate) struct TopicAlterArgs {
     /// Topic name
     pub(crate) name: String,
@@ -111,6 +114,11 @@ pub(crate) struct TopicAlterArgs {
     /// Reset a topic config to its default (repeatable)
     #[arg(long, value_name = "KEY", group = "change")]
     pub(crate) delete_config: Vec<String>,
+    /// Add or remove replicas, so that every partition has N
+    #[arg(short, long, value_name = "N", group = "change")]
+    pub(crate) replication_factor: Option<NonZeroUsize>,
+    #[command(flatten)]
+    pub(crate) wait: WaitArgs,
 }
 
 #[derive(Debug, Args)]
@@ -370,13 +378,19 @@ async fn alter(cluster: &Cluster, args: &TopicAlterArgs) -> Outcome {
     let set = args.config.iter().filter_map(|entry| entry.split_once('='));
     let set = set.map(|(key, value)| (key.trim().to_owned(), Some(value.trim().to_owned())));
     let changes: Vec<_> = set.chain(args.delete_config.iter().map(|key| (key.clone(), None))).collect();
+    if let Some(factor) = args.replication_factor {
+        reassignment::replication_factor::validate(cluster, &args.name, factor).await?;
+    }
     // Alter the configuration first, because it may be rejected and added partitions cannot be removed.
     if !changes.is_empty() {
         configs::alter(cluster, ResourceType::Topic, &args.name, changes, false).await?;
         print_text(&format!("updated the configuration of topic {}\n", args.name))?;
     }
-    match args.partitions {
-        Some(partitions) => grow(cluster, &TopicGrowArgs { name: args.name.clone(), partitions }).await,
+    if let Some(partitions) = args.partitions {
+        grow(cluster, &TopicGrowArgs { name: args.name.clone(), partitions }).await?;
+    }
+    match args.replication_factor {
+        Some(factor) => reassignment::replication_factor::run(cluster, &args.name, factor, args.wait).await,
         None => Ok(()),
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::num::NonZeroUsize;
 
 use serde::Serialize;
 
@@ -13,7 +14,7 @@ use crate::topics::DeclaredTopic;
 pub struct ExistingTopic {
     /// The number of partitions, at least 1.
     pub partitions: i32,
-    /// The replica count of the first partition.
+    /// The replication factor of the first partition, once any reassignment has completed.
     pub replicas: i16,
     /// Topic-level config overrides. The value is `None` if the broker hides it as sensitive.
     pub config: BTreeMap<String, Option<String>>,
@@ -35,7 +36,7 @@ pub enum Plan {
 /// One difference between the topic and its declaration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Change {
-    /// `partitions`, or the name of a setting.
+    /// `partitions`, `replicas`, or the name of a setting.
     #[serde(rename = "what")]
     pub name: String,
     /// The current value, or `None` if the topic does not override this setting.
@@ -46,6 +47,20 @@ pub struct Change {
 
 /// The value of `Change::name` for a change of the partition count.
 pub const PARTITIONS: &str = "partitions";
+/// The value of `Change::name` for a change of the replication factor.
+pub const REPLICAS: &str = "replicas";
+
+impl Change {
+    /// Whether this changes a topic config, as opposed to the partition count or the replication factor.
+    pub fn is_setting(&self) -> bool {
+        ![PARTITIONS, REPLICAS].contains(&self.name.as_str())
+    }
+
+    /// The new replication factor, if that is what this changes.
+    pub fn replication_factor(&self) -> Option<NonZeroUsize> {
+        self.to.as_ref().filter(|_| self.name == REPLICAS)?.parse().ok()
+    }
+}
 
 /// Compares a declaration with the existing topic, if any.
 pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan {
@@ -70,11 +85,8 @@ pub fn plan(declared: &DeclaredTopic, existing: Option<&ExistingTopic>) -> Plan 
     if let Some(replicas) = declared.replicas
         && replicas != existing.replicas
     {
-        return Plan::Reject(format!(
-            "the topic has {} replicas but the file declares {replicas}, and a topic file cannot change the \
-             replication factor of an existing topic; declare {}, or omit replicas",
-            existing.replicas, existing.replicas
-        ));
+        let (from, to) = (Some(existing.replicas.to_string()), Some(replicas.to_string()));
+        changes.push(Change { name: REPLICAS.into(), from, to });
     }
     changes.extend(setting_changes(declared, existing));
     if changes.is_empty() { Plan::Unchanged } else { Plan::Change(changes) }
@@ -150,9 +162,14 @@ mod tests {
     }
 
     #[test]
-    fn fewer_partitions_or_another_replication_factor_is_rejected() {
-        for wanted in [declared(Some(2), None, &[("a", "1")]), declared(Some(9), Some(3), &[])] {
-            assert!(matches!(plan(&wanted, Some(&existing(&[]))), Plan::Reject(_)));
-        }
+    fn fewer_partitions_are_rejected() {
+        assert!(matches!(plan(&declared(Some(2), None, &[("a", "1")]), Some(&existing(&[]))), Plan::Reject(_)));
+    }
+
+    #[test]
+    fn another_replication_factor_is_a_change_but_not_a_setting() {
+        let Plan::Change(changes) = plan(&declared(None, Some(3), &[]), Some(&existing(&[]))) else { panic!() };
+        assert_eq!(changes[0].to_string(), "replicas 1 -> 3");
+        assert_eq!((changes[0].replication_factor(), changes[0].is_setting()), (NonZeroUsize::new(3), false));
     }
 }

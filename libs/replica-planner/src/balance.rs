@@ -41,7 +41,8 @@ pub fn balance<'a>(layout: &'a Layout, drained: &BTreeSet<i32>) -> Result<Vec<Mo
 fn drain(placement: &mut Placement<'_>, partition: usize, drained: &BTreeSet<i32>) -> Result<(), PlanError> {
     let replicas = placement.replicas[partition].clone();
     for from in replicas.iter().filter(|id| drained.contains(id)) {
-        let to = placement.best_broker(partition).ok_or_else(|| placement.too_few_brokers(partition, replicas.len()))?;
+        let to =
+            placement.best_broker(partition).ok_or_else(|| placement.too_few_brokers(partition, replicas.len()))?;
         placement.move_replica(partition, *from, to);
     }
     Ok(())
@@ -120,6 +121,10 @@ fn take_candidate(placement: &Placement<'_>, queue: &mut VecDeque<usize>, from: 
         (is_stored(placement, *partition, from), distance_bytes / SIZE_STEP_BYTES)
     };
     let chosen = candidates.iter().copied().min_by_key(cost)?;
-    candidates.iter().rev().filter(|partition| **partition != chosen).for_each(|partition| queue.push_front(*partition));
+    candidates
+        .iter()
+        .rev()
+        .filter(|partition| **partition != chosen)
+        .for_each(|partition| queue.push_front(*partition));
     Some(chosen)
 }

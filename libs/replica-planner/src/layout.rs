@@ -92,6 +92,8 @@ pub enum PlanError {
     #[error("partition {0} is offline, so its records cannot be copied; start a broker that has a replica of it")]
     Offline(String),
     /// A partition that has to change is already being reassigned.
-    #[error("partition {0} is being reassigned; wait for that to complete (`ottla cluster balance` shows its progress)")]
+    #[error(
+        "partition {0} is being reassigned; wait for that to complete (`ottla cluster balance` shows its progress)"
+    )]
     Reassigning(String),
 }

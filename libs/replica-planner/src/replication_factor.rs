@@ -19,7 +19,8 @@ pub fn change_replication_factor<'a>(
     let (mut placement, factor) = (Placement::new(layout, &BTreeSet::new()), factor.get());
     for (partition, current) in layout.partitions.iter().enumerate().filter(|(_, current)| &*current.topic == topic) {
         for _ in current.replicas.len()..factor {
-            let broker = placement.best_broker(partition).ok_or_else(|| placement.too_few_brokers(partition, factor))?;
+            let broker =
+                placement.best_broker(partition).ok_or_else(|| placement.too_few_brokers(partition, factor))?;
             placement.add(partition, broker);
         }
         for _ in factor..current.replicas.len() {

@@ -15,6 +15,14 @@ export async function health({ check, waitForText }) {
     await page.getByLabel("Filter by name or description").fill("message.max.bytes");
     await page.getByRole("row", { name: /^message\.max\.bytes.*20000000 Static/ }).waitFor();
   });
+  await check("reassignments show their progress and an estimate", "#/topics", async (page) => {
+    let remainingBytes = 3 * 1024 ** 3;
+    await page.route("**/api/reassignments", (route) => route.fulfill({ json: { partitions: 7, remaining_bytes: remainingBytes, stale: false } }));
+    await page.getByRole("link", { name: "Health" }).click();
+    await waitForText(page, /Reassigning 7 partitions\. 3\.0 GiB left to copy\.$/);
+    remainingBytes = 1024 ** 3;
+    await waitForText(page, /1\.0 GiB left to copy, about 1 min to go/);
+  });
   await check("a 401 response is not retried", "#/topics", async (page) => {
     let requestCount = 0;
     await page.route("**/api/cluster", (route) => {

@@ -51,6 +51,12 @@ export async function topics({ check, waitForText, ottla, HOSTILE }) {
     await page.getByLabel("New partition count").fill("4");
     await page.getByRole("button", { name: "Add" }).click();
     await waitForText(page, "1 to 4 of 4");
+    await page.getByText("Change the replication factor").click();
+    await page.getByRole("button", { name: "Change" }).click();
+    await waitForText(page, "The topic already has this replication factor.");
+    await page.getByLabel("New replication factor").fill("3");
+    await page.getByRole("button", { name: "Change" }).click();
+    await waitForText(page, /needs 3 brokers, but only 1/);
     await page.getByRole("link", { name: "Configuration" }).click();
     await page.getByText("Delete topic").click();
     const deleteForm = page.getByRole("group").filter({ hasText: "Delete topic" });
@@ -60,7 +66,7 @@ export async function topics({ check, waitForText, ottla, HOSTILE }) {
     await remove.click();
     await page.getByRole("heading", { name: "Topics" }).waitFor();
     assert.equal(await page.getByRole("link", { name: "made-here" }).count(), 0);
-  }, { expected: [BAD_REQUEST, BAD_REQUEST] });
+  }, { expected: [BAD_REQUEST, BAD_REQUEST, BAD_REQUEST] });
   ottla(["topic", "create", "purged", "--partitions", "1"]);
   ottla(["produce", "purged"], "a\nb\nc\n");
   await check("records are deleted", "#/topics/purged/settings", async (page) => {

@@ -17,6 +17,7 @@ mod partition_scan;
 mod payload;
 mod produce;
 mod quotas;
+mod reassignments;
 mod record_match;
 mod search;
 mod settings;
@@ -179,6 +180,10 @@ async fn route(
         ("POST", ["topics", name, "partitions"]) => {
             Ok(ok_json(topic::add_partitions(&session, name, &request.body).await?))
         }
+        ("POST", ["topics", name, "replicas"]) => {
+            Ok(ok_json(Box::pin(reassignments::set_replication_factor(&session, name, &request.body)).await?))
+        }
+        ("GET", ["reassignments"]) => Ok(ok_json(Box::pin(reassignments::progress(&session)).await?)),
         ("PATCH", ["topics", name, "settings"]) => Ok(ok_json(settings::alter(&session, name, &request.body).await?)),
         ("GET", ["topics", name, "messages"]) => Box::pin(message_search_route::read(session, name, &query)).await,
         ("POST", ["topics", name, "messages"]) => {
@@ -200,7 +205,9 @@ async fn route(
         (_, ["users" | "acls" | "quotas" | "connectors" | "snippets", ..]) => {
             Ok(ok_json(Box::pin(route_admin(&session, method, &path, request, &query)).await?))
         }
-        (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me"] | ["brokers", _, "settings"]) => Err(wrong_method()),
+        (_, ["cluster" | "topics" | "lag" | "groups", ..] | ["me" | "reassignments"] | ["brokers", _, "settings"]) => {
+            Err(wrong_method())
+        }
         _ => Err(ApiError::new(404, "NOT_FOUND", "no such route; see docs/console.md for the list of routes")),
     }
 }

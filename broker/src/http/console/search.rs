@@ -92,9 +92,7 @@ impl Round {
     /// `is_truncated`.
     pub(super) fn would_keep(&mut self, sort_key: SortKey) -> bool {
         let is_better_than_worst = match self.direction {
-            Direction::Backward => {
-                self.matches.first_key_value().map(|(worst, _)| sort_key > *worst)
-            }
+            Direction::Backward => self.matches.first_key_value().map(|(worst, _)| sort_key > *worst),
             _ => self.matches.last_key_value().map(|(worst, _)| sort_key < *worst),
         };
         let is_kept = self.matches.len() < self.max || is_better_than_worst == Some(true);

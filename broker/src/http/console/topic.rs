@@ -41,6 +41,7 @@ pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Val
         "name": &*topic.name,
         "internal": is_internal(name),
         "stale": session.is_stale(),
+        "replication_factor": topic.partition(0).map(state::cluster::PartitionState::replication_factor),
         "partitions": partitions,
         "settings": settings::list(session, name).await?,
     }))

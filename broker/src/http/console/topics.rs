@@ -40,7 +40,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
             "name": &*topic.name,
             "internal": is_internal(&topic.name),
             "partitions": topic.partitions.len(),
-            "replicas": topic.partitions.first().map_or(0, |partition| partition.replicas.len()),
+            "replicas": topic.partitions.first().map_or(0, PartitionState::replication_factor),
             "offline_partitions": offline,
             "under_replicated_partitions": topic.partitions.iter().filter(is_under_replicated).count(),
             "bytes": total(sizes.get(&*topic.name)),

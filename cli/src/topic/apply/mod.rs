@@ -98,7 +98,7 @@ fn declarations(args: &TopicApplyArgs) -> Result<(Vec<DeclaredTopic>, Vec<ApplyR
 }
 
 async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> ApplyResult {
-    let (result, changes, error) = match requests::existing(cluster, &topic.name).await {
+    let (result, changes, error) = match requests::existing(cluster, topic).await {
         Err(error) => (ApplyStatus::Failed, Vec::new(), Some(Failure::from(error))),
         Ok(existing) => match declared::plan(topic, existing.as_ref()) {
             Plan::Unchanged => (ApplyStatus::Unchanged, Vec::new(), None),
@@ -108,7 +108,7 @@ async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Apply
                 (ApplyStatus::Created, initial_settings(topic), error)
             }
             Plan::Change(changes) => {
-                let error = requests::change(cluster, &topic.name, &changes, dry_run).await.err().map(Failure::from);
+                let error = requests::change(cluster, &topic.name, &changes, dry_run).await.err();
                 (ApplyStatus::Changed, changes, error)
             }
         },
@@ -123,7 +123,7 @@ async fn apply(cluster: &Cluster, topic: &DeclaredTopic, dry_run: bool) -> Apply
 fn initial_settings(topic: &DeclaredTopic) -> Vec<Change> {
     let numbers = [
         (declared::PARTITIONS, topic.partitions.map(|count| count.to_string())),
-        ("replicas", topic.replicas.map(|count| count.to_string())),
+        (declared::REPLICAS, topic.replicas.map(|count| count.to_string())),
     ];
     let numbers = numbers.into_iter().filter_map(|(name, to)| to.map(|to| (name.to_string(), to)));
     let settings = topic.config.iter().map(|(name, value)| (name.clone(), value.clone()));

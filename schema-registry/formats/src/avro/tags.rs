@@ -95,7 +95,10 @@ pub(super) fn change(text: &str, changes: &[TagChange]) -> Result<String, Schema
         };
         queue.extend(inner.into_iter().map(|inner| (inner, Rc::clone(&namespace))));
     }
-    match changes.iter().find(|change| wanted.values().flatten().any(|(unapplied, _)| std::ptr::eq(*unapplied, *change))) {
+    match changes
+        .iter()
+        .find(|change| wanted.values().flatten().any(|(unapplied, _)| std::ptr::eq(*unapplied, *change)))
+    {
         Some(missed) => Err(missed.error()),
         None => Ok(document.to_string()),
     }

@@ -1,0 +1,139 @@
+//! `ottla cluster balance`: shows or makes the moves that even out the brokers' load, or that drain brokers.
+
+use clap::Args;
+use client::Cluster;
+use client::health::size;
+use protocol::ErrorCode;
+
+use super::progress::{self, Progress};
+use super::report::Report;
+use super::snapshot::Snapshot;
+use super::{WaitArgs, check_disk_space, start, submit, topic_partition};
+use crate::admin::configs::{self, ResourceType};
+use crate::admin::elections::{self, ElectionType};
+use crate::error::{Failure, Outcome};
+use crate::terminal_output::{OutputArgs, commas, print_as};
+use crate::value_parsers::size_bytes;
+
+const THROTTLE_KEY: &str = "ottla.reassignment.bytes.per.second";
+
+#[derive(Debug, Args)]
+pub(crate) struct BalanceArgs {
+    /// Make the moves, instead of only showing them
+    #[arg(long)]
+    pub(crate) execute: bool,
+    /// Move all replicas off these brokers, so that they can be removed
+    #[arg(long, value_name = "ID,…", value_delimiter = ',')]
+    drain: Vec<i32>,
+    /// Set the bytes per second, such as 20MiB, that each broker sends or receives for this and all later
+    /// reassignments; 0 means no limit
+    #[arg(long, value_name = "RATE", requires = "execute", value_parser = byte_rate)]
+    throttle: Option<u64>,
+    /// Cancel all reassignments in progress; their partitions keep their old replicas
+    #[arg(long, conflicts_with_all = ["execute", "drain"])]
+    pub(crate) cancel: bool,
+    #[command(flatten)]
+    wait: WaitArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+fn byte_rate(text: &str) -> Result<u64, String> {
+    size_bytes(text)?.parse().map_err(|_| "expected bytes per second, such as 20MiB".to_owned())
+}
+
+pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
+    let mut snapshot = Snapshot::load(cluster).await?;
+    require_all_topics(cluster, &snapshot).await?;
+    if args.cancel {
+        return cancel(cluster, &snapshot).await;
+    }
+    if let Some(rate) = args.throttle {
+        set_throttle(cluster, rate).await?;
+    }
+    let ongoing = Progress::measure(&snapshot, |_| true);
+    if ongoing.partitions > 0 {
+        if !args.execute {
+            return print_as(args.output, &Report::in_progress(ongoing), Report::to_text);
+        }
+        if args.wait.no_wait {
+            return Err(Failure::Input(format!(
+                "no new moves were started, because reassignments are in progress: {ongoing}\n  omit --no-wait to wait \
+                 for them first, or cancel them with --cancel"
+            )));
+        }
+        eprintln!("waiting for the reassignments in progress: {ongoing}");
+        snapshot = progress::wait(cluster, |_| true, args.wait).await?;
+    }
+    let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect())?;
+    let report = Report::new(&snapshot.layout, &moves, throttle(cluster, &snapshot).await);
+    print_as(args.output, &report, Report::to_text)?;
+    check_disk_space(&snapshot, &moves)?;
+    if !args.execute {
+        if !moves.is_empty() {
+            eprintln!("nothing was changed; add --execute to make these moves");
+        }
+        return Ok(());
+    }
+    let targets = start(cluster, &moves).await?;
+    if args.wait.no_wait {
+        eprintln!("the moves have started; `ottla cluster balance` shows their progress");
+        return Ok(());
+    }
+    progress::wait_for_targets(cluster, &targets, args.wait).await?;
+    elect_preferred_leaders(cluster).await?;
+    match args.drain[..] {
+        [] => eprintln!("the cluster is balanced"),
+        [id] => eprintln!("broker {id} has no replicas; stop it before new topics are created"),
+        _ => eprintln!("brokers {} have no replicas; stop them before new topics are created", commas(&args.drain)),
+    }
+    Ok(())
+}
+
+/// Fails if ACLs hide a topic from the user. A plan without that topic would report a broker as drained although it
+/// still has replicas.
+async fn require_all_topics(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
+    for topic in snapshot.unlisted_topics() {
+        if cluster.topic(topic).await.is_err_and(|error| error.code() == Some(ErrorCode::TOPIC_AUTHORIZATION_FAILED)) {
+            return Err(Failure::Input(format!(
+                "balancing requires the Describe permission on all topics, and this user lacks it for topic {topic}"
+            )));
+        }
+    }
+    Ok(())
+}
+
+async fn cancel(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
+    let ongoing = snapshot.layout.partitions.iter().filter(|partition| partition.is_reassigning);
+    let requests = ongoing.map(|partition| (topic_partition(partition), None)).collect();
+    submit(cluster, &requests).await?;
+    eprintln!("cancelled {} reassignment{}", requests.len(), if requests.len() == 1 { "" } else { "s" });
+    Ok(())
+}
+
+async fn set_throttle(cluster: &Cluster, bytes_per_second: u64) -> Outcome {
+    let changes = vec![(THROTTLE_KEY.to_owned(), Some(bytes_per_second.to_string()))];
+    configs::alter(cluster, ResourceType::Broker, "", changes, false).await?;
+    let limit = if bytes_per_second == 0 { "no limit".to_owned() } else { format!("{}/s", size(bytes_per_second)) };
+    eprintln!("set {THROTTLE_KEY} for all brokers: {limit}");
+    Ok(())
+}
+
+/// Returns a running broker's rate limit for reassignments, if it has one and the user may read it.
+async fn throttle(cluster: &Cluster, snapshot: &Snapshot) -> Option<u64> {
+    let (id, _) = snapshot.layout.brokers.iter().find(|(_, broker)| broker.is_up)?;
+    let configs = configs::describe(cluster, ResourceType::Broker, &id.to_string()).await.ok()?.configs;
+    let value = configs.into_iter().find(|config| config.name == THROTTLE_KEY)?.value?;
+    value.parse().ok().filter(|bytes_per_second| *bytes_per_second > 0)
+}
+
+/// Moves leadership to the preferred leaders now, instead of at the controller's next check. A preferred leader that is
+/// not in sync gets its partition at a later check.
+async fn elect_preferred_leaders(cluster: &Cluster) -> Outcome {
+    let results = elections::elect(cluster, ElectionType::Preferred, None).await?;
+    let failed = results.values().filter(|result| result.is_err()).count();
+    if failed > 0 {
+        eprintln!("ottla: warning: {failed} partitions keep their leader until their preferred leader is in sync");
+    }
+    Ok(())
+}
