@@ -87,7 +87,7 @@ fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
     let Some(partition) = LogDir::any_partition(&OsDisk, path)? else { return Ok(()) };
     Err(BrokerError::Config(format!(
         "process.roles is controller, but the data directory {} holds partitions, such as {partition}: start with \
-         process.roles=broker,controller and move them to other brokers with kafka-reassign-partitions first",
+         process.roles=broker,controller and move them to other brokers with `ottla cluster balance --drain` first",
         path.display()
     )))
 }

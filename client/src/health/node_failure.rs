@@ -79,7 +79,7 @@ impl Impact {
 
     fn remedy(self) -> &'static str {
         match self {
-            Impact::OnlyReplica => "add replicas with kafka-reassign-partitions",
+            Impact::OnlyReplica => "add replicas with `ottla topic alter TOPIC --replication-factor 3`",
             Impact::OnlyInSyncReplica | Impact::MaybeOnlyCompleteReplica => {
                 "keep its disk until the other replicas are in sync"
             }

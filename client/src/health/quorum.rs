@@ -116,6 +116,12 @@ pub fn quorum(voters: &[Voter], listed: &[String]) -> Vec<Finding> {
     findings.extend(
         too_few.map(|description| Finding::warn(CHECK, description, "run three controllers (docs/clusters.md)")),
     );
+    if voters.len() > 2 && voters.len().is_multiple_of(2) {
+        let (count, odd_count) = (voters.len(), voters.len() - 1);
+        let description =
+            format!("the quorum has {count} voters ({ids}), which tolerate no more failures than {odd_count}");
+        findings.push(Finding::warn(CHECK, description, "run an odd number of controllers (docs/clusters.md)"));
+    }
     if findings.is_empty() {
         let tolerated_failures = voters.len().saturating_sub(1) / 2;
         findings.push(Finding::ok(
@@ -161,6 +167,7 @@ mod tests {
         for (ids, listed, expected_text) in [
             (&[1][..], "1@a", "the only voter"),
             (&[1, 2], "a,b", "requires both"),
+            (&[1, 2, 3, 4], "a,b,c,d", "no more failures than 3"),
             (&[1, 2, 3], "1@a,2@b,4@d", "node 4 is listed"),
             (&[1], "a,b,c", "not a voter yet"),
         ] {
