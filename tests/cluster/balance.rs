@@ -78,6 +78,7 @@ async fn three_brokers_grow_to_five_and_back_with_a_controller_failover_in_the_m
 
     run_ok(&nodes, "cluster balance --drain 4,5 --execute");
     [4, 5].into_iter().for_each(|id| nodes.kill(id));
+    nodes.until_all_brokers_are_listed().await;
     load.await_progress().await;
     assert_eq!(column(&report(&nodes), "before", "replicas"), [5, 5, 5, 0, 0]);
     check_acknowledged(&cluster, TOPIC, &load.stop().await).await;
@@ -98,7 +99,8 @@ async fn impossible_and_stalled_moves_are_reported_and_a_dead_broker_can_be_drai
         "broker 4 are not catching up",
     );
     nodes.kill(4);
-    run_failing(&nodes, "cluster balance --execute --stall-timeout 1s", "broker 4 is down; start it");
+    run_failing(&nodes, "cluster balance --execute --stall-timeout 1s", "broker 4 is down or unreachable");
+    nodes.until_all_brokers_are_listed().await;
     assert!(run(&nodes, "cluster balance --cancel").stderr.contains("cancelled 1 reassignment\n"));
     assert_eq!(column(&report(&nodes), "before", "replicas"), [1, 1, 1, 0]);
 

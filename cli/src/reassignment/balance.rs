@@ -4,11 +4,12 @@ use clap::Args;
 use client::Cluster;
 use client::health::size;
 use protocol::ErrorCode;
+use replica_planner::Partition;
 
 use super::progress::{self, Progress};
 use super::report::Report;
 use super::snapshot::Snapshot;
-use super::{WaitArgs, check_disk_space, start, submit, topic_partition};
+use super::{WaitArgs, check_disk_space, require_sizes, start, submit, topic_partition};
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::elections::{self, ElectionType};
 use crate::error::{Failure, Outcome};
@@ -65,6 +66,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
         eprintln!("waiting for the reassignments in progress: {ongoing}");
         snapshot = progress::wait(cluster, |_| true, args.wait).await?;
     }
+    require_sizes(&snapshot)?;
     let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect())?;
     let report = Report::new(&snapshot.layout, &moves, throttle(cluster, &snapshot).await);
     print_as(args.output, &report, Report::to_text)?;
@@ -80,8 +82,14 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
         eprintln!("the moves have started; `ottla cluster balance` shows their progress");
         return Ok(());
     }
-    progress::wait_for_targets(cluster, &targets, args.wait).await?;
+    let result = progress::wait_for_targets(cluster, &targets, args.wait).await?;
     elect_preferred_leaders(cluster).await?;
+    let is_on_drained_broker = |partition: &&Partition| partition.replicas.iter().any(|id| args.drain.contains(id));
+    if let Some(partition) = result.layout.partitions.iter().find(is_on_drained_broker) {
+        return Err(Failure::Input(format!(
+            "{partition} was put on a drained broker meanwhile; run the command again"
+        )));
+    }
     match args.drain[..] {
         [] => eprintln!("the cluster is balanced"),
         [id] => eprintln!("broker {id} has no replicas; stop it before new topics are created"),

@@ -34,6 +34,17 @@ fn topic_partition(partition: &Partition) -> TopicPartition {
     TopicPartition::new(partition.topic.clone(), partition.index)
 }
 
+/// Fails if a running broker did not report its replicas' sizes and its free space, because a plan depends on both.
+fn require_sizes(snapshot: &Snapshot) -> Outcome {
+    match snapshot.unreachable.first() {
+        None => Ok(()),
+        Some(id) => Err(Failure::Input(format!(
+            "broker {id} is not fenced but is unreachable from this machine, so its disk usage is unknown; run `ottla \
+             doctor`, and try again"
+        ))),
+    }
+}
+
 /// Fails if a broker lacks the disk space for its new replicas. Space that the moves will free is not counted, because
 /// all moves run at the same time.
 fn check_disk_space(snapshot: &Snapshot, moves: &[Move<'_>]) -> Outcome {

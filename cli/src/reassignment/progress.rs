@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::snapshot::Snapshot;
 use super::{Targets, topic_partition};
-use crate::error::{Failure, Outcome};
+use crate::error::Failure;
 use crate::terminal_output::commas;
 use crate::value_parsers::duration_ms;
 
@@ -58,7 +58,9 @@ impl Progress {
 
     /// Explains why these reassignments may have stalled, and what to do.
     fn stall_message(&self, snapshot: &Snapshot, timeout: Duration) -> String {
-        let is_down = |id: &i32| snapshot.layout.brokers.get(id).is_none_or(|broker| !broker.is_up);
+        let is_down = |id: &i32| {
+            snapshot.unreachable.contains(id) || snapshot.layout.brokers.get(id).is_none_or(|broker| !broker.is_up)
+        };
         let (down, up): (Vec<i32>, Vec<i32>) = self.lagging_brokers.iter().copied().partition(is_down);
         let cause = match (&down[..], &up[..]) {
             ([], []) => "run `ottla doctor` to check the controller and the partitions' leaders".to_owned(),
@@ -67,7 +69,7 @@ impl Progress {
                  `ottla cluster balance --execute --throttle RATE`",
                 commas(up)
             ),
-            (down, _) => format!("broker {} is down; start it", commas(down)),
+            (down, _) => format!("broker {} is down or unreachable; start it", commas(down)),
         };
         format!(
             "no progress for {}, with {self}\n  {cause}\n  the reassignments continue in the background; `ottla cluster \
@@ -84,17 +86,22 @@ impl fmt::Display for Progress {
     }
 }
 
-/// Waits until the `targets` are in place, printing the progress to standard error.
+/// Waits until the `targets` are in place, printing the progress to standard error. Returns the cluster's state at
+/// that time.
 ///
 /// # Errors
 /// If the moves stall, or another client cancels or changes one of them.
-pub(super) async fn wait_for_targets(cluster: &Cluster, targets: &Targets, args: WaitArgs) -> Outcome {
+pub(super) async fn wait_for_targets(
+    cluster: &Cluster,
+    targets: &Targets,
+    args: WaitArgs,
+) -> Result<Snapshot, Failure> {
     let snapshot = wait(cluster, |partition| targets.contains_key(&topic_partition(partition)), args).await?;
     let has_other_replicas = |partition: &&Partition| {
         targets.get(&topic_partition(partition)).is_some_and(|target| *target != partition.replicas)
     };
     match snapshot.layout.partitions.iter().find(has_other_replicas) {
-        None => Ok(()),
+        None => Ok(snapshot),
         Some(partition) => Err(Failure::Input(format!(
             "another client cancelled or changed the reassignment of {partition}; run the command again for a new plan"
         ))),

@@ -6,11 +6,12 @@ use client::Cluster;
 use replica_planner::{Move, change_replication_factor};
 
 use super::snapshot::Snapshot;
-use super::{Targets, WaitArgs, check_disk_space, progress};
+use super::{Targets, WaitArgs, check_disk_space, progress, require_sizes};
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_text;
 
 fn plan<'a>(snapshot: &'a Snapshot, topic: &str, factor: NonZeroUsize) -> Result<Vec<Move<'a>>, Failure> {
+    require_sizes(snapshot)?;
     let moves = change_replication_factor(&snapshot.layout, topic, factor)?;
     check_disk_space(snapshot, &moves).map(|()| moves)
 }

@@ -18,6 +18,8 @@ pub(super) struct Snapshot {
     pub(super) replica_bytes: BTreeMap<TopicPartition, BTreeMap<i32, u64>>,
     /// The free disk space of each broker that reports it.
     pub(super) free_bytes: BTreeMap<i32, u64>,
+    /// The brokers that are not fenced, but did not respond to this client.
+    pub(super) unreachable: BTreeSet<i32>,
 }
 
 impl Snapshot {
@@ -33,7 +35,10 @@ impl Snapshot {
 
         let mut snapshot = Snapshot::default();
         for broker in described.brokers {
-            let is_up = !broker.is_fenced && snapshot.load_sizes(cluster, broker.broker_id).await?;
+            let is_up = !broker.is_fenced;
+            if is_up {
+                snapshot.load_sizes(cluster, broker.broker_id).await?;
+            }
             snapshot.layout.brokers.insert(broker.broker_id, Broker { rack: broker.rack, is_up });
         }
         for topic in topics {
@@ -58,9 +63,12 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    /// Adds one broker's replica sizes and free space. Returns false if the broker is unreachable.
-    async fn load_sizes(&mut self, cluster: &Cluster, broker_id: i32) -> Result<bool, ClientError> {
-        let Some(dirs) = nodes::log_dirs_if_reachable(cluster, broker_id, None).await? else { return Ok(false) };
+    /// Adds one broker's replica sizes and free space.
+    async fn load_sizes(&mut self, cluster: &Cluster, broker_id: i32) -> Result<(), ClientError> {
+        let Some(dirs) = nodes::log_dirs_if_reachable(cluster, broker_id, None).await? else {
+            self.unreachable.insert(broker_id);
+            return Ok(());
+        };
         for dir in dirs {
             if let Ok(free_bytes) = u64::try_from(dir.usable_bytes) {
                 *self.free_bytes.entry(broker_id).or_default() += free_bytes;
@@ -74,7 +82,7 @@ impl Snapshot {
                 }
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Returns the topics that brokers store but that the metadata did not list: the user may not describe them, or they
