@@ -4,12 +4,12 @@ use clap::Args;
 use client::Cluster;
 use client::health::size;
 use protocol::ErrorCode;
-use replica_planner::Partition;
+use replica_planner::{Partition, check_disk_space};
 
 use super::progress::{self, Progress};
 use super::report::Report;
 use super::snapshot::Snapshot;
-use super::{WaitArgs, check_disk_space, require_sizes, start, submit, topic_partition};
+use super::{WaitArgs, require_sizes, start, submit, topic_partition};
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::elections::{self, ElectionType};
 use crate::error::{Failure, Outcome};
@@ -70,7 +70,7 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
     let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect())?;
     let report = Report::new(&snapshot.layout, &moves, throttle(cluster, &snapshot).await);
     print_as(args.output, &report, Report::to_text)?;
-    check_disk_space(&snapshot, &moves)?;
+    check_disk_space(&moves, &snapshot.free_bytes)?;
     if !args.execute {
         if !moves.is_empty() {
             eprintln!("nothing was changed; add --execute to make these moves");

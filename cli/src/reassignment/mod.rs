@@ -12,7 +12,6 @@ mod snapshot;
 
 use std::collections::BTreeMap;
 
-use client::health::size;
 use client::{Cluster, TopicPartition};
 use replica_planner::{Move, Partition, PlanError};
 
@@ -45,25 +44,6 @@ fn require_sizes(snapshot: &Snapshot) -> Outcome {
     }
 }
 
-/// Fails if a broker lacks the disk space for its new replicas. Space that the moves will free is not counted, because
-/// all moves run at the same time.
-fn check_disk_space(snapshot: &Snapshot, moves: &[Move<'_>]) -> Outcome {
-    let mut incoming_bytes: BTreeMap<i32, u64> = BTreeMap::new();
-    for planned in moves {
-        planned.added_replicas().for_each(|id| *incoming_bytes.entry(id).or_default() += planned.partition.size_bytes);
-    }
-    for (id, needed_bytes) in incoming_bytes {
-        if let Some(free_bytes) = snapshot.free_bytes.get(&id).filter(|free_bytes| **free_bytes < needed_bytes) {
-            return Err(Failure::Input(format!(
-                "broker {id} would receive {} but has only {} free; enlarge its volume, or delete records first",
-                size(needed_bytes),
-                size(*free_bytes)
-            )));
-        }
-    }
-    Ok(())
-}
-
 /// Submits the moves to the controller.
 async fn start(cluster: &Cluster, moves: &[Move<'_>]) -> Result<Targets, Failure> {
     let targets: Targets =
@@ -86,29 +66,5 @@ async fn submit(cluster: &Cluster, requests: &BTreeMap<TopicPartition, Option<Ve
             errors.len(),
             requests.len()
         ))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn moves_must_fit_the_free_space_of_each_receiving_broker() {
-        let partition = Partition {
-            topic: "t".into(),
-            index: 0,
-            replicas: vec![1],
-            leader: Some(1),
-            isr: vec![1],
-            is_reassigning: false,
-            size_bytes: 600,
-        };
-        let moves = [(); 2].map(|()| Move { partition: &partition, replicas: vec![1, 2] });
-        let check = |free_bytes| {
-            check_disk_space(&Snapshot { free_bytes: [(1, 0), (2, free_bytes)].into(), ..Snapshot::default() }, &moves)
-        };
-        assert!(check(1200).is_ok());
-        assert!(check(1000).unwrap_err().to_string().starts_with("broker 2 would receive 1.2 KiB but has only 1000"));
     }
 }

@@ -3,17 +3,18 @@
 use std::num::NonZeroUsize;
 
 use client::Cluster;
-use replica_planner::{Move, change_replication_factor};
+use replica_planner::{Move, change_replication_factor, check_disk_space};
 
 use super::snapshot::Snapshot;
-use super::{Targets, WaitArgs, check_disk_space, progress, require_sizes};
+use super::{Targets, WaitArgs, progress, require_sizes};
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_text;
 
 fn plan<'a>(snapshot: &'a Snapshot, topic: &str, factor: NonZeroUsize) -> Result<Vec<Move<'a>>, Failure> {
     require_sizes(snapshot)?;
     let moves = change_replication_factor(&snapshot.layout, topic, factor)?;
-    check_disk_space(snapshot, &moves).map(|()| moves)
+    check_disk_space(&moves, &snapshot.free_bytes)?;
+    Ok(moves)
 }
 
 /// Checks that the topic exists and that the change is possible, without making it.

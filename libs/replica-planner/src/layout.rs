@@ -88,6 +88,20 @@ pub enum PlanError {
         /// The number of brokers that could hold it.
         available: usize,
     },
+    /// A broker lacks the disk space for its new replicas.
+    #[error(
+        "broker {broker} would receive {} MiB but has only {} MiB free; enlarge its volume, or delete records first",
+        .needed_bytes.div_ceil(1 << 20),
+        .free_bytes >> 20
+    )]
+    DiskFull {
+        /// The broker's ID.
+        broker: i32,
+        /// The size of its new replicas.
+        needed_bytes: u64,
+        /// Its free disk space.
+        free_bytes: u64,
+    },
     /// A partition that has to change has no leader to copy from.
     #[error("partition {0} is offline, so its records cannot be copied; start a broker that has a replica of it")]
     Offline(String),

@@ -5,6 +5,7 @@
 //! unless the replica is on a broker that is being drained.
 
 mod balance;
+mod disk_space;
 mod disk_usage;
 mod layout;
 mod leaders;
@@ -12,5 +13,6 @@ mod placement;
 mod replication_factor;
 
 pub use balance::balance;
+pub use disk_space::check_disk_space;
 pub use layout::{Broker, Layout, Move, Partition, PlanError};
 pub use replication_factor::change_replication_factor;

@@ -5,7 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 
-use replica_planner::{Broker, Layout, Move, Partition, PlanError, balance, change_replication_factor};
+use replica_planner::{
+    Broker, Layout, Move, Partition, PlanError, balance, change_replication_factor, check_disk_space,
+};
 
 const GIB: u64 = 1 << 30;
 
@@ -192,4 +194,14 @@ fn lagging_replicas_are_removed_first_and_the_leader_never() {
     layout.partitions[1].isr = vec![1, 2];
     assert_eq!(with_factor(&layout, 2), Ok([(0, vec![2, 3]), (1, vec![1, 2])].into()));
     assert_eq!(with_factor(&layout, 1), Ok([(0, vec![2]), (1, vec![1])].into()));
+}
+
+#[test]
+fn moves_must_fit_the_free_space_of_each_receiving_broker() {
+    let mut layout = cluster("aa");
+    (0..2).for_each(|_| add_partition(&mut layout, "t", &[1], GIB));
+    let moves = change_replication_factor(&layout, "t", NonZeroUsize::new(2).unwrap()).unwrap();
+    let check = |free_bytes| check_disk_space(&moves, &[(1, 0), (2, free_bytes)].into());
+    assert_eq!(check(2 * GIB), Ok(()));
+    assert!(check(GIB).unwrap_err().to_string().starts_with("broker 2 would receive 2048 MiB but has only 1024 MiB"));
 }

@@ -7,7 +7,7 @@ use protocol::ErrorCode;
 use protocol::messages::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
 use protocol::messages::describe_log_dirs::DescribableLogDirTopic;
 use protocol::messages::{AlterPartitionReassignmentsRequest, DescribeLogDirsRequest};
-use replica_planner::{Move, PlanError, change_replication_factor};
+use replica_planner::{Move, PlanError, change_replication_factor, check_disk_space};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
@@ -31,9 +31,20 @@ pub(super) async fn set_replication_factor(
     body: &[u8],
 ) -> Result<Value, ApiError> {
     let ReplicaCount { count } = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
-    session.topic(name)?;
+    let topic = session.topic(name)?;
     session.require(Operation::Alter, Resource::CLUSTER)?;
-    let partitions = plan(session, name, count).map_err(|error| {
+    let selection =
+        DescribableLogDirTopic { topic: name.to_owned(), partitions: (0..topic.partition_count()).collect() };
+    let usage = DiskUsage::query(session, &[selection]).await;
+    // A broker that has just failed may still be in the ISR, and the plan could keep its replicas instead of live ones.
+    if let Some(id) = usage.unreachable.first() {
+        return Err(ApiError::new(
+            503,
+            "BROKER_NOT_AVAILABLE",
+            format!("broker {id} is unreachable; try again shortly"),
+        ));
+    }
+    let partitions = plan(session, name, count, &usage).map_err(|error| {
         let code = match error {
             PlanError::Reassigning(_) => ErrorCode::REASSIGNMENT_IN_PROGRESS,
             PlanError::Offline(_) => ErrorCode::LEADER_NOT_AVAILABLE,
@@ -56,13 +67,24 @@ pub(super) async fn set_replication_factor(
     Ok(json!({ "name": name, "replicas": count, "partitions": changed }))
 }
 
-fn plan(session: &ConsoleSession, name: &str, count: NonZeroUsize) -> Result<Vec<ReassignablePartition>, PlanError> {
-    let layout = replica_layout(&session.image());
+fn plan(
+    session: &ConsoleSession,
+    name: &str,
+    count: NonZeroUsize,
+    usage: &DiskUsage,
+) -> Result<Vec<ReassignablePartition>, PlanError> {
+    let mut layout = replica_layout(&session.image());
+    for partition in layout.partitions.iter_mut().filter(|partition| &*partition.topic == name) {
+        let size_bytes = partition.leader.and_then(|leader| usage.replica_bytes(name, partition.index, leader));
+        partition.size_bytes = size_bytes.unwrap_or(0);
+    }
+    let moves = change_replication_factor(&layout, name, count)?;
+    check_disk_space(&moves, &usage.free_bytes)?;
     let to_request = |planned: Move<'_>| ReassignablePartition {
         partition_index: planned.partition.index,
         replicas: Some(planned.replicas),
     };
-    Ok(change_replication_factor(&layout, name, count)?.into_iter().map(to_request).collect())
+    Ok(moves.into_iter().map(to_request).collect())
 }
 
 /// `GET /api/reassignments`: counts the partitions that are being reassigned, and the bytes that remain to be copied.
@@ -76,14 +98,14 @@ pub(super) async fn progress(session: &ConsoleSession) -> Result<Value, ApiError
     let moving: Vec<_> =
         image.topics().map(|topic| moving_partitions(topic)).filter(|topic| !topic.partitions.is_empty()).collect();
     let (mut partitions, mut remaining_bytes) = (0, Some(0));
-    let sizes = if moving.is_empty() { BTreeMap::new() } else { replica_sizes(session, &moving).await };
+    let usage = if moving.is_empty() { DiskUsage::default() } else { DiskUsage::query(session, &moving).await };
     for DescribableLogDirTopic { topic, partitions: indexes } in &moving {
         let states = indexes.iter().filter_map(|index| Some((*index, image.topic(topic)?.partition(*index)?)));
         for (index, state) in states {
             partitions += 1;
-            let size_on = |broker: i32| sizes.get(topic)?.get(&(index, broker)).copied();
+            let size_on = |broker: i32| usage.replica_bytes(topic, index, broker);
             for lagging in state.replicas.iter().filter(|id| !state.isr.contains(id) && !state.removing.contains(id)) {
-                let lag_bytes = size_on(state.leader).map(|size| (size - size_on(*lagging).unwrap_or(0)).max(0));
+                let lag_bytes = size_on(state.leader).map(|size| size.saturating_sub(size_on(*lagging).unwrap_or(0)));
                 remaining_bytes = remaining_bytes.zip(lag_bytes).map(|(sum, lag_bytes)| sum + lag_bytes);
             }
         }
@@ -91,20 +113,36 @@ pub(super) async fn progress(session: &ConsoleSession) -> Result<Value, ApiError
     Ok(json!({ "partitions": partitions, "remaining_bytes": remaining_bytes, "stale": session.is_stale() }))
 }
 
-/// Returns the sizes of these partitions' replicas by topic, and then by partition index and broker ID. Brokers that do
-/// not respond are missing.
-async fn replica_sizes(
-    session: &ConsoleSession,
-    topics: &[DescribableLogDirTopic],
-) -> BTreeMap<String, BTreeMap<(i32, i32), i64>> {
-    let request = DescribeLogDirsRequest { topics: Some(topics.to_vec()) };
-    let mut sizes: BTreeMap<String, BTreeMap<(i32, i32), i64>> = BTreeMap::new();
-    for broker_id in session.brokers() {
-        let Ok(response) = session.send_to(broker_id, &request).await else { continue };
-        for topic in response.results.into_iter().flat_map(|dir| dir.topics) {
-            let replicas = topic.partitions.iter().map(|one| ((one.partition_index, broker_id), one.partition_size));
-            sizes.entry(topic.name).or_default().extend(replicas);
+/// What the unfenced brokers report about their disks.
+#[derive(Default)]
+struct DiskUsage {
+    /// The replicas' sizes by topic, and then by partition index and broker ID.
+    sizes: BTreeMap<String, BTreeMap<(i32, i32), i64>>,
+    free_bytes: BTreeMap<i32, u64>,
+    unreachable: Vec<i32>,
+}
+
+impl DiskUsage {
+    async fn query(session: &ConsoleSession, topics: &[DescribableLogDirTopic]) -> DiskUsage {
+        let (request, mut usage) = (DescribeLogDirsRequest { topics: Some(topics.to_vec()) }, DiskUsage::default());
+        for broker_id in session.brokers() {
+            let Ok(response) = session.send_to(broker_id, &request).await else {
+                usage.unreachable.push(broker_id);
+                continue;
+            };
+            for dir in response.results {
+                usage.free_bytes.extend(u64::try_from(dir.usable_bytes).ok().map(|bytes| (broker_id, bytes)));
+                for topic in dir.topics {
+                    let replicas =
+                        topic.partitions.iter().map(|one| ((one.partition_index, broker_id), one.partition_size));
+                    usage.sizes.entry(topic.name).or_default().extend(replicas);
+                }
+            }
         }
+        usage
     }
-    sizes
+
+    fn replica_bytes(&self, topic: &str, partition: i32, broker_id: i32) -> Option<u64> {
+        u64::try_from(*self.sizes.get(topic)?.get(&(partition, broker_id))?).ok()
+    }
 }
