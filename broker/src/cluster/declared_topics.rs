@@ -72,13 +72,13 @@ async fn read_declarations(path: String) -> Result<Vec<ParsedTopic>, String> {
 /// Like [`apply_topic`], but succeeds if another node applied the same declaration concurrently.
 async fn apply_topic_idempotently(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
     let result = apply_topic(cluster, topic).await;
-    let is_applied = || matches!(declared::plan(topic, existing_topic(cluster, &topic.name).as_ref()), Plan::Unchanged);
+    let is_applied = || matches!(declared::plan(topic, existing_topic(cluster, topic).as_ref()), Plan::Unchanged);
     if result.is_err() && is_applied() { Ok(false) } else { result }
 }
 
 /// Creates or updates one topic to match its declaration. Returns whether anything changed.
 async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bool, String> {
-    match declared::plan(topic, existing_topic(cluster, &topic.name).as_ref()) {
+    match declared::plan(topic, existing_topic(cluster, topic).as_ref()) {
         Plan::Unchanged => Ok(false),
         Plan::Reject(reason) => Err(reason),
         Plan::Create => {
@@ -96,14 +96,14 @@ async fn apply_topic(cluster: &Arc<Cluster>, topic: &DeclaredTopic) -> Result<bo
     }
 }
 
-fn existing_topic(cluster: &Arc<Cluster>, name: &str) -> Option<ExistingTopic> {
-    let image = cluster.image();
+fn existing_topic(cluster: &Arc<Cluster>, declared: &DeclaredTopic) -> Option<ExistingTopic> {
+    let (image, name) = (cluster.image(), declared.name.as_str());
     let topic = image.topic(name)?;
-    let replicas = topic.partition(0).map_or(0, PartitionState::replication_factor);
+    let replicas = declared::reported_factor(declared, topic.partitions.iter().map(PartitionState::replication_factor));
     let config = image.topic_configs(name).map(|configs| (**configs).clone()).unwrap_or_default();
     Some(ExistingTopic {
         partitions: topic.partition_count(),
-        replicas: i16::try_from(replicas).unwrap_or(i16::MAX),
+        replicas,
         config: config.into_iter().map(|(name, value)| (name, Some(value))).collect(),
     })
 }

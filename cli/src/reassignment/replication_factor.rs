@@ -6,7 +6,7 @@ use client::Cluster;
 use replica_planner::{Move, change_replication_factor, check_disk_space};
 
 use super::snapshot::Snapshot;
-use super::{Targets, WaitArgs, progress, require_sizes};
+use super::{WaitArgs, progress, require_sizes};
 use crate::error::{Failure, Outcome};
 use crate::terminal_output::print_text;
 
@@ -24,21 +24,26 @@ pub(crate) async fn validate(cluster: &Cluster, topic: &str, factor: NonZeroUsiz
 }
 
 /// Starts the change. The brokers complete it in the background.
-pub(crate) async fn start(cluster: &Cluster, topic: &str, factor: NonZeroUsize) -> Result<Targets, Failure> {
+pub(crate) async fn start(cluster: &Cluster, topic: &str, factor: NonZeroUsize) -> Outcome {
     let snapshot = Snapshot::load(cluster).await?;
-    super::start(cluster, &plan(&snapshot, topic, factor)?).await
+    super::start(cluster, &plan(&snapshot, topic, factor)?).await.map(drop)
 }
 
 /// Starts the change, waits for it unless `--no-wait` is given, and prints the result.
 pub(crate) async fn run(cluster: &Cluster, topic: &str, factor: NonZeroUsize, args: WaitArgs) -> Outcome {
-    let targets = start(cluster, topic, factor).await?;
+    start(cluster, topic, factor).await?;
     if args.no_wait {
         return print_text(&format!(
             "changing the replication factor of topic {topic} to {factor}; `ottla cluster balance` shows the progress\n"
         ));
     }
-    progress::wait_for_targets(cluster, &targets, args).await?;
-    // Also wait for the partitions that an earlier, interrupted run of this command has started to change.
-    progress::wait(cluster, |partition| &*partition.topic == topic, args).await?;
+    // Wait for all of the topic's partitions, because an earlier, interrupted run may have started some of the moves.
+    let result = progress::wait(cluster, |partition| &*partition.topic == topic, args).await?;
+    let mut partitions = result.layout.partitions.iter().filter(|partition| &*partition.topic == topic);
+    if let Some(partition) = partitions.find(|partition| partition.replicas.len() != factor.get()) {
+        return Err(Failure::Input(format!(
+            "another client changed the replicas of {partition}; run the command again"
+        )));
+    }
     print_text(&format!("topic {topic} now has replication factor {factor}\n"))
 }

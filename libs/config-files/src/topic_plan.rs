@@ -14,7 +14,7 @@ use crate::topics::DeclaredTopic;
 pub struct ExistingTopic {
     /// The number of partitions, at least 1.
     pub partitions: i32,
-    /// The replication factor of the first partition, once any reassignment has completed.
+    /// The replication factor, as [`reported_factor`] chooses it.
     pub replicas: i16,
     /// Topic-level config overrides. The value is `None` if the broker hides it as sensitive.
     pub config: BTreeMap<String, Option<String>>,
@@ -60,6 +60,13 @@ impl Change {
     pub fn replication_factor(&self) -> Option<NonZeroUsize> {
         self.to.as_ref().filter(|_| self.name == REPLICAS)?.parse().ok()
     }
+}
+
+/// Chooses one replication factor to represent a topic whose partitions have these `replica_counts`. If any count
+/// differs from the declaration, it is that count, so that a change which reached only some partitions is completed.
+pub fn reported_factor(declared: &DeclaredTopic, replica_counts: impl IntoIterator<Item = usize>) -> i16 {
+    let counts = replica_counts.into_iter().map(|count| i16::try_from(count).unwrap_or(i16::MAX));
+    counts.min_by_key(|count| Some(*count) == declared.replicas).unwrap_or(0)
 }
 
 /// Compares a declaration with the existing topic, if any.
@@ -159,6 +166,12 @@ mod tests {
         let current = existing(&[("cleanup.policy", "delete,compact"), ("min.cleanable.dirty.ratio", "0.5")]);
         let wanted = &[("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.50")];
         assert_eq!(plan(&declared(None, None, wanted), Some(&current)), Plan::Unchanged);
+    }
+
+    #[test]
+    fn any_partition_that_differs_from_the_declaration_represents_the_topic() {
+        let wanted = declared(None, Some(3), &[]);
+        assert_eq!([reported_factor(&wanted, [3, 1, 3]), reported_factor(&wanted, [3, 3])], [1, 3]);
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! Reads the current state of topics and applies the planned changes.
 
-use client::{ClientError, Cluster, TopicPartition};
+use std::collections::BTreeMap;
+
+use client::{ClientError, Cluster, PartitionMetadata, TopicMetadata, TopicPartition};
 use declared::{Change, DeclaredTopic, ExistingTopic, PARTITIONS};
 use protocol::ErrorCode;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
@@ -22,20 +24,36 @@ pub(super) async fn existing(
         Err(error) if error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let mut replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
-    // During a reassignment, the list also has the replicas that are being removed. Listing reassignments needs a
-    // cluster permission, so do that only if the answer can matter.
-    if declared.replicas.and_then(|count| usize::try_from(count).ok()).is_some_and(|count| count != replicas) {
-        let ongoing = reassignments::list(&*cluster.any().await?, Some(&[TopicPartition::new(name, 0)])).await?;
-        replicas =
-            ongoing.values().next().map_or(replicas, |moving| moving.replicas.len() - moving.removing_replicas.len());
-    }
+    let replicas = declared::reported_factor(declared, replica_counts(cluster, &topic, declared).await?);
     let config = configs::topic_overrides(cluster, name).await?;
-    Ok(Some(ExistingTopic {
-        partitions: topic.partition_count(),
-        replicas: i16::try_from(replicas).unwrap_or(0),
-        config,
-    }))
+    Ok(Some(ExistingTopic { partitions: topic.partition_count(), replicas, config }))
+}
+
+/// Returns how many replicas each partition has once any reassignment has completed.
+async fn replica_counts(
+    cluster: &Cluster,
+    topic: &TopicMetadata,
+    declared: &DeclaredTopic,
+) -> Result<Vec<usize>, ClientError> {
+    // Listing reassignments needs a cluster permission, so do that only if a partition could be moving. One that has
+    // exactly the declared replicas, all in sync, is not.
+    let is_settled = |count: i16| {
+        topic.partitions.iter().all(|one| [one.replicas.len(), one.isr.len()] == [usize::from(count.unsigned_abs()); 2])
+    };
+    let partitions: Vec<TopicPartition> = topic.all_partitions().collect();
+    let ongoing = match declared.replicas.is_none_or(is_settled) {
+        true => BTreeMap::new(),
+        false => match reassignments::list(&*cluster.any().await?, Some(&partitions)).await {
+            Err(error) if error.code() == Some(ErrorCode::CLUSTER_AUTHORIZATION_FAILED) => BTreeMap::new(),
+            ongoing => ongoing?,
+        },
+    };
+    let count = |(key, partition): (&TopicPartition, &PartitionMetadata)| {
+        ongoing
+            .get(key)
+            .map_or(partition.replicas.len(), |moving| moving.replicas.len() - moving.removing_replicas.len())
+    };
+    Ok(partitions.iter().zip(&topic.partitions).map(count).collect())
 }
 
 /// Creates the topic. With `validate_only`, the broker only validates the request.
