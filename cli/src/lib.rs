@@ -155,7 +155,7 @@ fn needs_controller(subcommand: &NativeCommand) -> bool {
         NativeCommand::Config(subcommand) => !matches!(subcommand, ConfigCommand::Show(_)),
         NativeCommand::User(subcommand) => !matches!(subcommand, UserCommand::List(_)),
         NativeCommand::Acl(subcommand) => !matches!(subcommand, AclCommand::List(_) | AclCommand::Check(_)),
-        NativeCommand::Balance(args) => args.execute || args.cancel,
+        NativeCommand::Balance(args) => args.changes_cluster(),
         NativeCommand::Quota(subcommand) => !matches!(subcommand, QuotaCommand::List(_)),
         _ => false,
     }

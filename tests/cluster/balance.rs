@@ -89,7 +89,8 @@ async fn impossible_and_stalled_moves_are_reported_and_a_dead_broker_can_be_drai
     let nodes = TestCluster::start(3, &[]);
     let cluster = nodes.client().await;
     create_bulk_topic(&cluster, 1).await;
-    run_failing(&nodes, "cluster balance --drain 9 --execute", "there is no broker 9");
+    run_failing(&nodes, "cluster balance --drain 9 --execute --throttle 1", "there is no broker 9");
+    assert_eq!(report(&nodes)["throttle_bytes_per_second"], 100 << 20, "a refused command changes nothing");
     run_failing(&nodes, "cluster balance --drain 3 --execute", "partition bulk-0 needs 3 brokers, but only 2");
 
     let mut nodes = add_brokers(nodes, &[4]).await;
@@ -109,7 +110,8 @@ async fn impossible_and_stalled_moves_are_reported_and_a_dead_broker_can_be_drai
     nodes.until_leader_replaced(3, BULK_TOPIC).await;
     nodes.until_all_brokers_are_listed().await;
     run_failing(&nodes, "cluster balance", "broker 3 has replicas but is down");
-    run_ok(&nodes, "cluster balance --drain 3 --execute --throttle 0");
+    run_ok(&nodes, "cluster balance --drain 3 --execute --no-wait");
+    run_ok(&nodes, "cluster balance --throttle 0");
     nodes.until_partitions(1, BULK_TOPIC, |partitions| partitions[0].isr.len() == 3).await;
     assert_eq!(column(&report(&nodes), "before", "replicas"), [1, 1, 0, 1]);
 }

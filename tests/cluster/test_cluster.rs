@@ -296,9 +296,11 @@ impl TestCluster {
     pub(crate) async fn until_all_brokers_are_listed(&self) {
         for id in self.up.keys() {
             let connection = self.connection(*id).await;
-            let listed = async || connection.send(&MetadataRequest::default()).await.unwrap().brokers.len();
-            crate::direct_requests::eventually("all brokers are listed", async || listed().await == self.up.len())
-                .await;
+            let is_complete = async || {
+                let brokers = connection.send(&MetadataRequest::default()).await.unwrap().brokers;
+                brokers.len() == self.up.len() && brokers.iter().all(|broker| self.up.contains_key(&broker.node_id))
+            };
+            crate::direct_requests::eventually("all brokers are listed", is_complete).await;
         }
     }
 

@@ -19,24 +19,31 @@ use crate::value_parsers::size_bytes;
 const THROTTLE_KEY: &str = "ottla.reassignment.bytes.per.second";
 
 #[derive(Debug, Args)]
+#[command(mut_group("WaitArgs", |group| group.requires("execute")))]
 pub(crate) struct BalanceArgs {
     /// Make the moves, instead of only showing them
     #[arg(long)]
-    pub(crate) execute: bool,
+    execute: bool,
     /// Move all replicas off these brokers, so that they can be removed
     #[arg(long, value_name = "ID,…", value_delimiter = ',')]
     drain: Vec<i32>,
-    /// Set the bytes per second, such as 20MiB, that each broker sends or receives for this and all later
-    /// reassignments; 0 means no limit
-    #[arg(long, value_name = "RATE", requires = "execute", value_parser = byte_rate)]
+    /// Set the bytes per second, such as 20MiB, that each broker sends or receives for running and later
+    /// reassignments; 0 means no limit (works without --execute)
+    #[arg(long, value_name = "RATE", value_parser = byte_rate)]
     throttle: Option<u64>,
     /// Cancel all reassignments in progress; their partitions keep their old replicas
-    #[arg(long, conflicts_with_all = ["execute", "drain"])]
-    pub(crate) cancel: bool,
+    #[arg(long, conflicts_with_all = ["execute", "drain", "throttle", "no_wait", "stall_timeout", "output"])]
+    cancel: bool,
     #[command(flatten)]
     wait: WaitArgs,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+impl BalanceArgs {
+    pub(crate) fn changes_cluster(&self) -> bool {
+        self.execute || self.cancel || self.throttle.is_some()
+    }
 }
 
 fn byte_rate(text: &str) -> Result<u64, String> {
@@ -49,10 +56,12 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
     if args.cancel {
         return cancel(cluster, &snapshot).await;
     }
-    if let Some(rate) = args.throttle {
+    let ongoing = Progress::measure(&snapshot, |_| true);
+    // A limit that is only meant for a new plan is set once that plan is known to be valid.
+    let mut new_throttle = args.throttle;
+    if let Some(rate) = new_throttle.take_if(|_| !args.execute || (ongoing.partitions > 0 && !args.wait.no_wait)) {
         set_throttle(cluster, rate).await?;
     }
-    let ongoing = Progress::measure(&snapshot, |_| true);
     if ongoing.partitions > 0 {
         if !args.execute {
             return print_as(args.output, &Report::in_progress(ongoing), Report::to_text);
@@ -68,14 +77,18 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
     }
     require_sizes(&snapshot)?;
     let moves = replica_planner::balance(&snapshot.layout, &args.drain.iter().copied().collect())?;
-    let report = Report::new(&snapshot.layout, &moves, throttle(cluster, &snapshot).await);
+    let rate = args.throttle.or(throttle(cluster, &snapshot).await).filter(|rate| *rate > 0);
+    let report = Report::new(&snapshot.layout, &moves, rate);
     print_as(args.output, &report, Report::to_text)?;
     check_disk_space(&moves, &snapshot.free_bytes)?;
     if !args.execute {
         if !moves.is_empty() {
-            eprintln!("nothing was changed; add --execute to make these moves");
+            eprintln!("no replica was moved; add --execute to make these moves");
         }
         return Ok(());
+    }
+    if let Some(rate) = new_throttle {
+        set_throttle(cluster, rate).await?;
     }
     let targets = start(cluster, &moves).await?;
     if args.wait.no_wait {
@@ -114,8 +127,8 @@ async fn require_all_topics(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
 async fn cancel(cluster: &Cluster, snapshot: &Snapshot) -> Outcome {
     let ongoing = snapshot.layout.partitions.iter().filter(|partition| partition.is_reassigning);
     let requests = ongoing.map(|partition| (topic_partition(partition), None)).collect();
-    submit(cluster, &requests).await?;
-    eprintln!("cancelled {} reassignment{}", requests.len(), if requests.len() == 1 { "" } else { "s" });
+    let count = submit(cluster, &requests).await?;
+    eprintln!("cancelled {count} reassignment{}", if count == 1 { "" } else { "s" });
     Ok(())
 }
 
@@ -127,12 +140,12 @@ async fn set_throttle(cluster: &Cluster, bytes_per_second: u64) -> Outcome {
     Ok(())
 }
 
-/// Returns a running broker's rate limit for reassignments, if it has one and the user may read it.
+/// Returns a running broker's rate limit for reassignments, if the user may read it. 0 means no limit.
 async fn throttle(cluster: &Cluster, snapshot: &Snapshot) -> Option<u64> {
     let (id, _) = snapshot.layout.brokers.iter().find(|(_, broker)| broker.is_up)?;
     let configs = configs::describe(cluster, ResourceType::Broker, &id.to_string()).await.ok()?.configs;
     let value = configs.into_iter().find(|config| config.name == THROTTLE_KEY)?.value?;
-    value.parse().ok().filter(|bytes_per_second| *bytes_per_second > 0)
+    value.parse().ok()
 }
 
 /// Moves leadership to the preferred leaders now, instead of at the controller's next check. A preferred leader that is

@@ -13,6 +13,7 @@ mod snapshot;
 use std::collections::BTreeMap;
 
 use client::{Cluster, TopicPartition};
+use protocol::ErrorCode;
 use replica_planner::{Move, Partition, PlanError};
 
 use self::snapshot::Snapshot;
@@ -49,18 +50,22 @@ async fn start(cluster: &Cluster, moves: &[Move<'_>]) -> Result<Targets, Failure
     let targets: Targets =
         moves.iter().map(|planned| (topic_partition(planned.partition), planned.replicas.clone())).collect();
     let requests = targets.iter().map(|(partition, replicas)| (partition.clone(), Some(replicas.clone()))).collect();
-    submit(cluster, &requests).await.map(|()| targets)
+    submit(cluster, &requests).await.map(|_| targets)
 }
 
-/// Starts reassignments, or cancels those whose replicas are `None`. Fails if the controller rejects any of them.
-async fn submit(cluster: &Cluster, requests: &BTreeMap<TopicPartition, Option<Vec<i32>>>) -> Outcome {
+/// Starts reassignments, or cancels those whose replicas are `None`. Returns how many took effect, and fails if
+/// the controller rejects any.
+async fn submit(cluster: &Cluster, requests: &BTreeMap<TopicPartition, Option<Vec<i32>>>) -> Result<usize, Failure> {
     if requests.is_empty() {
-        return Ok(());
+        return Ok(0);
     }
     let results = reassignments::alter(&*cluster.any().await?, requests, true).await?;
-    let errors: Vec<_> = results.into_values().filter_map(Result::err).collect();
+    let mut errors: Vec<_> = results.into_values().filter_map(Result::err).collect();
+    let accepted = requests.len().saturating_sub(errors.len());
+    // A reassignment may complete just before it is cancelled.
+    errors.retain(|error| error.code() != Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS));
     match errors.first() {
-        None => Ok(()),
+        None => Ok(accepted),
         Some(first) => Err(Failure::Input(format!(
             "{} of {} partitions were rejected, and any others were accepted. The first error: {first}",
             errors.len(),

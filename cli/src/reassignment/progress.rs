@@ -39,6 +39,8 @@ pub(super) struct Progress {
     remaining_bytes: u64,
     /// The brokers with a replica that must join the ISR.
     lagging_brokers: BTreeSet<i32>,
+    /// Whether a leader is offline or unreachable, so that more may remain than `remaining_bytes`.
+    is_partial: bool,
 }
 
 impl Progress {
@@ -47,6 +49,7 @@ impl Progress {
         let mut progress = Progress::default();
         for partition in snapshot.layout.partitions.iter().filter(|one| one.is_reassigning && selected(one)) {
             progress.partitions += 1;
+            progress.is_partial |= partition.leader.is_none_or(|leader| snapshot.unreachable.contains(&leader));
             let sizes = snapshot.replica_bytes.get(&topic_partition(partition));
             for id in partition.replicas.iter().filter(|id| !partition.isr.contains(id)) {
                 progress.remaining_bytes += partition.size_bytes - sizes.and_then(|sizes| sizes.get(id)).unwrap_or(&0);
@@ -63,10 +66,11 @@ impl Progress {
         };
         let (down, up): (Vec<i32>, Vec<i32>) = self.lagging_brokers.iter().copied().partition(is_down);
         let cause = match (&down[..], &up[..]) {
+            _ if self.is_partial => "a leader is offline or unreachable; run `ottla doctor`".to_owned(),
             ([], []) => "run `ottla doctor` to check the controller and the partitions' leaders".to_owned(),
             ([], up) => format!(
                 "replicas on broker {} are not catching up; check the logs and disks there, or raise the rate limit with \
-                 `ottla cluster balance --execute --throttle RATE`",
+                 `ottla cluster balance --throttle RATE`",
                 commas(up)
             ),
             (down, _) => format!("broker {} is down or unreachable; start it", commas(down)),
@@ -82,7 +86,13 @@ impl Progress {
 impl fmt::Display for Progress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plural = if self.partitions == 1 { "" } else { "s" };
-        write!(f, "{} partition{plural} still moving and {} left to copy", self.partitions, size(self.remaining_bytes))
+        let bound = if self.is_partial { "at least " } else { "" };
+        write!(
+            f,
+            "{} partition{plural} still moving and {bound}{} left to copy",
+            self.partitions,
+            size(self.remaining_bytes)
+        )
     }
 }
 
@@ -128,12 +138,15 @@ pub(super) async fn wait(
                     return Ok(snapshot);
                 }
                 let current = (progress.partitions, progress.remaining_bytes);
-                if current < best {
+                if current < best && !progress.is_partial {
                     (best, last_progress) = (current, Instant::now());
                 } else if last_progress.elapsed() >= timeout {
                     return Err(Failure::Input(progress.stall_message(&snapshot, timeout)));
                 }
-                let copied_bytes = first_bytes.get_or_insert(current.1).saturating_sub(current.1);
+                let copied_bytes = match progress.is_partial {
+                    true => 0,
+                    false => first_bytes.get_or_insert(current.1).saturating_sub(current.1),
+                };
                 if interval == POLL_INTERVAL_MAX {
                     eprintln!("{progress}{}", estimate(progress.remaining_bytes, copied_bytes, started.elapsed()));
                 }

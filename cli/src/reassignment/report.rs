@@ -110,9 +110,7 @@ impl Report {
 
     pub(super) fn to_text(&self) -> String {
         if let Some(progress) = &self.in_progress {
-            return format!(
-                "reassignments are in progress: {progress}\nadd --execute to wait for them and then balance\n"
-            );
+            return format!("reassignments are in progress: {progress}\n");
         }
         let mut brokers = Table::new(&["BROKER", "RACK", "REPLICAS", "PREFERRED-LEADERS", "SIZE"]);
         for BrokerChange { broker, rack, before, after, .. } in &self.brokers {
