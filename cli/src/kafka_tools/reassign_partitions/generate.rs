@@ -72,7 +72,7 @@ fn assign_round_robin(
     current: &BTreeMap<TopicPartition, Vec<i32>>,
     brokers: &[Candidate<'_>],
 ) -> Result<BTreeMap<TopicPartition, Vec<i32>>, Failure> {
-    let assignments = current.iter().map(|(partition, replicas)| {
+    let assignments = current.iter().enumerate().map(|(first, (partition, replicas))| {
         let (count, available) = (replicas.len(), brokers.len());
         if available == 0 {
             let text = "All brokers are currently fenced, or have all their log directories cordoned.";
@@ -84,7 +84,6 @@ fn assign_round_robin(
                  registered."
             )));
         }
-        let first = usize::try_from(partition.partition).unwrap_or(0);
         let mut chosen: Vec<Candidate<'_>> = Vec::with_capacity(count);
         for _ in 0..count {
             let rotated = (0..available).map(|offset| brokers[(first + offset) % available]);
@@ -111,6 +110,13 @@ mod tests {
         assert_eq!(spread_over(2).unwrap(), [[4, 5], [5, 4], [4, 5]]);
         assert!(spread_over(3).unwrap_err().to_string().contains("only 2 broker(s)"));
         assert!(brokers("1,1").is_err() && brokers("x").is_err());
+    }
+
+    #[test]
+    fn topics_with_one_partition_do_not_share_a_leader() {
+        let current = ["a", "b"].map(|topic| (TopicPartition::new(topic, 0), vec![1])).into();
+        let plan = assign_round_robin(&current, &[4, 5].map(|id| Candidate { id, rack: None })).unwrap();
+        assert_eq!(plan.into_values().collect::<Vec<_>>(), [[4], [5]]);
     }
 
     #[test]
