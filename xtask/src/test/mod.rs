@@ -16,6 +16,7 @@ mod summary;
 use crate::paths;
 use checks::{Check, Lane, Tier};
 use std::collections::VecDeque;
+use std::panic::resume_unwind;
 use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 use summary::{CheckResult, Verdict};
@@ -66,7 +67,7 @@ fn print_list(checks: &[Check]) {
 fn run_concurrently<const N: usize>(lanes: [Vec<&Check>; N]) -> Vec<CheckResult> {
     std::thread::scope(|scope| {
         let lanes = lanes.map(|lane| scope.spawn(|| lane.into_iter().map(run_one).collect::<Vec<_>>()));
-        lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()).collect()
+        lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
     })
 }
 
@@ -93,7 +94,7 @@ fn run_shared(shared: Vec<&Check>, clients: Vec<&Check>, low_priority: Vec<&Chec
         let has_failed = |result: &CheckResult| matches!(result.verdict, Verdict::Failed | Verdict::Killed);
         build_failed.get_or_init(|| results.iter().any(has_failed));
         results.extend(low_priority.into_iter().map(run_one));
-        results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_default()));
+        results.extend(lanes.into_iter().flat_map(|lane| lane.join().unwrap_or_else(|panic| resume_unwind(panic))));
         results
     })
 }
