@@ -6,7 +6,8 @@
 //! instead of 60 ms).
 //!
 //! A round starts large flushes but does not wait for them. They gain nothing from larger groups, and would delay small
-//! ones.
+//! ones. The exception is a partition whose small flush cannot use the journal: that flush waits for the partition's
+//! running large one.
 //!
 //! A flush is "awaited" if a request waits for it. Other appends (acks=0 and acks=1) are flushed within
 //! [`BACKGROUND_INTERVAL`], or sooner if they are large. Separate threads write them a few megabytes at a time and
@@ -99,7 +100,7 @@ pub(crate) struct Flusher {
 struct Lane {
     queue: Mutex<Queue>,
     changed: Condvar,
-    /// Signaled when a round of flushes (one group commit) ends.
+    /// Signaled when a round of flushes (one group commit) ends, and when the last large flush does.
     round_finished: Condvar,
 }
 
@@ -108,6 +109,8 @@ struct Queue {
     scheduled: FlushSchedule<Task>,
     /// Whether a round of flushes (one group commit) is running.
     is_busy: bool,
+    /// The large flushes that have been started and have not finished. They can outlast their round.
+    large_flushes: usize,
     stopping: bool,
 }
 
@@ -117,6 +120,7 @@ impl Default for Queue {
             immediate: Vec::new(),
             scheduled: FlushSchedule::new(BACKGROUND_INTERVAL, Instant::now()),
             is_busy: false,
+            large_flushes: 0,
             stopping: false,
         }
     }
@@ -186,8 +190,8 @@ fn slot_number(partition: &Partition) -> u32 {
 impl Lane {
     /// Flushes the queued partitions, one group at a time, until stopped. These flushes give way to those of
     /// `priority_lane`.
-    fn run(&self, priority_lane: Option<Arc<Lane>>) {
-        let mut pools = LanePools::new(priority_lane);
+    fn run(self: &Arc<Self>, priority_lane: Option<Arc<Lane>>) {
+        let mut pools = LanePools::new(Arc::clone(self), priority_lane);
         loop {
             let (round, stopping) = self.next_round();
             if !round.is_empty() {
@@ -228,7 +232,7 @@ impl Lane {
 
     /// Waits until this queue has no flushes pending or running, for at most `PAUSE_MAX`.
     fn wait_until_idle(&self) {
-        let is_busy = |queue: &mut Queue| queue.is_busy || !queue.immediate.is_empty();
+        let is_busy = |queue: &mut Queue| queue.is_busy || queue.large_flushes > 0 || !queue.immediate.is_empty();
         drop(self.round_finished.wait_timeout_while(lock(&self.queue), PAUSE_MAX, is_busy));
     }
 }
@@ -236,6 +240,7 @@ impl Lane {
 /// The threads of one flush queue. Large and small flushes have separate pools, so that a group commit can wait for
 /// only the small ones.
 struct LanePools {
+    lane: Arc<Lane>,
     small: FlushPool<Task>,
     large: FlushPool<Task>,
 }
@@ -243,7 +248,7 @@ struct LanePools {
 impl LanePools {
     /// Creates the flush thread pools of one lane (a flush queue). If `priority_lane` is given, a partition with much
     /// unflushed data is written in pieces, with a pause after each piece while that lane is busy.
-    fn new(priority_lane: Option<Arc<Lane>>) -> LanePools {
+    fn new(lane: Arc<Lane>, priority_lane: Option<Arc<Lane>>) -> LanePools {
         // Only one partition at a time writes a large amount of unflushed data, to keep the disk queue short.
         let backlog_lock = Mutex::new(());
         let small = FlushPool::new(move |task: Task| {
@@ -257,14 +262,26 @@ impl LanePools {
             }
             run_task(task);
         });
-        LanePools { small, large: FlushPool::new(run_task) }
+        let own_lane = Arc::clone(&lane);
+        let large = FlushPool::new(move |task: Task| {
+            run_task(task);
+            let mut queue = lock(&own_lane.queue);
+            queue.large_flushes -= 1;
+            if queue.large_flushes == 0 {
+                own_lane.round_finished.notify_all();
+            }
+        });
+        LanePools { lane, small, large }
     }
 
     /// Runs one group commit. Large flushes that a request waits for are only started; all other tasks are complete
     /// when this returns.
     fn run_round(&mut self, tasks: Vec<Task>) {
         let (large, small): (Vec<_>, Vec<_>) = tasks.into_iter().partition(is_large_and_awaited);
-        self.large.start(large);
+        if !large.is_empty() {
+            lock(&self.lane.queue).large_flushes += large.len();
+            self.large.start(large);
+        }
         let (journaled, mut remaining): (Vec<_>, Vec<_>) = small.into_iter().partition(route_to_journal);
         if !journaled.is_empty() {
             remaining.extend(commit_to_journal(journaled));
