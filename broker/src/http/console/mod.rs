@@ -8,6 +8,7 @@ mod cluster;
 mod cluster_health;
 mod connectors;
 mod current_user;
+mod disk_usage;
 mod groups;
 mod json_list;
 mod kafka_client;

@@ -1,18 +1,18 @@
 //! The console's routes that move replicas: changing a topic's replication factor, and the progress of reassignments.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 
 use protocol::ErrorCode;
+use protocol::messages::AlterPartitionReassignmentsRequest;
 use protocol::messages::alter_partition_reassignments::{ReassignablePartition, ReassignableTopic};
 use protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use protocol::messages::{AlterPartitionReassignmentsRequest, DescribeLogDirsRequest};
 use replica_planner::{Move, PlanError, change_replication_factor, check_disk_space};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use state::cluster::Topic;
 
+use super::disk_usage::DiskUsage;
 use super::kafka_client::ConsoleSession;
 use super::topics::TIMEOUT_MS;
 use super::{ApiError, check_code};
@@ -33,9 +33,7 @@ pub(super) async fn set_replication_factor(
     let ReplicaCount { count } = serde_json::from_slice(body).map_err(|error| ApiError::invalid(error.to_string()))?;
     let topic = session.topic(name)?;
     session.require(Operation::Alter, Resource::CLUSTER)?;
-    let selection =
-        DescribableLogDirTopic { topic: name.to_owned(), partitions: (0..topic.partition_count()).collect() };
-    let usage = DiskUsage::query(session, &[selection]).await;
+    let usage = DiskUsage::for_topic(session, &topic).await;
     // A broker that has just failed may still be in the ISR, and the plan could keep its replicas instead of live ones.
     if let Some(id) = usage.unreachable.first() {
         return Err(ApiError::new(
@@ -98,7 +96,8 @@ pub(super) async fn progress(session: &ConsoleSession) -> Result<Value, ApiError
     let moving: Vec<_> =
         image.topics().map(|topic| moving_partitions(topic)).filter(|topic| !topic.partitions.is_empty()).collect();
     let (mut partitions, mut remaining_bytes) = (0, Some(0));
-    let usage = if moving.is_empty() { DiskUsage::default() } else { DiskUsage::query(session, &moving).await };
+    let usage =
+        if moving.is_empty() { DiskUsage::default() } else { DiskUsage::query(session, Some(moving.clone())).await };
     for DescribableLogDirTopic { topic, partitions: indexes } in &moving {
         let states = indexes.iter().filter_map(|index| Some((*index, image.topic(topic)?.partition(*index)?)));
         for (index, state) in states {
@@ -111,38 +110,4 @@ pub(super) async fn progress(session: &ConsoleSession) -> Result<Value, ApiError
         }
     }
     Ok(json!({ "partitions": partitions, "remaining_bytes": remaining_bytes, "stale": session.is_stale() }))
-}
-
-/// What the unfenced brokers report about their disks.
-#[derive(Default)]
-struct DiskUsage {
-    /// The replicas' sizes by topic, and then by partition index and broker ID.
-    sizes: BTreeMap<String, BTreeMap<(i32, i32), i64>>,
-    free_bytes: BTreeMap<i32, u64>,
-    unreachable: Vec<i32>,
-}
-
-impl DiskUsage {
-    async fn query(session: &ConsoleSession, topics: &[DescribableLogDirTopic]) -> DiskUsage {
-        let (request, mut usage) = (DescribeLogDirsRequest { topics: Some(topics.to_vec()) }, DiskUsage::default());
-        for broker_id in session.brokers() {
-            let Ok(response) = session.send_to(broker_id, &request).await else {
-                usage.unreachable.push(broker_id);
-                continue;
-            };
-            for dir in response.results {
-                usage.free_bytes.extend(u64::try_from(dir.usable_bytes).ok().map(|bytes| (broker_id, bytes)));
-                for topic in dir.topics {
-                    let replicas =
-                        topic.partitions.iter().map(|one| ((one.partition_index, broker_id), one.partition_size));
-                    usage.sizes.entry(topic.name).or_default().extend(replicas);
-                }
-            }
-        }
-        usage
-    }
-
-    fn replica_bytes(&self, topic: &str, partition: i32, broker_id: i32) -> Option<u64> {
-        u64::try_from(*self.sizes.get(topic)?.get(&(partition, broker_id))?).ok()
-    }
 }

@@ -11,9 +11,10 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use state::cluster::is_internal;
 
+use super::disk_usage::DiskUsage;
 use super::kafka_client::{ConsoleSession, EARLIEST, LATEST, by_leader, unavailable};
 use super::params::Query;
-use super::topics::{TIMEOUT_MS, sizes};
+use super::topics::TIMEOUT_MS;
 use super::{ApiError, settings};
 
 /// In DeleteRecords, -1 means the high watermark.
@@ -23,7 +24,7 @@ const HIGH_WATERMARK: i64 = -1;
 pub(super) async fn describe(session: &ConsoleSession, name: &str) -> Result<Value, ApiError> {
     let (image, topic) = (session.image(), session.topic(name)?);
     let (first, next) = (session.offsets(&topic, EARLIEST).await?, session.offsets(&topic, LATEST).await?);
-    let partition_sizes = sizes(session, Some(&topic)).await.remove(name).unwrap_or_default();
+    let partition_sizes = DiskUsage::for_topic(session, &topic).await.partition_bytes(name);
     let partition = |(index, state): (i32, &state::cluster::PartitionState)| {
         json!({
             "partition": index,

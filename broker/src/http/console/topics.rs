@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use protocol::ErrorCode;
+use protocol::messages::CreateTopicsRequest;
 use protocol::messages::create_topics::{CreatableTopic, CreatableTopicConfig};
-use protocol::messages::describe_log_dirs::DescribableLogDirTopic;
-use protocol::messages::{CreateTopicsRequest, DescribeLogDirsRequest};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use state::acl::{Operation, Resource};
 use state::cluster::{NO_LEADER, PartitionState, Topic, is_internal};
 
 use super::ApiError;
+use super::disk_usage::DiskUsage;
 use super::json_list::Listing;
 use super::kafka_client::{ConsoleSession, LATEST};
 
@@ -24,7 +24,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
     let may_see =
         |topic: &&std::sync::Arc<Topic>| session.authorize_quietly(Operation::Describe, Resource::topic(&topic.name));
     let topics: Vec<&Topic> = image.topics().filter(may_see).map(|topic| &**topic).collect();
-    let sizes = sizes(session, None).await;
+    let usage = DiskUsage::query(session, None).await;
     let ends = session.offsets_by_topic(&topics, LATEST).await?;
     let to_row = |topic: &&Topic| {
         let ends = ends.get(&*topic.name);
@@ -43,7 +43,7 @@ pub(super) async fn list(session: &ConsoleSession) -> Result<Listing, ApiError> 
             "replicas": topic.partitions.first().map_or(0, PartitionState::replication_factor),
             "offline_partitions": offline,
             "under_replicated_partitions": topic.partitions.iter().filter(is_under_replicated).count(),
-            "bytes": total(sizes.get(&*topic.name)),
+            "bytes": total(Some(&usage.partition_bytes(&topic.name))),
             // The sum of the end offsets. Its difference between two polls gives the write rate.
             "written": total(ends),
         })
@@ -81,26 +81,4 @@ pub(super) async fn create(session: &ConsoleSession, body: &[u8]) -> Result<Valu
         Some(result) => Err(ApiError::from_code(result.error_code, result.error_message)),
         None => Err(ApiError::from_code(ErrorCode::UNKNOWN_SERVER_ERROR, None)),
     }
-}
-
-/// Returns the size in bytes of each partition's largest replica, by topic. `None` selects all topics.
-pub(super) async fn sizes(session: &ConsoleSession, topic: Option<&Topic>) -> BTreeMap<String, BTreeMap<i32, i64>> {
-    let to_request_topic = |topic: &Topic| DescribableLogDirTopic {
-        topic: topic.name.to_string(),
-        partitions: (0..topic.partition_count()).collect(),
-    };
-    let request = DescribeLogDirsRequest { topics: topic.map(|topic| vec![to_request_topic(topic)]) };
-    let mut sizes: BTreeMap<String, BTreeMap<i32, i64>> = BTreeMap::new();
-    for broker_id in session.brokers() {
-        // Skip brokers for which the request fails.
-        let Ok(response) = session.send_to(broker_id, &request).await else { continue };
-        for found in response.results.into_iter().flat_map(|dir| dir.topics) {
-            let partitions = sizes.entry(found.name).or_default();
-            for partition in found.partitions {
-                let size = partitions.entry(partition.partition_index).or_default();
-                *size = partition.partition_size.max(*size);
-            }
-        }
-    }
-    sizes
 }
