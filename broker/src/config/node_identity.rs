@@ -231,7 +231,7 @@ fn identify(
 }
 
 /// Returns the index of this node's entry in the controller list. The entry is matched by id if possible, or else by
-/// this machine's name or address. Several entries on one machine are told apart by the listener's port, or by the
+/// this machine's name or address. Several entries on one machine are distinguished by the listener's port, or by the
 /// position that the node id implies.
 fn own_index(nodes: &[MemberAddress], hints: IdentityHints<'_>, machine: &LocalMachine<'_>) -> Option<usize> {
     if let Some(node_id) = hints.node_id.or(hints.stored_id)

@@ -254,7 +254,7 @@ impl Telemetry {
 }
 
 impl State {
-    /// Returns the state tracked for client instance `id`. It is created anew if it is unknown or expired, or if the
+    /// Returns the state tracked for client instance `id`. A new one is created if it is unknown or expired, or if the
     /// subscriptions have changed since it was created.
     fn instance(&mut self, client: &Client<'_>, id: Uuid, now_ms: u64) -> &mut Instance {
         let Subscriptions { version, parsed, .. } = &self.subscriptions;

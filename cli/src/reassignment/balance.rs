@@ -32,7 +32,7 @@ pub(crate) struct BalanceArgs {
     #[arg(long, value_name = "RATE", value_parser = byte_rate)]
     throttle: Option<u64>,
     /// Cancel all reassignments in progress; their partitions keep their old replicas
-    #[arg(long, conflicts_with_all = ["execute", "drain", "throttle", "no_wait", "stall_timeout", "output"])]
+    #[arg(long, conflicts_with_all = ["execute", "drain", "throttle", "no_wait", "stall_timeout_ms", "output"])]
     cancel: bool,
     #[command(flatten)]
     wait: WaitArgs,

@@ -27,8 +27,8 @@ pub(crate) struct WaitArgs {
     #[arg(long)]
     pub(crate) no_wait: bool,
     /// Stop waiting, and fail, if the new replicas get no closer to their leaders for this long
-    #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration_ms, conflicts_with = "no_wait")]
-    pub(crate) stall_timeout: u64,
+    #[arg(long = "stall-timeout", value_name = "DURATION", default_value = "1m", value_parser = duration_ms, conflicts_with = "no_wait")]
+    pub(crate) stall_timeout_ms: u64,
 }
 
 /// What remains to be done by the reassignments in progress.
@@ -125,7 +125,7 @@ pub(super) async fn wait(
     selected: impl Fn(&Partition) -> bool,
     args: WaitArgs,
 ) -> Result<Snapshot, Failure> {
-    let (timeout, started) = (Duration::from_millis(args.stall_timeout), Instant::now());
+    let (timeout, started) = (Duration::from_millis(args.stall_timeout_ms), Instant::now());
     let (mut interval, mut last_progress) = (POLL_INTERVAL_MIN, started);
     // The first measurement gives the copy rate. Progress means beating the best measurement so far, so that a replica
     // that falls behind and recovers again and again still counts as stalled.
