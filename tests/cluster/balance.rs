@@ -10,7 +10,7 @@ use test_support::http_client::send;
 
 use crate::acked_record_checks::check_acknowledged;
 use crate::broker_failover::{TOPIC, start_load};
-use crate::cli_commands::{run, run_failing, run_ok};
+use crate::cli_commands::{run, run_failing, run_ok, run_with_stdin};
 use crate::test_cluster::{TestCluster, create_topic};
 
 const BULK_TOPIC: &str = "bulk";
@@ -135,4 +135,16 @@ async fn kafka_tool_moves_replicas_off_a_dead_broker() {
     reassign("--execute --throttle 1000000 --reassignment-json-file", plan);
     nodes.until_partitions(1, TOPIC, |partitions| partitions.iter().all(|partition| partition.isr.contains(&4))).await;
     assert_eq!(reassign("--verify --reassignment-json-file", plan).matches("is completed").count(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn balancing_is_refused_if_acls_hide_a_topic() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let nodes = TestCluster::start(3, &[authorizer, "allow.everyone.if.no.acl.found=true"]);
+    create_topic(&nodes.client().await, "secret", 1, 1).await;
+    assert_eq!(run_with_stdin(&nodes, "produce secret", "one\n").code, Some(0));
+    run_ok(&nodes, "cluster balance");
+    // The topic's first ACL denies all other users access to it.
+    run_ok(&nodes, "acl allow alice read topic:secret");
+    run_failing(&nodes, "cluster balance --drain 1 --execute", "lacks it for topic secret");
 }

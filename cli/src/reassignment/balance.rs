@@ -13,6 +13,7 @@ use super::{WaitArgs, require_sizes, start, submit, topic_partition};
 use crate::admin::configs::{self, ResourceType};
 use crate::admin::elections::{self, ElectionType};
 use crate::error::{Failure, Outcome};
+use crate::quorum_loss::warn_if_stale;
 use crate::terminal_output::{OutputArgs, commas, print_as};
 use crate::value_parsers::size_bytes;
 
@@ -51,6 +52,7 @@ fn byte_rate(text: &str) -> Result<u64, String> {
 }
 
 pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
+    warn_if_stale(cluster).await;
     let mut snapshot = Snapshot::load(cluster).await?;
     require_all_topics(cluster, &snapshot).await?;
     if args.cancel {
