@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use storage::format_version::{self, FILE_NAME, WITH_JOURNAL as NEWEST, parse};
+use storage::format_version::{self, FILE_NAME, NEWEST, parse};
 use storage::{Disk, file_io};
 
 use crate::error::RaftError;
 
 /// The data directory format version that this crate's files need. Version 3 adds only the storage crate's journal.
-pub(crate) const VERSION: u32 = format_version::WITHOUT_JOURNAL;
+pub(crate) const VERSION: u32 = format_version::V2;
 
 /// Returns the directory's format version, or `None` if there is no `ottla-format` file.
 ///
@@ -57,7 +57,7 @@ pub(crate) fn upgrade(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
 }
 
 fn write(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    format_version::write(disk, dir, VERSION).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
+    format_version::raise(disk, dir, VERSION).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
 }
 
 #[cfg(test)]
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn directory_with_a_journal_keeps_its_format_version() {
         let dir = tempfile::tempdir().unwrap();
-        format_version::write(&OsDisk, dir.path(), NEWEST).unwrap();
+        format_version::raise(&OsDisk, dir.path(), NEWEST).unwrap();
         upgrade(&OsDisk, dir.path()).unwrap();
         assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(NEWEST));
     }
@@ -94,7 +94,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(FILE_NAME);
         for (text, expected) in [
-            ("version=4\n", "is in format 4, but this release supports formats up to 3."),
+            ("version=5\n", "is in format 5, but this release supports formats up to 4."),
             ("version=0\n", "is in format 0"),
             ("", "no valid format version"),
             ("version=two\n", "no valid format version"),

@@ -76,7 +76,7 @@ async fn journal_restores_records_that_a_power_loss_dropped() {
         let metrics = get(&broker.http_address(), "/metrics").body;
         broker.crash();
         let written = metrics.lines().find_map(|line| line.strip_prefix("ottla_journal_written_bytes_total "));
-        assert_eq!(format_file(&broker), "version=3\n");
+        assert_eq!(format_file(&broker), "version=4\njournal=true\n");
         if erase_journaled_records(&broker.data_dir()) == 0 {
             continue;
         }
@@ -111,7 +111,7 @@ async fn clean_shutdown_removes_the_journal() {
     let Some(values) = produce_until_journaled(&broker).await else { return };
     assert_eq!(broker.stop().code(), Some(0));
     assert!(!broker.data_dir().join(JOURNAL_FILE).exists());
-    assert_eq!(format_file(&broker), "version=2\n");
+    assert_eq!(format_file(&broker), "version=4\n");
     assert_all_partitions_have(&broker.restart(), &values).await;
 }
 

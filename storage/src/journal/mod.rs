@@ -9,7 +9,7 @@
 //! - An entry starts where the durable part of its segment ends, so replay leaves no hole.
 //! - The tail passes an entry only after its segment is flushed, and space is reused only after the tail is durable.
 //! - A log is truncated or removed only while it has no entry after the tail (`log/journaling.rs`).
-//! - The directory is in format version 3 whenever the journal may have entries, so earlier releases reject it.
+//! - `ottla-format` records the journal whenever it may have entries, so a missing journal file is detected.
 //! - Any failure to write the journal takes the log directory offline.
 //!
 //! Lock order: `maintenance`, `ring`. A checkpoint takes no partition log's lock, so a log may wait for a checkpoint.
@@ -146,6 +146,7 @@ impl Journal {
     }
 
     /// Creates a journal file of about `size_bytes`, unless there is one. Blocks until the whole file is written.
+    /// Raises the directory to format 4, which earlier releases reject.
     ///
     /// # Errors
     /// [`StorageError::Closed`] after a shutdown has begun, or an I/O error. The journal then stays inactive.
@@ -162,7 +163,7 @@ impl Journal {
         let (disk, path, start) = (&*self.disk, self.path(), self.written_bytes());
         let created = JournalFile::create(disk, &path, size_bytes, start, is_shut_down).and_then(|file| {
             disk.sync_dir(&self.dir)?;
-            format_version::write(disk, &self.dir, format_version::WITH_JOURNAL)?;
+            format_version::add_journal(disk, &self.dir)?;
             Ok(Arc::new(file))
         });
         let file = created.map_err(|error| {
@@ -253,10 +254,10 @@ impl Journal {
     }
 }
 
-/// Removes a journal that has no entries. The directory's format version is first set to `WITHOUT_JOURNAL`, because
-/// otherwise a missing journal file counts as lost data.
+/// Removes a journal that has no entries. `ottla-format` is updated first, because otherwise a missing journal file
+/// counts as lost data.
 fn remove_files(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
-    format_version::write(disk, dir, format_version::WITHOUT_JOURNAL)
+    format_version::remove_journal(disk, dir)
         .map_err(StorageError::io("write", &dir.join(format_version::FILE_NAME)))?;
     remove_file(disk, &dir.join(FILE_NAME))?;
     disk.sync_dir(dir).map_err(StorageError::io("flush", dir))

@@ -22,7 +22,6 @@ use super::frame::{self, BLOCK_BYTES, Destination, FRAME_MAX_BYTES, FrameId};
 use super::{FILE_NAME, remove_files};
 use crate::disk::{Disk, DiskFile};
 use crate::error::StorageError;
-use crate::file_io::read_file;
 use crate::metadata_files::checkpoint::Checkpoints;
 use crate::metadata_files::partition_metadata;
 use crate::segment::file_name;
@@ -53,8 +52,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
     let (exists, journal) = open(disk, &path)?;
     let Some(journal) = journal else {
         let format_path = dir.join(format_version::FILE_NAME);
-        let format = read_file(disk, &format_path).map_err(StorageError::io("read", &format_path))?;
-        let is_needed = format.and_then(|text| format_version::parse(&text)) == Some(format_version::WITH_JOURNAL);
+        let is_needed = format_version::has_journal(disk, dir).map_err(StorageError::io("read", &format_path))?;
         return Ok(match (is_needed, exists) {
             (true, true) => JournalState::Damaged("its header is corrupt".to_owned()),
             (true, false) => JournalState::Damaged("the file is missing".to_owned()),
@@ -94,7 +92,7 @@ pub(crate) fn replay(disk: &dyn Disk, dir: &Path, checkpoints: &Checkpoints) -> 
 /// Removes a journal that was replayed.
 pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(FILE_NAME);
-    // Clear the entries before `remove_files` lowers the directory's format version, which lets releases without a
+    // Clear the entries before `remove_files` turns format 3 into format 2, which lets releases without a
     // journal open it. Otherwise a crash could leave the lower version next to a journal with entries, and such a
     // release could then truncate the logs that those entries belong to.
     if let (_, Some(journal)) = open(disk, &path)? {

@@ -14,6 +14,7 @@ use test_support::log_fixture::{
     FaultyDisk, append, config, open_dir, partition, plain_batch, read_all, tempdir, topic_id,
 };
 
+const FORMAT: &str = "/data/ottla-format";
 const JOURNAL: &str = "/data/ottla-journal";
 const SEGMENT: &str = "/data/orders-0/00000000000000000000.log";
 const JOURNAL_BYTES: u64 = 256 << 10;
@@ -118,17 +119,27 @@ fn new_logs_large_appends_and_a_full_ring_bypass_the_journal() {
 }
 
 #[test]
-fn directory_is_in_format_3_only_while_it_has_a_journal() {
+fn format_file_records_whether_the_directory_has_a_journal() {
     let disk = crashed_disk(true);
-    let format = || content(&disk, "/data/ottla-format").unwrap();
-    assert_eq!(format(), b"version=3\n");
+    let format = || content(&disk, FORMAT).unwrap();
+    assert_eq!(format(), b"version=4\njournal=true\n");
     let dir = open_sim(&disk);
-    assert_eq!((format(), content(&disk, JOURNAL)), (b"version=2\n".to_vec(), None));
+    assert_eq!((format(), content(&disk, JOURNAL)), (b"version=4\n".to_vec(), None));
     dir.journal().create(JOURNAL_BYTES).unwrap();
-    assert_eq!(format(), b"version=3\n");
+    assert_eq!(format(), b"version=4\njournal=true\n");
     dir.close_clean(std::iter::empty()).unwrap();
-    assert_eq!((format(), content(&disk, JOURNAL)), (b"version=2\n".to_vec(), None));
+    assert_eq!((format(), content(&disk, JOURNAL)), (b"version=4\n".to_vec(), None));
     assert!(matches!(dir.journal().create(JOURNAL_BYTES), Err(StorageError::Closed)));
+}
+
+#[test]
+fn directory_in_format_3_needs_its_journal_and_returns_to_format_2() {
+    let disk = crashed_disk(true);
+    replace(&disk, FORMAT, b"version=3\n");
+    assert_eq!(open_first(&open_sim(&disk)).unwrap().log_end_offset(), COMMITS + 1);
+    assert_eq!(content(&disk, FORMAT).unwrap(), b"version=2\n");
+    replace(&disk, FORMAT, b"version=3\n");
+    assert!(open_sim(&disk).check_journal().is_err());
 }
 
 #[test]

@@ -100,7 +100,7 @@ pub(super) fn damage(data_dir: &Path, file: &FileGroup, damage: Damage, rng: &mu
 
 /// The version that the directory's format file names.
 pub(super) fn format_version(data_dir: &Path) -> Option<u32> {
-    fs::read_to_string(data_dir.join(FORMAT_FILE)).ok()?.trim().strip_prefix("version=")?.parse().ok()
+    storage::format_version::parse(&fs::read(data_dir.join(FORMAT_FILE)).ok()?)
 }
 
 pub(super) fn set_format_version(data_dir: &Path, version: u32) {

@@ -150,7 +150,7 @@ impl FaultInjector<'_> {
         let (Some(original), Some(found)) = (original, files::format_version(&self.nodes.node(id).data_dir)) else {
             return;
         };
-        if found > storage::format_version::WITH_JOURNAL {
+        if found > storage::format_version::NEWEST {
             let rejection = format!("is in format {found}");
             let has_rejected = async |nodes: &Supervisor| {
                 nodes.nodes[&id].log().contains(&rejection).then_some(()).ok_or("its log has no refusal".to_owned())
