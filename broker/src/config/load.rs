@@ -113,6 +113,7 @@ impl ConfigSource {
                     let errors = config.check_security().errors;
                     loader.warnings.extend(config.warnings());
                     loader.problems = config.conflicts().into_iter().chain(errors).collect();
+                    loader.problems.extend(config.log_dirs.cordon_problem());
                     if config.listeners.iter().all(|listener| listener.security.sasl.is_none()) {
                         loader.problems.append(&mut loader.unsupported_sasl);
                     }

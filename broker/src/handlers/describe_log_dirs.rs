@@ -2,8 +2,7 @@
 //!
 //! An offline directory reports an error (KIP-112), but its partitions are still listed because they remain readable.
 //!
-//! v4 adds the volume's total and usable bytes (KIP-827). v5 adds cordoned directories (KIP-1066), which Ottla has no
-//! setting for.
+//! v4 adds the volume's total and usable bytes (KIP-827). v5 adds cordoned directories (KIP-1066).
 
 use std::collections::BTreeMap;
 
@@ -58,7 +57,7 @@ pub(crate) async fn handle(context: Context, request: DescribeLogDirsRequest) ->
         topics,
         total_bytes: total,
         usable_bytes: usable,
-        ..Default::default()
+        is_cordoned: context.broker.config().is_cordoned(),
     };
     DescribeLogDirsResponse { results: vec![result], ..Default::default() }
 }

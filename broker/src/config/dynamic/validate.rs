@@ -12,6 +12,7 @@ use crate::config::keys::per_listener::{listener_key, listener_name, per_listene
 use crate::config::keys::unsupported::{self, Handling, NOT_PER_LISTENER};
 use crate::config::keys::{key_table, unknown};
 use crate::config::resolved::broker_config::BrokerConfig;
+use crate::config::resolved::log_dirs::CORDONED_KEY;
 use crate::config::resolved::topic_config::TopicConfig;
 use crate::config::sources::layers::Layers;
 use crate::config::sources::listener_settings::ListenerSettings;
@@ -86,11 +87,20 @@ impl BrokerConfigChange<'_> {
         let problems = match BrokerConfig::build(layers) {
             Ok(config) => {
                 let violations = config.conflicts().into_iter().chain(change_rules::violations(&before, &config));
-                violations.chain(self.unreadable_stores(&config)).collect()
+                violations.chain(self.unreadable_stores(&config)).chain(self.cordon_problem(&before, &config)).collect()
             }
             Err(problems) => problems,
         };
         if problems.is_empty() { Ok(()) } else { Err(invalid_request(problems.join("; "))) }
+    }
+
+    /// Checks a new value of `cordoned.log.dirs`. Only this broker's own directories are known here.
+    fn cordon_problem(&self, before: &Layers, config: &BrokerConfig) -> Option<String> {
+        let is_changed = before.value(CORDONED_KEY) != config.layers.value(CORDONED_KEY);
+        config
+            .log_dirs
+            .cordon_problem()
+            .filter(|_| is_changed && *self.resource == ConfigResource::Broker(config.node_id))
     }
 
     /// Returns the errors from loading this broker's changed key stores and trust stores. A store that fails to load

@@ -42,6 +42,13 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
         "Connections that are idle for this many milliseconds are closed. A negative value disables the timeout.",
     ),
     Key::broker(
+        "cordoned.log.dirs",
+        List,
+        "",
+        "The entries of `log.dirs` that get no new replicas, or `*` for all of them. Existing replicas keep serving.",
+    )
+    .per_broker(),
+    Key::broker(
         "controller.quota.window.num",
         Int,
         "11",

@@ -76,7 +76,6 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("num.replica.alter.log.dirs.threads", NoEffect("only one data directory is supported")),
     ("alter.log.dirs.*", NoEffect("only one data directory is supported")),
     ("log.dir.failure.timeout.ms", NoEffect("only one data directory is supported")),
-    ("cordoned.log.dirs", RejectedUnless(&[""], "only one data directory is supported; remove it")),
     // Security.
     ("ssl.key.credentials", NoEffect(FILE_NAMES)),
     ("ssl.keystore.credentials", NoEffect(FILE_NAMES)),

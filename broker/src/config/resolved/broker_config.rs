@@ -13,6 +13,7 @@ use state::liveness::LivenessConfig;
 use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
+use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
 use super::subsystems::{
@@ -68,6 +69,7 @@ pub(crate) struct BrokerConfig {
     pub(crate) registry: Option<HttpListener>,
     cluster_id: Option<String>,
     data_dir: PathBuf,
+    pub(crate) log_dirs: LogDirsConfig,
     pub(crate) limits: Limits,
 
     pub(crate) socket_request_max_bytes: usize,
@@ -160,6 +162,7 @@ impl BrokerConfig {
             registry: network.registry,
             listeners: network.listeners.into_iter().map(Arc::new).collect(),
             cluster_id: values.text("ottla.cluster.id"),
+            log_dirs: values.log_dirs(&data_dir),
             data_dir,
             limits: limits.clone(),
             socket_request_max_bytes: values.size("socket.request.max.bytes"),
@@ -285,6 +288,11 @@ impl BrokerConfig {
 
     pub(crate) fn data_dir(&self) -> &PathBuf {
         &self.data_dir
+    }
+
+    /// Whether all log directories are cordoned, so that this broker should get no new replicas.
+    pub(crate) fn is_cordoned(&self) -> bool {
+        self.log_dirs.paths.iter().all(|path| self.log_dirs.is_cordoned(path))
     }
 
     /// Returns the resource limits shared by all logs.

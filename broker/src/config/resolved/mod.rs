@@ -2,6 +2,7 @@
 
 pub(super) mod broker_config;
 pub(super) mod connect_clusters;
+pub(super) mod log_dirs;
 pub(super) mod membership;
 pub(super) mod network_config;
 pub(super) mod quota_windows;
