@@ -1,5 +1,6 @@
 import java.io.File;
 import java.io.IOException;
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -33,13 +34,19 @@ final class JavaProcess implements AutoCloseable {
     }
 
     /** Sends SIGTERM and returns the exit status. */
-    int stop() throws InterruptedException {
+    int stop() throws InterruptedException, IOException {
         checkAlive();
         process.destroy();
         if (!process.waitFor(60, TimeUnit.SECONDS)) {
-            throw new AssertionError("process did not exit, see " + log);
+            throw new AssertionError("process did not exit, see " + log + "\n" + threadDump());
         }
         return process.exitValue();
+    }
+
+    private String threadDump() throws IOException {
+        String jstack = System.getProperty("java.home") + "/bin/jstack";
+        Process dump = new ProcessBuilder(jstack, String.valueOf(process.pid())).redirectErrorStream(true).start();
+        return new String(dump.getInputStream().readAllBytes(), StandardCharsets.UTF_8);
     }
 
     void checkAlive() {

@@ -29,6 +29,16 @@ final class ConnectRestClient {
         return status != null && status.split("\"RUNNING\"", -1).length == 3;
     }
 
+    /** Asks the worker to stop the connector. Returns whether it has stopped and its task is gone. */
+    boolean stop(String connector) throws Exception {
+        String status = send(request("/connectors/" + connector + "/status").GET());
+        if (status != null && status.contains("\"STOPPED\"")) {
+            return status.contains("\"tasks\":[]");
+        }
+        send(request("/connectors/" + connector + "/stop").PUT(HttpRequest.BodyPublishers.noBody()));
+        return false;
+    }
+
     private HttpRequest.Builder request(String path) {
         return HttpRequest.newBuilder(URI.create(address + path)).timeout(Duration.ofSeconds(20));
     }

@@ -114,8 +114,13 @@ public final class WorkerCrashTest {
         });
         Harness.until("source and sink are running", () -> rest.isRunning("source") && rest.isRunning("sink"));
         Harness.until("every line is in the sink", () -> sinkContains(LineWriter.line(lines - 1)));
-        worker.stop();
+        // Stop the connectors rather than the worker: after SIGTERM, the worker sometimes waits forever for its own REST
+        // server's threads, before it closes any Kafka client.
+        for (String connector : List.of("source", "sink")) {
+            Harness.until("the " + connector + " connector is stopped", () -> rest.stop(connector));
+        }
         Harness.until("the reader reaches the log end", () -> committed.poll() >= lines && committed.isAtEnd());
+        worker.kill();
         check();
         long aborted = committed.aborted();
         if (aborted <= 0) {
