@@ -109,7 +109,13 @@ fn create_topic_command(number: u32) -> Command {
     let mut id = [1; 16];
     id[..4].copy_from_slice(&number.to_be_bytes());
     let name = format!("measured.topic.{number}");
-    Command::CreateTopics(vec![NewTopic { name, id: Uuid(id), assignments: vec![vec![1]], configs: [].into() }])
+    Command::CreateTopics(vec![NewTopic {
+        name,
+        id: Uuid(id),
+        assignments: vec![vec![1]],
+        configs: [].into(),
+        ..Default::default()
+    }])
 }
 
 fn allocate_producer_ids_command(broker_epoch: i64) -> Command {

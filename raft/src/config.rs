@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use openraft::SnapshotPolicy;
 use security::Secret;
+use serde::{Deserialize, Serialize};
 use state::liveness::LivenessConfig;
 use storage::{Disk, OsDisk};
 use tokio::sync::watch;
@@ -73,14 +74,33 @@ pub struct MultiNodeConfig {
     pub sockets: Vec<TcpListener>,
     /// The host and port advertised to other nodes.
     pub advertised: (String, u16),
-    /// The configured voters, which may include this node. The list must be the same on every node.
+    /// The configured voters, which may include this node. The list must be the same on every node. Once the cluster has
+    /// dynamic membership, these are only addresses at which to find it.
     pub voters: Vec<MemberAddress>,
+    /// What this node does in the cluster.
+    pub role: NodeRole,
     /// `ottla.cluster.secret`. Every peer must prove that it knows the secret.
     pub secret: Option<Secret>,
     /// How peers are authenticated if `secret` is not set, or while the secret is being added to a running cluster.
     pub peer_authn: PeerAuthn,
     /// The TLS settings for encrypting traffic and authenticating peers. `None` means plaintext.
     pub tls: Option<MemberTls>,
+}
+
+/// What a node does in the cluster. It announces this in every handshake.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeRole {
+    /// Whether the node hosts partitions.
+    pub is_broker: bool,
+    /// Whether the node may vote.
+    pub is_controller: bool,
+    /// Whether the node is in its own list of voters.
+    pub is_listed: bool,
+    /// Whether the node, when it joins, switches the cluster to dynamic membership, and gets a vote and replicas as needed.
+    pub auto_join: bool,
+    /// Whether the node joins as a new node if it starts with the data directory of a removed one.
+    pub rejoins_after_removal: bool,
 }
 
 /// The TLS configuration for traffic between nodes. The callbacks run for every new connection, because certificates

@@ -39,6 +39,10 @@ enum ProbeOutcome {
 pub(crate) async fn on_disconnect(node: &Arc<Node>, peer: &Hello) {
     let Some(handles) = node.handles() else { return };
     let member = peer.member();
+    if handles.membership().nodes().all(|(_, other)| other.node_id != member.node_id) {
+        // The peer has been removed, or has not joined yet.
+        return;
+    }
     {
         let mut probing = lock(&node.probing);
         if let Some(probe_again) = probing.get_mut(&member.directory_id) {

@@ -22,6 +22,7 @@ struct LeaderAcks {
     last_ack_sent_at: BTreeMap<RaftId, Instant>,
     /// The last entry that each member acknowledged.
     matched: BTreeMap<RaftId, Option<LogId>>,
+    has_resigned: bool,
 }
 
 impl LeaderLease {
@@ -40,6 +41,11 @@ impl LeaderLease {
         });
     }
 
+    /// Ends the lease for the rest of the leader's term, so that the voters may elect another leader at once.
+    pub(crate) fn resign(&self, leader: LeaderId) {
+        self.update(leader, |acks| acks.has_resigned = true);
+    }
+
     /// The last entry that a member acknowledged to this leader.
     pub(crate) fn matched(&self, leader: LeaderId, member: RaftId) -> Option<LogId> {
         *lock(&self.0).as_ref().filter(|acks| acks.leader == leader)?.matched.get(&member)?
@@ -49,7 +55,12 @@ impl LeaderLease {
     fn update(&self, leader: LeaderId, change: impl FnOnce(&mut LeaderAcks)) {
         let mut newest = lock(&self.0);
         if newest.as_ref().is_none_or(|acks| acks.leader < leader) {
-            *newest = Some(LeaderAcks { leader, last_ack_sent_at: BTreeMap::new(), matched: BTreeMap::new() });
+            *newest = Some(LeaderAcks {
+                leader,
+                last_ack_sent_at: BTreeMap::new(),
+                matched: BTreeMap::new(),
+                has_resigned: false,
+            });
         }
         if let Some(acks) = newest.as_mut().filter(|acks| acks.leader == leader) {
             change(acks);
@@ -71,7 +82,8 @@ impl LeaderLease {
         now: Instant,
     ) -> Option<Instant> {
         let acks = lock(&self.0);
-        let sent = acks.as_ref().filter(|acks| acks.leader == leader).map(|acks| &acks.last_ack_sent_at);
+        let acks = acks.as_ref().filter(|acks| acks.leader == leader && !acks.has_resigned);
+        let sent = acks.map(|acks| &acks.last_ack_sent_at);
         let member_ack_time = |id: &RaftId| if *id == own_id { Some(now) } else { sent?.get(id).copied() };
         let config_ack_time = |voters: &std::collections::BTreeSet<RaftId>| {
             let mut times: Vec<Option<Instant>> = voters.iter().map(member_ack_time).collect();

@@ -36,6 +36,7 @@ mod node;
 mod proposals;
 mod quarantine;
 mod quorum;
+mod quorum_change;
 mod quorum_description;
 mod recover;
 mod runtime;
@@ -50,13 +51,15 @@ mod wal;
 #[cfg(test)]
 mod power_loss;
 
-pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, PeerAuthn, QuorumConfig};
+pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig};
 pub use data_dir::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use initial_users::{InitialUser, write_initial_users};
+pub use membership::first_contact::{ClusterContact, ContactError, contact_cluster};
 pub use membership::stored_members::{StoredMembers, stored_members};
 pub use metrics::QuorumMetrics;
 pub use quorum::Quorum;
+pub use quorum_change::{QuorumChange, VoterKey};
 pub use quorum_description::{MemberDescription, QuorumDescription};
 pub use recover::{RecoveredPartition, RecoveryPlan, plan_recovery, recover};
 #[cfg(simulation)]

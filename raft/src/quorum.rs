@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use openraft::ServerState;
 use protocol::{ErrorCode, Uuid};
-use state::cluster::{Command, CommandResult, Image, MetadataVersion};
+use state::cluster::{ApiError, Command, CommandResult, Image, MetadataVersion};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -19,6 +19,7 @@ use crate::data_dir_state::NodeState;
 use crate::error::{ProposeError, RaftError};
 use crate::handles::RaftHandles;
 use crate::initial_users;
+use crate::membership::change_requests;
 use crate::membership::startup::AdmittedNode;
 use crate::meta_properties::MetaProperties;
 use crate::metrics::{LatencyMetrics, QuorumMetrics};
@@ -26,10 +27,11 @@ use crate::mutex::lock;
 use crate::network::{Network, NoPeers, Transport};
 use crate::node::Node;
 use crate::proposals::ProposalQueue;
+use crate::quorum_change::QuorumChange;
 use crate::quorum_description::QuorumDescription;
 use crate::server;
 use crate::status::QuorumStatus;
-use crate::types::{Member, Raft, RaftId, node_id};
+use crate::types::{Member, Raft, RaftId, is_dynamic, node_id};
 
 /// The startup timeout. It is generous, because the disk may be slow and the log long.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -158,6 +160,48 @@ impl Quorum {
             None => self.0.handles.proposals.propose(command).await.map(|outcome| outcome.applied),
             Some(node) => node.propose(command).await,
         }
+    }
+
+    /// Has the active controller make a change, and waits until [`Quorum::image`] includes it.
+    ///
+    /// # Errors
+    /// The reason and remedy if the change is refused. After `REQUEST_TIMED_OUT`, it may still take effect.
+    pub async fn change(&self, change: QuorumChange) -> Result<(), ApiError> {
+        if let Some(node) = &self.0.node {
+            return change_requests::request(node, &self.0.handles, change).await;
+        }
+        let command = change_requests::standalone_command(change, &self.status())?;
+        let outcome = self.propose(command).await;
+        let outcome = outcome.map_err(|error| ApiError::new(ErrorCode::REQUEST_TIMED_OUT, error.to_string()))?;
+        outcome.into_items().into_iter().collect()
+    }
+
+    /// Raises the metadata version to at least `version`.
+    ///
+    /// # Errors
+    /// `UNSUPPORTED_VERSION`, naming the member, if one does not support that version.
+    pub async fn raise_metadata_version(&self, version: MetadataVersion) -> Result<(), ApiError> {
+        if self.image().metadata_version() >= version {
+            return Ok(());
+        }
+        self.change(QuorumChange::RaiseMetadataVersion(version)).await
+    }
+
+    /// Whether the metadata log, rather than the configured list of nodes, determines the voters.
+    pub fn has_dynamic_membership(&self) -> bool {
+        is_dynamic(&self.0.handles.membership())
+    }
+
+    /// The host and port of this node's controller listener; `None` on a single node.
+    pub fn controller_address(&self) -> Option<(String, u16)> {
+        self.0.node.as_ref().map(|node| (node.me.address.host.clone(), node.me.address.port))
+    }
+
+    /// Resolves once this node has been removed from the cluster and its quorum.
+    pub async fn removed(&self) {
+        let Some(node) = &self.0.node else { return std::future::pending().await };
+        // Cannot fail: `node` owns the sender.
+        let _ = node.is_removed.subscribe().wait_for(|is_removed| *is_removed).await;
     }
 
     /// Sends a broker heartbeat to the active controller. Returns within one heartbeat interval.
@@ -374,7 +418,12 @@ impl Quorum {
             return self.resume_leadership().await;
         }
         let meta = &self.0.meta;
-        let member = Member { node_id: meta.node_id, directory_id: meta.member_id().to_string(), address: None };
+        let member = Member {
+            node_id: meta.node_id,
+            directory_id: meta.member_id().to_string(),
+            address: None,
+            ..Member::default()
+        };
         let members: BTreeMap<RaftId, Member> = BTreeMap::from([(self.0.handles.id, member)]);
         let started = Instant::now();
         self.0.handles.raft.initialize(members).await.map_err(|error| RaftError::NotStarted(error.to_string()))?;

@@ -19,7 +19,7 @@ use crate::error::RaftError;
 use crate::meta_properties::{MetaProperties, RecoveryId, random_uuid};
 use crate::quarantine::set_aside;
 use crate::transport::peer_positions;
-use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, node_id};
+use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, is_dynamic, node_id};
 use crate::wal::{self, Checkpoint, SalvagedLog};
 use crate::{format_version, snapshot};
 
@@ -195,6 +195,8 @@ impl SalvagedMetadata {
             node_id: self.meta.node_id,
             directory_id: self.meta.member_id().to_string(),
             address: own_member.and_then(|(_, member)| member.address.clone()),
+            is_dynamic: is_dynamic(&self.membership),
+            is_demoted: false,
         };
         let last = LogId::new(CommittedLeaderId::new(self.term + 1, id), self.last.index + 1);
         let members = openraft::Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, member)]));

@@ -78,6 +78,18 @@ pub(crate) struct Member {
     /// The advertised controller address; `None` on a single node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) address: Option<Address>,
+    /// Whether the cluster has dynamic membership; see [`is_dynamic`]. Requires metadata version 3.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_dynamic: bool,
+    /// Whether an operator has removed the member's vote, so that it is not promoted automatically.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_demoted: bool,
+}
+
+/// Whether the metadata log, rather than the configured list of nodes, determines the voters. The flag is part of the
+/// membership because a starting node needs it before it has applied its log.
+pub(crate) fn is_dynamic(membership: &Membership) -> bool {
+    membership.nodes().any(|(_, member)| member.is_dynamic)
 }
 
 /// The address of a node's controller listener. Names are resolved again for each connection.

@@ -60,6 +60,7 @@ impl Cluster {
     fn config(&self, id: i32) -> QuorumConfig {
         let address = |id: &i32| MemberAddress { node_id: None, host: "localhost".to_owned(), port: self.ports[id] };
         let members = MultiNodeConfig {
+            role: raft::NodeRole::default(),
             sockets: vec![bind(self.ports[&id])],
             advertised: ("localhost".to_owned(), self.ports[&id]),
             voters: self.voter_ids.iter().map(address).collect(),

@@ -44,6 +44,7 @@ fn create_topic_command(number: u32) -> Command {
         id: Uuid(id),
         assignments: vec![vec![1]],
         configs: BTreeMap::from([("retention.ms".to_owned(), number.to_string())]),
+        ..Default::default()
     }])
 }
 

@@ -24,7 +24,8 @@ impl Cluster {
         (0..4).for_each(|id| cluster.register(id, |new| new.fenced = false));
         let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
         let assignments = vec![replicas.to_vec()];
-        let topic = NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs };
+        let topic =
+            NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs, ..Default::default() };
         assert_eq!(cluster.apply(&Command::CreateTopics(vec![topic])), ErrorCode::NONE);
         cluster
     }

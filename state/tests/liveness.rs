@@ -37,7 +37,8 @@ impl Cluster {
             image.apply(&register(id, 1, false, -1));
         }
         let assignments = vec![vec![0, 1, 2], vec![1, 2, 0]];
-        let topic = NewTopic { name: "t".to_owned(), id: Uuid([1; 16]), assignments, configs: [].into() };
+        let topic =
+            NewTopic { name: "t".to_owned(), id: Uuid([1; 16]), assignments, configs: [].into(), ..Default::default() };
         image.apply(&Command::CreateTopics(vec![topic]));
         let sessions = Sessions::new(1_000, CONFIG, 10, &image, None);
         Cluster { image, index: 10, sessions, now_ms: 1_000 }

@@ -38,7 +38,8 @@ impl Cluster {
         (1..=3).for_each(|id| cluster.restart(id));
         let configs = BTreeMap::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]);
         let assignments = vec![replicas.to_vec()];
-        let topic = NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs };
+        let topic =
+            NewTopic { name: "t".to_owned(), id: PARTITION.topic_id, assignments, configs, ..Default::default() };
         cluster.apply(&Command::CreateTopics(vec![topic]));
         cluster
     }

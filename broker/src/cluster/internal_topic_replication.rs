@@ -179,7 +179,13 @@ mod tests {
             }));
         }
         let assignments = assignments.iter().map(|replicas| replicas.to_vec()).collect();
-        let topic = NewTopic { name: "t".into(), id: Uuid([9; 16]), assignments, configs: BTreeMap::new() };
+        let topic = NewTopic {
+            name: "t".into(),
+            id: Uuid([9; 16]),
+            assignments,
+            configs: BTreeMap::new(),
+            ..Default::default()
+        };
         image.apply(&Command::CreateTopics(vec![topic]));
         image
     }

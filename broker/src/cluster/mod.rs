@@ -53,6 +53,7 @@ pub(crate) use random_id::{new_id, random_uuid};
 pub(crate) use replica_layout::replica_layout;
 pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
 pub(crate) use token_expiry::remove_expired_tokens;
+pub(crate) use topic_admin::follows_default_factor;
 
 /// How long a broker waits, on a new cluster's first start, for all brokers to register.
 const BROKER_REGISTRATION_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 use state::cluster::{
-    ApiError, Command, ConfigAlteration, ConfigResource, Image, NewPartitions, NewTopic, OFFSETS_TOPIC, SCHEMAS_TOPIC,
-    TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout, is_internal, place_new_partitions, place_topic,
+    ApiError, Command, ConfigAlteration, ConfigResource, Image, MetadataVersion, NewPartitions, NewTopic,
+    OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout, is_internal,
+    place_new_partitions, place_topic,
 };
 use tracing::{info, warn};
 
@@ -20,6 +21,8 @@ use crate::telemetry::Subscription;
 
 /// The replication factor that other schema registries use for the schemas topic.
 pub(super) const SCHEMAS_REPLICATION_FACTOR: i16 = 3;
+/// The smallest cluster that keeps accepting `acks=all` writes with two in-sync replicas when a broker fails.
+const FAULT_TOLERANT_BROKERS: usize = 3;
 /// Selects the broker's default partition count and replication factor (KIP-464).
 const DEFAULT_LAYOUT: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
 
@@ -93,7 +96,8 @@ impl Cluster {
         default_schemas_cleanup_policy(name, &mut configs)?;
         let assignments = self.assign_replicas(&self.image(), layout, 0)?;
         let id = new_id().map_err(|code| ApiError::new(code, "failed to generate a random topic id"))?;
-        let topic = NewTopic { name: name.into(), id, assignments, configs };
+        let follows_default_factor = follows_default_factor(&self.image(), layout);
+        let topic = NewTopic { name: name.into(), id, assignments, configs, follows_default_factor };
         validate_topic_configs(&self.config(), &topic.configs)?;
         let partitions = topic.assignments.len();
         match self.propose_single(Command::CreateTopics(vec![topic])).await {
@@ -119,11 +123,10 @@ impl Cluster {
         preceding_partitions: usize,
     ) -> Result<Vec<Vec<i32>>, ApiError> {
         let config = self.config();
-        let is_default = layout.replication_factor == -1 && layout.assignments.is_empty();
         let replicas = config.default_replication_factor;
         let defaults = TopicDefaults {
             partitions: config.num_partitions,
-            replication_factor: match is_default {
+            replication_factor: match uses_default_factor(layout) {
                 true => self.cap_replication_factor(image, replicas, Some("default.replication.factor")),
                 false => replicas,
             },
@@ -137,8 +140,8 @@ impl Cluster {
     /// In a multi-node cluster, fenced brokers count too. Otherwise a broker that starts slightly late would never get
     /// its replicas.
     fn cap_replication_factor(&self, image: &Image, requested: i16, key: Option<&str>) -> i16 {
-        let unfenced = image.brokers().filter(|broker| !broker.fenced).count();
-        let brokers = if self.quorum.is_single_node() { unfenced } else { image.brokers().count() };
+        let usable = image.brokers().filter(|broker| image.accepts_replicas(broker.broker_id));
+        let brokers = usable.filter(|broker| !(broker.fenced && self.quorum.is_single_node())).count();
         // Clearing `key` suppresses the warning below. Do so if the user did not set the key and the number of brokers
         // is not known in advance, because the default replication factor is then meant only as an upper bound.
         let key =
@@ -217,6 +220,17 @@ impl Cluster {
         let result = self.propose(command).await.map_err(not_committed)?;
         result.into_items().into_iter().next().unwrap_or_else(|| Err(no_controller_result()))
     }
+}
+
+/// Whether a new topic gains replicas as the cluster grows: it has the default replication factor, and the cluster is too
+/// small to tolerate a failure.
+pub(crate) fn follows_default_factor(image: &Image, layout: &TopicLayout<'_>) -> bool {
+    let brokers = image.brokers().filter(|broker| image.accepts_replicas(broker.broker_id)).count();
+    image.metadata_version() >= MetadataVersion::V3 && uses_default_factor(layout) && brokers < FAULT_TOLERANT_BROKERS
+}
+
+fn uses_default_factor(layout: &TopicLayout<'_>) -> bool {
+    layout.replication_factor == -1 && layout.assignments.is_empty()
 }
 
 /// A topic layout with automatic replica assignment.

@@ -14,7 +14,7 @@ use state::cluster::{
 };
 use tracing::info;
 
-use crate::cluster::{default_schemas_cleanup_policy, new_id};
+use crate::cluster::{default_schemas_cleanup_policy, follows_default_factor, new_id};
 use crate::config::{self, DescribedConfig};
 use crate::context::Context;
 use crate::quota::MutationQuota;
@@ -102,7 +102,8 @@ fn validate(context: &Context, topic: CreatableTopic, preceding_partitions: usiz
         return Err(ApiError::new(ErrorCode::TOPIC_ALREADY_EXISTS, format!("Topic '{}' already exists.", topic.name)));
     }
     schemas_check?;
-    let new = NewTopic { name: topic.name, id, assignments: assignments?, configs };
+    let follows_default_factor = follows_default_factor(&image, &layout);
+    let new = NewTopic { name: topic.name, id, assignments: assignments?, configs, follows_default_factor };
     image.check_new_topic(&new)?;
     config::validate_topic_configs(&context.broker.config(), &new.configs)?;
     Ok(new)

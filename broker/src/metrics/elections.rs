@@ -150,8 +150,13 @@ mod tests {
 
     /// An image with one partition, led by broker 1 and followed by broker 2.
     fn initial_image() -> Arc<Image> {
-        let topic =
-            NewTopic { id: Uuid([7; 16]), name: "t".into(), assignments: vec![vec![1, 2]], configs: BTreeMap::new() };
+        let topic = NewTopic {
+            id: Uuid([7; 16]),
+            name: "t".into(),
+            assignments: vec![vec![1, 2]],
+            configs: BTreeMap::new(),
+            ..Default::default()
+        };
         apply_commands(&Arc::default(), &[register(1), register(2), Command::CreateTopics(vec![topic])])
     }
 

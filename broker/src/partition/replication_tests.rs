@@ -68,6 +68,7 @@ impl TestCluster {
             id: topic_id,
             assignments,
             configs,
+            ..Default::default()
         }]));
         brokers
     }

@@ -89,7 +89,13 @@ mod tests {
             register_broker(&mut image, broker_id);
         }
         let configs = [("min.insync.replicas".to_owned(), "2".to_owned())].into_iter().collect();
-        let topic = NewTopic { name: "orders".into(), id: topic_id, assignments: vec![vec![1, 2, 3]], configs };
+        let topic = NewTopic {
+            name: "orders".into(),
+            id: topic_id,
+            assignments: vec![vec![1, 2, 3]],
+            configs,
+            ..Default::default()
+        };
         assert!(image.apply(&Command::CreateTopics(vec![topic])).into_items()[0].is_ok());
         image
     }

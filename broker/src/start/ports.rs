@@ -62,7 +62,15 @@ pub(super) fn bind_controllers(
         own.or(first_endpoint).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
     let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
     let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
-    Ok(MultiNodeConfig { sockets, advertised, voters: nodes, secret, peer_authn: config.peer_check(), tls })
+    Ok(MultiNodeConfig {
+        sockets,
+        advertised,
+        voters: nodes,
+        role: config.node_role(),
+        secret,
+        peer_authn: config.peer_check(),
+        tls,
+    })
 }
 
 /// The TLS configuration between controllers, if their listener uses TLS.

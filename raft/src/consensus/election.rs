@@ -20,7 +20,7 @@ use crate::node::Node;
 use crate::runtime::jitter;
 use crate::transport::connection_pool::CallTarget;
 use crate::transport::message::{Reply, Request};
-use crate::types::{Membership, RaftId, Vote, is_quorum};
+use crate::types::{Member, Membership, RaftId, Vote, is_quorum};
 
 /// The upper bound of the random delay before the first campaign. It doubles with every failed campaign.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
@@ -34,6 +34,29 @@ pub(crate) async fn on_leader_exit(node: &Node, handles: &RaftHandles) {
     if node.elections.may_lead(handles) && handles.raft.trigger().elect().await.is_ok() {
         node.elections.on_direct_election();
     }
+}
+
+/// Hands over the leadership of a node that is no longer a voter. openraft would let it lead indefinitely.
+pub(crate) async fn resign(node: &Node, handles: &RaftHandles) {
+    let (vote, membership) = (handles.wal.vote(), handles.membership());
+    node.leader_lease.resign(vote.leader_id);
+    let voters = membership.voter_ids().filter_map(|id| membership.membership().get_node(&id));
+    let limit = node.lease_duration;
+    let call =
+        |voter: &Member| node.connections.call(CallTarget::Member(voter.clone()), Request::Resigned(vote), limit);
+    let deadline = Instant::now() + limit;
+    for call in voters.map(call).collect::<Vec<_>>() {
+        // The caller repeats the request for as long as this node leads.
+        let _ = timeout_at(deadline, call).await;
+    }
+}
+
+/// Starts an election if the leader that has resigned is this node's current leader.
+pub(crate) async fn handle_resigned(node: &Node, handles: &RaftHandles, leader: Vote) -> Reply {
+    if handles.wal.vote().leader_id == leader.leader_id {
+        on_leader_exit(node, handles).await;
+    }
+    Reply::Ack
 }
 
 /// Campaigns whenever this node is a voter without a leader. Returns when openraft has stopped.

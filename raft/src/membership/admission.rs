@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use state::cluster::Removal;
+
 use crate::consensus::request_validation::lost_entries_message;
 use crate::meta_properties::is_same_directory;
 use crate::transport::message::{LogHealth, NodeInfo, NodeStatus};
@@ -30,6 +32,8 @@ pub(super) struct AdmissionInputs<'a> {
     /// Whether the wait for peers that have not responded is over. The wait gives peers that are also starting time to
     /// come up.
     pub(super) grace_expired: bool,
+    /// Whether this node joins as a new node if it has been removed from the cluster.
+    pub(super) may_rejoin: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -117,7 +121,14 @@ pub(super) fn rollback_evidence(
 pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let AdmissionInputs { own, peers, .. } = *inputs;
     if let Some(controller) = peers.iter().find(|peer| peer.is_active_controller()) {
-        return decide_with_controller(own, controller);
+        return match controller.info.removal_of(own.member.node_id) {
+            Some(Removal::Removed) if !inputs.may_rejoin => AdmissionDecision::Stop(format!(
+                "node {} was removed from the cluster. To add it again, start it with an empty data directory",
+                own.member.node_id
+            )),
+            Some(_) => AdmissionDecision::Rejoin(controller.member.clone()),
+            None => decide_with_controller(own, controller),
+        };
     }
     let all = || peers.iter().chain([own]);
     let longest = all().max_by_key(|report| report.last_log_id()).unwrap_or(own);
@@ -125,11 +136,20 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
     let report_of = |id: RaftId| all().find(|report| report.member.node_id == node_id(id));
     // Normally, reports from all voters are enough. With a single voter, all members must have reported, because only
     // the observers can detect that the voter's directory was rolled back to an older state.
-    let is_complete = inputs.is_list_complete
+    // With dynamic membership, the configured list may name nodes that have been removed.
+    let is_list_complete = inputs.is_list_complete || longest.info.is_dynamic();
+    let is_complete = is_list_complete
         && match longest.is_sole_voter() {
             true => longest.info.members.keys().all(|id| report_of(*id).is_some()),
             false => voters.iter().flatten().all(|id| report_of(*id).is_some()),
         };
+    let is_known = longest.generations(own.member.node_id).next().is_some();
+    if !is_known && peers.iter().any(|peer| peer.status().is_some_and(|status| status.last_log_id > own.last_log_id()))
+    {
+        return AdmissionDecision::Wait(
+            "this node may have been removed, and there is no active controller to ask".to_owned(),
+        );
+    }
     if own.health() == LogHealth::Intact {
         return match is_quorum(voters, |id| report_of(id).is_some()) {
             true if is_complete || inputs.grace_expired => AdmissionDecision::Resume { has_controller: false },
@@ -148,7 +168,7 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
             "this node's metadata is stale, and the other voters have not elected a controller yet".to_owned(),
         );
     }
-    if !inputs.is_list_complete || !voters.iter().flatten().all(|id| report_of(*id).is_some()) {
+    if !is_list_complete || !voters.iter().flatten().all(|id| report_of(*id).is_some()) {
         return AdmissionDecision::Wait(format!(
             "this node's data directory is a copy, out of date or damaged, so it does not vote until every voter is running \
              or the others have elected a controller; {RECOVERY_HINT}"

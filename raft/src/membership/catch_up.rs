@@ -13,7 +13,7 @@ use crate::error::RaftError;
 use crate::handles::RaftHandles;
 use crate::mutex::lock;
 use crate::node::Node;
-use crate::types::{Address, Membership, generation, node_id};
+use crate::types::{Address, generation, is_dynamic, node_id};
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(25);
 /// The timeout for polling peers to compare metadata images. It is short, so that an unresponsive node does not delay
@@ -29,7 +29,7 @@ impl Node {
     /// Waits until the metadata image includes everything committed before the call. If this node rejoined with an
     /// empty disk, which gives it a new Raft id, also waits until its old id is no longer a voter.
     pub(crate) async fn catch_up(&self, handles: &RaftHandles) -> Result<(), RaftError> {
-        let reason = Mutex::new(None);
+        let (reason, mut is_removed) = (Mutex::new(None), self.is_removed.subscribe());
         let steps = async {
             self.await_committed(handles, &reason).await?;
             self.verify_image(handles).await?;
@@ -40,6 +40,10 @@ impl Node {
         tokio::select! {
             caught_up = steps => caught_up,
             error = self.log_progress(&reason) => Err(error),
+            _ = is_removed.wait_for(|is_removed| *is_removed) => Err(RaftError::Mismatch {
+                path: self.dir.clone(),
+                reason: "this node was removed from the cluster while it was down; start it again to see how to proceed".to_owned(),
+            }),
             reason = self.wait_for_failure() => Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
         }
     }
@@ -99,7 +103,10 @@ impl Node {
         let is_member =
             |address: Address| membership.nodes().any(|(_, member)| member.address.as_ref() == Some(&address));
         let is_listed = self.connections.is_listed(&self.me.address);
-        if is_listed && self.connections.configured_voters().iter().map(Address::from).all(is_member) {
+        if is_listed
+            && !is_dynamic(&membership)
+            && self.connections.configured_voters().iter().map(Address::from).all(is_member)
+        {
             let is_voter = metrics.wait_for(|metrics| {
                 let configs = metrics.membership_config.membership().get_joint_config();
                 configs.iter().all(|voters| voters.contains(&handles.id)) && is_committed(metrics)
@@ -126,12 +133,6 @@ impl Node {
             }
         }
         Ok(())
-    }
-
-    /// Whether the `stored` membership contains neither this node's address nor that of any configured voter.
-    fn is_relocated(&self, stored: &Membership) -> bool {
-        let mut addresses = stored.nodes().filter_map(|(_, member)| member.address.as_ref());
-        !addresses.any(|address| *address == self.me.address || self.connections.is_listed(address))
     }
 
     /// Logs what the node is waiting for. Returns only if a peer rejects this node permanently.

@@ -1,13 +1,14 @@
 //! Background checks of a running node against its peers.
 //!
 //! The node polls the configured nodes, so every node learns every other node's address and log position. Polling also
-//! detects two conditions under which the node must stop: its metadata image differs from the cluster's, or it has been
-//! fenced by `ottla cluster recover`.
+//! detects the conditions under which the node must stop: its metadata image differs from the cluster's, it has been
+//! fenced by `ottla cluster recover`, or it has been removed from the cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use state::cluster::Removal;
 use tokio::time::sleep;
 
 use super::peer_poll::PollRound;
@@ -50,6 +51,10 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
                 return node.fail(reason.clone());
             }
         }
+        if round.responses.iter().any(|(_, info)| info.removal_of(node.me.node_id).is_some()) {
+            node.is_removed.send_replace(true);
+            return;
+        }
         mismatches = match compare_images(node, handles, &round).await {
             ImageComparison::Equal => 0,
             ImageComparison::Unknown => mismatches,
@@ -61,7 +66,8 @@ pub(crate) async fn run(node: &Node, handles: &RaftHandles) {
         }
         let has_controller =
             node.is_active_controller(handles) || round.responses.iter().any(|(_, info)| info.leader.is_some());
-        sleep(if has_controller { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
+        let is_departing = handles.published.image().node_state(node.me.node_id).removal == Some(Removal::Removed);
+        sleep(if has_controller && !is_departing { POLL_INTERVAL } else { LEADERLESS_POLL_INTERVAL }).await;
     }
 }
 

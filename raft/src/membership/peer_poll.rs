@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -9,12 +10,13 @@ use tokio::time::{Instant, timeout};
 
 use crate::config::MemberAddress;
 use crate::error::RaftError;
+use crate::handles::RaftHandles;
 use crate::meta_properties::RecoveryId;
 use crate::node::Node;
 use crate::transport::connection_pool::{CallResponse, CallTarget};
 use crate::transport::handshake::Hello;
 use crate::transport::message::{CallError, HandshakeRejected, NodeInfo, Reply, Request};
-use crate::types::Address;
+use crate::types::{Address, is_dynamic};
 
 /// A starting node first logs why it is waiting after this delay, and then every `LOG_INTERVAL`.
 const FIRST_LOG_DELAY: Duration = Duration::from_secs(5);
@@ -52,7 +54,7 @@ impl PollRound {
 }
 
 impl Node {
-    /// Polls all other nodes in the configured list of voters concurrently.
+    /// Polls the other configured nodes and, with dynamic membership, the voters concurrently.
     pub(super) async fn poll_peers(&self) -> PollRound {
         self.poll_peers_within(self.connections.request_timeout / 2).await
     }
@@ -71,12 +73,27 @@ impl Node {
         self.poll_addresses(addresses.collect(), self.connections.request_timeout / 2).await
     }
 
+    /// Returns the addresses to poll besides the configured ones, which may be out of date with dynamic membership.
+    fn dynamic_peers(&self) -> Vec<Address> {
+        let membership = self.handles().map(RaftHandles::membership).filter(|membership| membership.log_id().is_some());
+        match membership {
+            Some(membership) if is_dynamic(&membership) => {
+                let voters = membership.voter_ids().filter_map(|id| membership.membership().get_node(&id));
+                voters.filter_map(|voter| self.connections.last_known_address(voter)).collect()
+            }
+            // A starting node's log may be outdated or lost, so it asks every node that it has heard of.
+            None if self.expects_dynamic_membership.load(Ordering::Relaxed) => self.connections.known_addresses(),
+            _ => Vec::new(),
+        }
+    }
+
     async fn poll_addresses(&self, mut addresses: BTreeSet<Address>, limit: Duration) -> PollRound {
         let is_self = |listed: &MemberAddress| {
             listed.node_id == Some(self.me.node_id) || Address::from(listed) == self.me.address
         };
         let list = self.connections.configured_voters();
         addresses.extend(list.iter().filter(|listed| !is_self(listed)).map(Address::from));
+        addresses.extend(self.dynamic_peers().into_iter().filter(|address| *address != self.me.address));
         let call = |address: Address| {
             let call = self.connections.call(CallTarget::Address(address.clone()), Request::NodeInfo, limit);
             (address, timeout(limit, call))
@@ -114,6 +131,9 @@ impl Node {
         let recovery = round.recovery();
         round.responses.retain(|(peer, _)| peer.recovery().is_none_or(|peer_recovery| peer_recovery == recovery));
         round.responses.iter().for_each(|(_, info)| self.connections.record_addresses(info));
+        if round.responses.iter().any(|(_, info)| info.is_dynamic()) {
+            self.expects_dynamic_membership.store(true, Ordering::Relaxed);
+        }
         round
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::StorageHelper;
@@ -26,7 +27,7 @@ use crate::runtime::blocking;
 use crate::transport::message::LogHealth;
 use crate::transport::peer_positions::PeerPositions;
 use crate::transport::secret_rollout::{NodeIds, SecretRollout};
-use crate::types::{Member, Membership, RaftId, Vote, generation, node_id};
+use crate::types::{Member, Membership, RaftId, Vote, generation, is_dynamic, node_id};
 use crate::wal::{Checkpoint, WalPosition};
 
 /// The interval between polls of the peers.
@@ -65,6 +66,12 @@ impl Node {
         if summary.committed.is_none() && summary.last_log_id.is_none() {
             // Clear the recovery id: a node with an empty log may join even if it missed an `ottla cluster recover`.
             self.me.set_recovery(None);
+        }
+        if is_dynamic(&summary.membership) {
+            self.expects_dynamic_membership.store(true, Ordering::Relaxed);
+            if !self.is_relocated(&summary.membership) {
+                self.connections.trust_addresses(summary.membership.nodes().map(|(_, member)| member));
+            }
         }
         let was_member = summary.was_member();
         self.set_log_summary(summary);
@@ -149,8 +156,8 @@ impl Node {
                 continue;
             }
             let grace_expired = grace_start.is_some_and(|start: Instant| start.elapsed() >= ABSENT_PEER_GRACE);
-            let inputs =
-                AdmissionInputs { own: &own, peers: &peers, is_list_complete: round.is_list_complete, grace_expired };
+            let (is_list_complete, may_rejoin) = (round.is_list_complete, self.me.role.rejoins_after_removal);
+            let inputs = AdmissionInputs { own: &own, peers: &peers, is_list_complete, grace_expired, may_rejoin };
             match admission::decide(&inputs) {
                 AdmissionDecision::Resume { has_controller } => {
                     // Vote for no candidate whose log lacks an entry that a peer reports as committed. Raft's own rules

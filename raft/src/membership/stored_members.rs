@@ -10,7 +10,7 @@ use crate::error::RaftError;
 use crate::types::node_id;
 
 /// The members that the metadata log of a data directory names.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredMembers {
     /// Node ids of the voters.
     pub voters: Vec<i32>,
@@ -18,6 +18,10 @@ pub struct StoredMembers {
     pub observers: Vec<i32>,
     /// Whether the log was written by a standalone node: its only member has never had a quorum address.
     pub is_standalone: bool,
+    /// Whether the log determines the voters, so that the configured list need not name them.
+    pub is_dynamic: bool,
+    /// The host and port of this node's controller listener when it last ran.
+    pub own_address: Option<(String, u16)>,
 }
 
 /// Reads the members from a data directory that is not in use. `None` if it has no metadata log.
@@ -25,6 +29,7 @@ pub struct StoredMembers {
 /// # Errors
 /// If the directory belongs to another node, is in use, or cannot be read.
 pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers>, RaftError> {
+    let own_id = config.node_id;
     let open = |config: &QuorumConfig| match config.disk.list(&config.dir.join(METADATA_DIR)) {
         Ok(_) => Directory::open(config).and_then(|directory| MetadataLog::open(config, &directory.dir)).map(Some),
         Err(_) => Ok(None),
@@ -37,7 +42,10 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
         .await
         .map_err(RaftError::not_started)?;
     let membership = state.effective().membership();
+    let own = membership.nodes().filter(|(_, member)| member.node_id == own_id).last();
     Ok(Some(StoredMembers {
+        is_dynamic: membership.nodes().any(|(_, member)| member.is_dynamic),
+        own_address: own.and_then(|(_, member)| member.address.clone()).map(|address| (address.host, address.port)),
         voters: membership.voter_ids().map(node_id).collect(),
         observers: membership.learner_ids().map(node_id).collect(),
         is_standalone: membership.nodes().map(|(_, member)| member.address.is_none()).eq([true]),

@@ -60,7 +60,12 @@ impl TestCluster {
     }
 
     fn member(&self, node_id: i32) -> Member {
-        Member { node_id, directory_id: self.running[&node_id].directory_id().to_string(), address: None }
+        Member {
+            node_id,
+            directory_id: self.running[&node_id].directory_id().to_string(),
+            address: None,
+            ..Member::default()
+        }
     }
 
     async fn open(&mut self, node_id: i32) {

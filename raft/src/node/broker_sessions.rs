@@ -22,6 +22,7 @@ pub(crate) struct BrokerSessions {
     liveness: LivenessConfig,
     started: Instant,
     sessions: Mutex<Option<Sessions>>,
+    activated_at: Mutex<Option<Instant>>,
     /// The log index that all brokers have applied; `u64::MAX` while this node is not the active controller.
     propagated: watch::Sender<u64>,
     /// Notified after a broker's heartbeat or disconnect that may require the controller to act, such as by fencing.
@@ -35,6 +36,7 @@ impl BrokerSessions {
             liveness,
             started: Instant::now(),
             sessions: Mutex::default(),
+            activated_at: Mutex::default(),
             propagated,
             wakeup: Notify::new(),
         }
@@ -100,11 +102,18 @@ impl BrokerSessions {
         let mut current = lock(&self.sessions);
         self.propagated.send_replace(sessions.min_applied_index());
         *current = Some(sessions);
+        *lock(&self.activated_at) = Some(Instant::now());
+    }
+
+    /// The time since this node, as the leader, had applied all entries of earlier terms. `None` until then.
+    pub(crate) fn active_for(&self) -> Option<Duration> {
+        lock(&self.activated_at).map(|activated_at| activated_at.elapsed())
     }
 
     pub(crate) fn deactivate(&self) {
         let mut current = lock(&self.sessions);
         *current = None;
+        *lock(&self.activated_at) = None;
         self.propagated.send_replace(u64::MAX);
     }
 

@@ -10,10 +10,12 @@ mod log_summary;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::ServerState;
+use state::cluster::{Image, Removal};
 use storage::Disk;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -22,7 +24,7 @@ use self::broker_sessions::BrokerSessions;
 use self::election_timers::ElectionTimers;
 use self::image_hashes::ImageHashes;
 pub(crate) use self::log_summary::LogSummary;
-use crate::config::{METADATA_DIR, MultiNodeConfig, QuorumConfig};
+use crate::config::{METADATA_DIR, MultiNodeConfig, NodeRole, QuorumConfig};
 use crate::error::RaftError;
 use crate::handles::RaftHandles;
 use crate::leader_lease::LeaderLease;
@@ -54,14 +56,18 @@ pub(crate) struct Node {
     pub(crate) lease_duration: Duration,
     pub(crate) min_insync_replicas: Option<i32>,
     pub(crate) unclean_leader_election: bool,
-    /// Serializes join requests.
-    pub(crate) join_lock: tokio::sync::Mutex<()>,
+    /// Serializes membership changes.
+    pub(crate) membership_lock: tokio::sync::Mutex<()>,
     /// The members being probed after a disconnect. The value says whether the member disconnected again during the
     /// probe.
     pub(crate) probing: Mutex<BTreeMap<String, bool>>,
-    /// Notified when another node joins the quorum, or contacts this node before openraft has started. The membership
-    /// may then need to change.
-    pub(crate) node_arrived: Notify,
+    /// Notified when the membership may need to change: after a request that concerns it, or when another node contacts
+    /// this node before openraft has started.
+    pub(crate) membership_due: Notify,
+    /// Set once the active controller has reported that this node was removed from the cluster.
+    pub(crate) is_removed: watch::Sender<bool>,
+    /// Whether this node's settings, its log or a peer suggest that the cluster has dynamic membership.
+    pub(crate) expects_dynamic_membership: AtomicBool,
     pub(crate) elections: ElectionTimers,
     pub(crate) image_hashes: ImageHashes,
     /// One permit for each incoming Raft request that openraft is handling. A request that finds no free permit is
@@ -102,6 +108,7 @@ impl Node {
             cluster_id: cluster_id.map_or_else(OnceLock::new, OnceLock::from),
             secret: multi_node.secret,
             peer_check: multi_node.peer_authn,
+            role: multi_node.role,
             secret_rollout: SecretRollout::new(),
             outbound_nonces: Mutex::default(),
             tls: multi_node.tls.map(Arc::new),
@@ -118,9 +125,11 @@ impl Node {
             lease_duration: Duration::from_millis(config.election_timeout_max_ms),
             min_insync_replicas: config.min_insync_replicas,
             unclean_leader_election: config.unclean_leader_election,
-            join_lock: tokio::sync::Mutex::default(),
+            membership_lock: tokio::sync::Mutex::default(),
             probing: Mutex::default(),
-            node_arrived: Notify::new(),
+            membership_due: Notify::new(),
+            is_removed: watch::Sender::new(false),
+            expects_dynamic_membership: AtomicBool::new(multi_node.role.auto_join),
             elections: ElectionTimers::new(config),
             image_hashes: ImageHashes::default(),
             raft_request_permits: Semaphore::new(RAFT_REQUESTS_IN_PROGRESS_MAX),
@@ -237,6 +246,7 @@ impl Node {
             voters: log.membership.membership().get_joint_config().clone(),
             peer_positions: self.connections.peer_positions.positions(),
             addresses: members.values().filter_map(announced).collect(),
+            removed: handles.map(|handles| removed_nodes(&handles.published.image(), &members)).unwrap_or_default(),
         };
         let mut nodes: Vec<Address> = self.connections.configured_voters().iter().map(Address::from).collect();
         nodes.sort_unstable();
@@ -270,8 +280,33 @@ impl Node {
         metrics.state == ServerState::Leader && last.is_some_and(|last| now - last < self.lease_duration)
     }
 
+    /// Whether this node has been the active controller for long enough to know which members are up.
+    pub(crate) fn knows_its_members(&self, handles: &RaftHandles) -> bool {
+        let idle_times = self.leader_lease.idle_times();
+        let has_heard_from_all =
+            handles.membership().nodes().all(|(id, _)| *id == handles.id || idle_times.contains_key(id));
+        let active_for = self.broker_sessions.active_for().filter(|_| self.is_active_controller(handles));
+        active_for.is_some_and(|active_for| has_heard_from_all || active_for > self.lease_duration)
+    }
+
+    /// The role that a member has announced. `None` if it runs an older release, or has never been in contact.
+    pub(crate) fn role_of(&self, member: &Member) -> Option<NodeRole> {
+        if member.node_id == self.me.node_id { Some(self.me.role) } else { self.connections.role(member) }
+    }
+
+    /// Whether the `stored` membership contains neither this node's address nor that of any configured voter.
+    pub(crate) fn is_relocated(&self, stored: &Membership) -> bool {
+        let mut addresses = stored.nodes().filter_map(|(_, member)| member.address.as_ref());
+        !addresses.any(|address| *address == self.me.address || self.connections.is_listed(address))
+    }
+
     /// The reply that redirects a request to the leader.
     pub(crate) fn not_leader(&self, handles: &RaftHandles) -> Reply {
         Reply::NotLeader(self.leader().filter(|(id, _)| *id != handles.id).map(|(_, leader)| leader))
     }
+}
+
+fn removed_nodes(image: &Image, members: &BTreeMap<RaftId, Member>) -> BTreeMap<i32, Removal> {
+    let is_gone = |id: i32| !image.is_draining(id) && members.values().all(|member| member.node_id != id);
+    image.node_states().filter(|(id, _)| is_gone(*id)).filter_map(|(id, state)| Some((id, state.removal?))).collect()
 }

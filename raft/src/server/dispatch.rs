@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::consensus::{keepalive, request_validation};
-use crate::membership::{bootstrap, voters};
+use crate::consensus::{election, keepalive, request_validation};
+use crate::membership::{bootstrap, change_requests, join};
 use crate::network::PeerRequest;
 use crate::node::Node;
 use crate::transport::framed_stream::FramedStream;
@@ -15,7 +15,7 @@ pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut F
     let Some(handles) = node.handles() else {
         // Raft is not running on this node. If it is a single node that is waiting in `wait_for_joiner` for a second
         // node to connect, wake it.
-        node.node_arrived.notify_one();
+        node.membership_due.notify_one();
         return match request {
             Request::NodeInfo => Ok(node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo)),
             Request::PrepareBootstrap { cluster_id } => Ok(bootstrap::handle_prepare_bootstrap(node, cluster_id).await),
@@ -34,7 +34,9 @@ pub(super) async fn handle_request(node: &Node, request: Request, framed: &mut F
         Request::ImageHash { index } => Reply::ImageHash(node.image_hashes.hash_at(handles, index).await),
         Request::NodeInfo => node.node_info().map(Box::new).map_or_else(starting, Reply::NodeInfo),
         Request::PrepareBootstrap { cluster_id } => bootstrap::handle_prepare_bootstrap(node, cluster_id).await,
-        Request::Join(member) => voters::handle_join(node, handles, member).await,
+        Request::Join(member) => join::handle_join(node, handles, member).await,
+        Request::ChangeQuorum(change) => change_requests::handle(node, handles, change).await,
+        Request::Resigned(leader) => election::handle_resigned(node, handles, leader).await,
         Request::Keepalive(leader) => keepalive::handle_keepalive(node, handles, leader),
         Request::Describe => node.handle_describe(handles),
         Request::CommitIndex => node.handle_commit_index(handles).await,

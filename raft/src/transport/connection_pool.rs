@@ -19,14 +19,16 @@ use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
 use super::framed_stream::{FILE_CHUNK, FramedStream, REPLY, REQUEST, ReceivedFrame};
-use super::handshake::{HandshakeAttempt, Hello, MemberIdentity, NodeIdentity, request_confirmation};
+use super::handshake::{
+    HandshakeAttempt, Hello, MemberIdentity, NodeIdentity, UNASSIGNED_NODE_ID, request_confirmation,
+};
 use super::member_map::{MEMBERS_MAX, insert_bounded};
 use super::message::{CallError, Envelope, HandshakeRejected, NodeInfo, Reply, Request};
 use super::peer_positions::PeerPositions;
 use super::peer_warnings::{PeerWarnings, WarningSubject};
 use super::pending_handshakes::Origin;
 use super::stream::Stream;
-use crate::config::{MemberAddress, QuorumConfig};
+use crate::config::{MemberAddress, NodeRole, QuorumConfig};
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::mutex::lock;
 use crate::runtime::{self, TcpStream, blocking};
@@ -51,6 +53,8 @@ pub(crate) struct ConnectionPool {
     pools: Mutex<BTreeMap<Address, Arc<AddressPool>>>,
     /// The last advertised address of each member, by directory id.
     advertised: Mutex<BTreeMap<String, Address>>,
+    /// The members' addresses from this node's log at startup, by directory id. Empty unless they may be dialed.
+    stored: Mutex<BTreeMap<String, Address>>,
     /// The source IP of each member's last inbound connection, by directory id.
     source_ips: Mutex<BTreeMap<String, IpAddr>>,
     /// Each member's last handshake.
@@ -107,6 +111,7 @@ impl ConnectionPool {
             configured_voters,
             pools: Mutex::default(),
             advertised: Mutex::default(),
+            stored: Mutex::default(),
             source_ips: Mutex::default(),
             handshakes: Mutex::default(),
             request_timeout: Duration::from_millis(config.request_timeout_ms),
@@ -191,9 +196,10 @@ impl ConnectionPool {
     }
 
     /// Returns a member's candidate addresses, most likely first. An address that appears only in the metadata log is
-    /// never dialed: this node's data directory may be a copy, and the address may belong to the original cluster.
+    /// not dialed unless it is trusted: this node's data directory may be a copy, and the address may belong to the
+    /// original cluster.
     fn addresses(&self, member: &Member) -> Vec<Address> {
-        let advertised = self.advertised(&member.directory_id);
+        let advertised = self.last_known_address(member);
         let listed =
             self.configured_voters.iter().filter(|listed| listed.node_id == Some(member.node_id)).map(Address::from);
         let stored = member.address.clone().filter(|address| self.is_listed(address));
@@ -211,8 +217,34 @@ impl ConnectionPool {
         lock(&self.advertised).get(directory_id).cloned()
     }
 
+    /// Allows dialing the addresses that `members` have in the metadata log.
+    pub(crate) fn trust_addresses<'a>(&self, members: impl Iterator<Item = &'a Member>) {
+        *lock(&self.stored) =
+            members.filter_map(|member| Some((member.directory_id.clone(), member.address.clone()?))).collect();
+    }
+
+    /// Returns the address that a member last advertised, or else its trusted address from the metadata log.
+    pub(crate) fn last_known_address(&self, member: &Member) -> Option<Address> {
+        self.advertised(&member.directory_id).or_else(|| lock(&self.stored).get(&member.directory_id).cloned())
+    }
+
+    /// Returns the last known address of every node that this node has heard of.
+    pub(crate) fn known_addresses(&self) -> Vec<Address> {
+        let mut addresses = lock(&self.stored).clone();
+        addresses.extend(lock(&self.advertised).clone());
+        addresses.into_values().collect()
+    }
+
+    /// The role that a member announced in its last handshake.
+    pub(crate) fn role(&self, member: &Member) -> Option<NodeRole> {
+        lock(&self.handshakes).get(&member.directory_id)?.role
+    }
+
     /// Records a peer's handshake and advertised address.
     pub(super) fn record_handshake(&self, peer: &Hello) {
+        if peer.node_id == UNASSIGNED_NODE_ID {
+            return;
+        }
         insert_bounded(&mut lock(&self.advertised), &peer.directory_id, peer.address.clone());
         insert_bounded(&mut lock(&self.handshakes), &peer.directory_id, peer.clone());
     }

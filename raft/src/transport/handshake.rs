@@ -18,7 +18,7 @@ use super::framed_stream::{CONFIRM, FramedStream, HANDSHAKE_REJECTED, HELLO, PRO
 use super::message::{CallError, HandshakeRejected};
 use super::secret_rollout::SecretRollout;
 use crate::clock::wall_ms;
-use crate::config::{METADATA_DIR, MemberTls, PeerAuthn};
+use crate::config::{METADATA_DIR, MemberTls, NodeRole, PeerAuthn};
 use crate::error::RaftError;
 use crate::meta_properties::{RecoveryId, random_uuid};
 use crate::mutex::lock;
@@ -31,6 +31,9 @@ const HANDSHAKE_BYTES_MAX: usize = 4 * 1024;
 
 /// The clock skew in milliseconds above which a warning is logged. It must exceed the handshake latency.
 const CLOCK_SKEW_MAX_MS: u64 = 10_000;
+
+/// The node ID with which a joining node makes its first contact. No member has it.
+pub(crate) const UNASSIGNED_NODE_ID: i32 = i32::MAX;
 
 const CALLER: u8 = 0;
 const LISTENER: u8 = 1;
@@ -64,6 +67,9 @@ pub(crate) struct Hello {
     /// either.
     #[serde(default)]
     pub(crate) has_secret: Option<bool>,
+    /// `None` from releases without metadata version 3.
+    #[serde(default)]
+    pub(crate) role: Option<NodeRole>,
     /// Whether the sender proved on this connection that it knows the cluster secret. The receiver sets this field; it
     /// is not transmitted.
     #[serde(skip)]
@@ -98,7 +104,12 @@ impl Hello {
     }
 
     pub(crate) fn member(&self) -> Member {
-        Member { node_id: self.node_id, directory_id: self.directory_id.clone(), address: Some(self.address.clone()) }
+        Member {
+            node_id: self.node_id,
+            directory_id: self.directory_id.clone(),
+            address: Some(self.address.clone()),
+            ..Member::default()
+        }
     }
 }
 
@@ -114,6 +125,7 @@ pub(crate) struct NodeIdentity {
     pub(crate) cluster_id: OnceLock<String>,
     pub(crate) secret: Option<Secret>,
     pub(crate) peer_check: PeerAuthn,
+    pub(crate) role: NodeRole,
     pub(crate) secret_rollout: SecretRollout,
     /// The nonces of the handshakes that this node has started and not finished.
     pub(crate) outbound_nonces: Mutex<BTreeSet<Vec<u8>>>,
@@ -145,6 +157,7 @@ impl NodeIdentity {
             node_id: self.node_id,
             directory_id: self.member_id().to_string(),
             address: Some(self.address.clone()),
+            ..Member::default()
         }
     }
 
@@ -297,6 +310,7 @@ impl NodeIdentity {
             instance: Some(self.instance.to_string()),
             recovery,
             has_secret: Some(self.secret.is_some()),
+            role: Some(self.role),
             has_proven_secret: false,
         })
     }
@@ -443,6 +457,7 @@ mod tests {
             cluster_id: OnceLock::new(),
             secret: Some(Secret::new("between us")),
             peer_check: PeerAuthn::None,
+            role: NodeRole::default(),
             secret_rollout: SecretRollout::new(),
             outbound_nonces: Mutex::default(),
             tls: None,

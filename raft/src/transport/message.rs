@@ -5,12 +5,13 @@ use std::io;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
-use state::cluster::Command;
+use state::cluster::{ApiError, Command, Removal};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat};
 
 use super::peer_positions::Positions;
 use crate::error::ProposeError;
 use crate::proposals::ProposalOutcome;
+use crate::quorum_change::{QuorumChange, QuorumChanged};
 use crate::quorum_description::QuorumDescription;
 use crate::types::{Address, LogId, Member, RaftId, SnapshotMeta, TypeConfig, Vote};
 use crate::wal::WalPosition;
@@ -60,6 +61,11 @@ pub(crate) enum Request {
     ImageHash {
         index: u64,
     },
+    /// Asks the leader for an operator's change. Not sent to nodes that announce no role in their handshake.
+    ChangeQuorum(QuorumChange),
+    /// The leader with this vote has stepped down, so the voters hold an election now; the reply is `Ack`. Requires
+    /// metadata version 3.
+    Resigned(Vote),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -82,6 +88,7 @@ pub(crate) enum Reply {
     Heartbeat(Result<BrokerHeartbeatResponse, i16>),
     /// `None` if the node's image is not at the requested log index.
     ImageHash(Option<u32>),
+    QuorumChanged(Result<QuorumChanged, ApiError>),
     /// The request must go to the leader, which is included if known.
     NotLeader(Option<Member>),
     /// The request was rejected without being processed.
@@ -105,6 +112,17 @@ pub(crate) struct NodeInfo {
     pub(crate) status: Option<NodeStatus>,
 }
 
+impl NodeInfo {
+    pub(crate) fn is_dynamic(&self) -> bool {
+        self.members.values().any(|member| member.is_dynamic)
+    }
+
+    /// Returns how the node `node_id` left the cluster, if this is the active controller's report and that node has left.
+    pub(crate) fn removal_of(&self, node_id: i32) -> Option<Removal> {
+        self.status.as_ref().filter(|status| status.is_active_controller)?.removed.get(&node_id).copied()
+    }
+}
+
 /// What a node reports about its log and its peers.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {
@@ -122,6 +140,9 @@ pub(crate) struct NodeStatus {
     pub(crate) peer_positions: Positions,
     /// The addresses that members have announced, by member id.
     pub(crate) addresses: BTreeMap<String, Address>,
+    /// The nodes that have left both the cluster and the quorum, by node id.
+    #[serde(default)]
+    pub(crate) removed: BTreeMap<i32, Removal>,
 }
 
 /// How far a node's metadata log can be trusted.

@@ -103,6 +103,7 @@ fn config(machine: &Machine) -> QuorumConfig {
         .collect();
     let advertised = (machine.host.clone(), PORT);
     let members = MultiNodeConfig {
+        role: raft::NodeRole::default(),
         sockets: Vec::new(),
         advertised,
         voters: nodes,

@@ -74,6 +74,8 @@ impl Image {
             Command::ReportReplicas { replica, reports } => {
                 CommandResult::Items(self.report_replicas(*replica, reports))
             }
+            Command::ChangeNodes(change) => self.change_nodes(change),
+            Command::MoveReplicas(moves) => CommandResult::Items(self.move_replicas(moves)),
         }
     }
 

@@ -40,6 +40,7 @@ impl Image {
             }
         }
         self.check_directory(new)?;
+        self.readmit_broker(new.broker_id)?;
         let registration = BrokerRegistration {
             broker_id: new.broker_id,
             epoch: self.next_broker_epoch,

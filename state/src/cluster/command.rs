@@ -15,6 +15,7 @@ use super::delegation_token::DelegationToken;
 use super::image::{ConfigResource, Listener};
 use super::log_election_state::{LogReport, Loss};
 use super::metadata_version::MetadataVersion;
+use super::node_state::NodeChange;
 use super::scram_credential::ScramAlteration;
 use super::serde_adapters;
 
@@ -124,6 +125,11 @@ pub enum Command {
         /// What the broker reports about each of its replicas.
         reports: Vec<ReplicaReport>,
     },
+    /// Changes the lifecycle state of nodes. Requires [`MetadataVersion::V3`].
+    ChangeNodes(NodeChange),
+    /// Makes the reassignments that the cluster plans for itself. An item is rejected if the partition's replicas have
+    /// changed since it was planned, so it never overrides a later reassignment. Requires [`MetadataVersion::V3`].
+    MoveReplicas(Vec<ReplicaMove>),
 }
 
 impl Command {
@@ -151,7 +157,10 @@ impl Command {
             Command::RenewDelegationToken { .. } | Command::RemoveDelegationTokens(_) => true,
             Command::ElectLeaders { .. } | Command::ReassignPartitions(_) | Command::UnregisterBroker(_) => true,
             Command::ClusterCreated { .. } | Command::ControllerElected { .. } | Command::RegisterBroker(_) => false,
-            Command::AddReplicas(_) => false,
+            Command::AddReplicas(_) | Command::MoveReplicas(_) => false,
+            Command::ChangeNodes(change) => {
+                !matches!(change, NodeChange::AllocateId { .. } | NodeChange::SetBalancing { .. })
+            }
             Command::RaiseMetadataVersion(_) => false,
             Command::AllocateProducerIds { .. } | Command::AlterPartitions { .. } => false,
             Command::FenceBroker(_) | Command::UnfenceBroker(_) | Command::StopBroker(_) => false,
@@ -245,6 +254,15 @@ pub struct Reassignment {
     pub replicas: Option<Vec<i32>>,
 }
 
+/// A reassignment that applies only if the partition is as the planner saw it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaMove {
+    /// The partition's replicas when the move was planned, including any that were being added or removed.
+    pub expected_replicas: Vec<i32>,
+    /// The reassignment to start, or to cancel.
+    pub reassignment: Reassignment,
+}
+
 /// A replica's report to the controller about one partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaReport {
@@ -276,7 +294,7 @@ pub enum ReplicaFinding {
 }
 
 /// A topic to create.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewTopic {
     /// The topic name.
     pub name: String,
@@ -288,6 +306,9 @@ pub struct NewTopic {
     pub assignments: Vec<Vec<i32>>,
     /// The config overrides, already validated by the proposer.
     pub configs: BTreeMap<String, String>,
+    /// See [`Image::follows_default_factor`](super::Image::follows_default_factor). Requires [`MetadataVersion::V3`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_default_factor: bool,
 }
 
 /// Partitions to add to a topic.
@@ -357,8 +378,8 @@ pub struct ProducerIdBlock {
 pub enum CommandResult {
     /// One result per item, in command order, for CreateTopics, DeleteTopics, CreatePartitions, AlterConfigs,
     /// AlterClientQuotas, AlterPartitions, ElectLeaders, ReassignPartitions, GiveUpPartitions, ReportReplicas,
-    /// CreateAcls, AlterScramCredentials and RemoveDelegationTokens. ClusterCreated, FenceBroker, UnfenceBroker,
-    /// StopBroker, UnregisterBroker, CreateDelegationToken and RenewDelegationToken have a single item.
+    /// CreateAcls, AlterScramCredentials, RemoveDelegationTokens, AddReplicas and MoveReplicas. Commands without a
+    /// variant of their own have a single item.
     ///
     /// A rejected item changes nothing, except with `NEW_LEADER_ELECTED`: the ISR change was applied, and the proposer
     /// is no longer the leader.
@@ -371,6 +392,8 @@ pub enum CommandResult {
     ProducerIds(Result<ProducerIdBlock, ApiError>),
     /// The deleted ACLs, per filter.
     DeletedAcls(Result<Vec<Vec<AclBinding>>, ApiError>),
+    /// The allocated node ID.
+    NodeId(Result<i32, ApiError>),
 }
 
 impl CommandResult {
@@ -379,7 +402,7 @@ impl CommandResult {
         match self {
             CommandResult::Items(items) => items,
             CommandResult::BrokerEpoch(result) => vec![result.map(|_| ())],
-            CommandResult::ControllerEpoch(result) => vec![result.map(|_| ())],
+            CommandResult::ControllerEpoch(result) | CommandResult::NodeId(result) => vec![result.map(|_| ())],
             CommandResult::ProducerIds(result) => vec![result.map(|_| ())],
             CommandResult::DeletedAcls(result) => vec![result.map(|_| ())],
         }

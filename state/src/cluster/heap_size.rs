@@ -17,7 +17,7 @@ impl Image {
     pub fn growth_bytes(&self, before: &Image, broker_id: i32, replica_bytes: usize) -> isize {
         let topic = |topic: &Topic| {
             let replicas = topic.partitions.iter().filter(|partition| partition.replicas.contains(&broker_id));
-            256 + 2 * topic.name.len()
+            288 + 2 * topic.name.len()
                 + topic.partitions.len() * (size_of::<PartitionState>() + 32)
                 + replicas.count() * (replica_bytes + 2 * topic.name.len())
         };

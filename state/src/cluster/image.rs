@@ -12,6 +12,7 @@ use super::client_quota::{QuotaEntity, Quotas};
 use super::cow_map::SharedMap;
 use super::delegation_token::DelegationToken;
 use super::metadata_version::MetadataVersion;
+use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::ScramCredentials;
 use super::serde_adapters;
@@ -26,6 +27,9 @@ pub struct Image {
     pub(super) controller_epoch: i32,
     pub(super) brokers: Arc<BTreeMap<i32, Arc<BrokerRegistration>>>,
     pub(super) next_broker_epoch: i64,
+    pub(super) nodes: Arc<BTreeMap<i32, NodeState>>,
+    pub(super) last_allocated_node_id: i32,
+    pub(super) default_factor_topics: SharedMap<Uuid, ()>,
     pub(super) topics: SharedMap<Arc<str>, Arc<Topic>>,
     pub(super) topics_by_id: SharedMap<Uuid, Arc<Topic>>,
     /// Topic names that contain '.' or '_', keyed by the name with '.' replaced by '_', to detect metric name
@@ -121,6 +125,13 @@ impl Image {
         self.topics.iter().map(|(_, topic)| topic)
     }
 
+    /// Whether a topic gains replicas up to `default.replication.factor` as brokers join. That holds for a topic that got
+    /// the default factor on a cluster too small for three replicas, or lost replicas when brokers were removed, until a
+    /// client changes its factor.
+    pub fn follows_default_factor(&self, topic_id: Uuid) -> bool {
+        self.default_factor_topics.get(&topic_id).is_some()
+    }
+
     /// The config overrides of a resource, or `None` when it has none.
     pub fn configs(&self, resource: &ConfigResource) -> Option<&Configs> {
         self.configs.get(resource)
@@ -181,6 +192,7 @@ impl Image {
     pub(super) fn remove_topic(&mut self, id: Uuid) -> Option<Arc<Topic>> {
         let topic = self.topics_by_id.remove(&id)?;
         self.topics.remove(&*topic.name);
+        self.default_factor_topics.remove(&id);
         if let Some(key) = metric_name(&topic.name) {
             self.metric_names.remove(&*key);
         }

@@ -17,8 +17,10 @@ impl MetadataVersion {
     pub const V1: MetadataVersion = MetadataVersion(1);
     /// Adds the commands and fields that report and repair lost replicas.
     pub const V2: MetadataVersion = MetadataVersion(2);
+    /// Adds the commands and fields with which nodes join and leave a running cluster.
+    pub const V3: MetadataVersion = MetadataVersion(3);
     /// The newest version that this release can apply.
-    pub const LATEST: MetadataVersion = MetadataVersion::V2;
+    pub const LATEST: MetadataVersion = MetadataVersion::V3;
 
     pub(super) fn is_v1(&self) -> bool {
         *self == MetadataVersion::V1

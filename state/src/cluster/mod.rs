@@ -30,6 +30,8 @@ mod log_election;
 mod log_election_state;
 mod log_summary;
 mod metadata_version;
+mod node_changes;
+mod node_state;
 mod partition;
 mod partition_commands;
 mod placement;
@@ -51,7 +53,7 @@ pub use client_quota::{CLIENT_ID, IP, QuotaAlteration, QuotaEntity, QuotaValue, 
 pub use command::{
     AlterPartition, BrokerIncarnation, Command, CommandResult, ConfigAlteration, ConfigChange, ConfigOperation,
     ElectionKind, IsrChange, NewPartitions, NewTopic, PartitionId, ProducerIdBlock, Reassignment, RegisterBroker,
-    ReplicaFinding, ReplicaReport,
+    ReplicaFinding, ReplicaMove, ReplicaReport,
 };
 pub use configs::CLIENT_METRICS_MAX;
 pub use delegation_token::DelegationToken;
@@ -61,6 +63,7 @@ pub use log_election::LeaderlessReason;
 pub use log_election_state::{LogElection, LogReport, Loss, ReplicaLoss};
 pub use log_summary::{EpochStart, LogSummary};
 pub use metadata_version::MetadataVersion;
+pub use node_state::{Balancing, NodeChange, NodeState, Removal};
 pub use partition::{NO_LEADER, PartitionState};
 pub use placement::{TopicDefaults, TopicLayout, check_replicas, place_new_partitions, place_topic};
 pub use quota_store::QUOTA_ENTITIES_MAX;

@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol::{ErrorCode, Uuid};
 
 use super::api_error::ApiError;
-use super::command::{AlterPartition, BrokerIncarnation, ElectionKind, IsrChange, PartitionId, Reassignment};
+use super::command::{
+    AlterPartition, BrokerIncarnation, ElectionKind, IsrChange, PartitionId, Reassignment, ReplicaMove,
+};
 use super::election::ElectionRules;
 use super::image::{Image, Topic};
 use super::partition::{NO_LEADER, PartitionState};
@@ -155,46 +157,82 @@ impl Image {
     }
 
     pub(super) fn reassign_partitions(&mut self, partitions: &[Reassignment]) -> Vec<Result<(), ApiError>> {
-        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, request: &Reassignment| {
-            let mut next = partition.clone();
-            match &request.replicas {
-                Some(target) => {
-                    image.check_replicas(target)?;
-                    next.reassign(target);
-                }
-                None if partition.is_reassigning() => {
-                    let original = partition.replicas.iter().copied().filter(|id| !partition.adding.contains(id));
-                    next.reassign(&original.collect::<Vec<_>>());
-                }
-                None => {
-                    let error = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
-                    return Err(ApiError::new(error, error.default_message()));
-                }
+        let before = self.clone();
+        let outcomes = self.update_each_partition(partitions, |request| request.partition, Image::reassign);
+        for request in partitions.iter().filter(|request| request.replicas.is_some()) {
+            // A client has chosen the replication factor, so the topic no longer follows the default.
+            if self.replication_factor(request.partition) != before.replication_factor(request.partition) {
+                self.default_factor_topics.remove(&request.partition.topic_id);
             }
-            let complete_count = |state: &PartitionState| state.complete_replicas().len();
-            let required = complete_count(partition).min(next.min_isr(rules.min_isr));
-            if complete_count(&next) < required || (next.isr.is_empty() && !partition.isr.is_empty()) {
-                let message = format!(
-                    "Of the remaining replicas {:?}, only {:?} would be in sync. Wait for more replicas to catch up, \
-                     or keep some of {:?}.",
-                    next.replicas, next.isr, partition.isr
-                );
-                return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        }
+        outcomes
+    }
+
+    pub(super) fn move_replicas(&mut self, moves: &[ReplicaMove]) -> Vec<Result<(), ApiError>> {
+        let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, planned: &ReplicaMove| {
+            let is_cancellation = planned.reassignment.replicas.is_none();
+            if partition.replicas != planned.expected_replicas || partition.is_reassigning() != is_cancellation {
+                return Err(concurrent_change());
             }
-            *partition = image.finalize_partition(rules, partition, next);
-            Ok(())
+            image.reassign(rules, partition, &planned.reassignment)
         };
-        self.update_each_partition(partitions, |request| request.partition, change)
+        let outcomes = self.update_each_partition(moves, |planned| planned.reassignment.partition, change);
+        for (planned, _) in moves.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()) {
+            // The topic loses replicas because the cluster shrinks. It gets them back when the cluster grows again.
+            let Reassignment { partition, replicas } = &planned.reassignment;
+            if replicas.as_ref().is_some_and(|replicas| replicas.len() < planned.expected_replicas.len()) {
+                self.default_factor_topics.insert(partition.topic_id, ());
+            }
+        }
+        outcomes
+    }
+
+    /// The number of replicas that a partition has once any reassignment is complete.
+    fn replication_factor(&self, id: PartitionId) -> Option<usize> {
+        let partition = self.topic_by_id(id.topic_id)?.partition(id.partition)?;
+        Some(partition.replicas.len() - partition.removing.len())
+    }
+
+    fn reassign(
+        &self,
+        rules: ElectionRules,
+        partition: &mut PartitionState,
+        request: &Reassignment,
+    ) -> Result<(), ApiError> {
+        let mut next = partition.clone();
+        match &request.replicas {
+            Some(target) => {
+                self.check_replicas(target)?;
+                next.reassign(target);
+            }
+            None if partition.is_reassigning() => {
+                let original = partition.replicas.iter().copied().filter(|id| !partition.adding.contains(id));
+                next.reassign(&original.collect::<Vec<_>>());
+            }
+            None => {
+                let error = ErrorCode::NO_REASSIGNMENT_IN_PROGRESS;
+                return Err(ApiError::new(error, error.default_message()));
+            }
+        }
+        let complete_count = |state: &PartitionState| state.complete_replicas().len();
+        let required = complete_count(partition).min(next.min_isr(rules.min_isr));
+        if complete_count(&next) < required || (next.isr.is_empty() && !partition.isr.is_empty()) {
+            let message = format!(
+                "Of the remaining replicas {:?}, only {:?} would be in sync. Wait for more replicas to catch up, \
+                     or keep some of {:?}.",
+                next.replicas, next.isr, partition.isr
+            );
+            return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
+        }
+        *partition = self.finalize_partition(rules, partition, next);
+        Ok(())
     }
 
     pub(super) fn add_replicas(&mut self, partitions: &[Reassignment]) -> Vec<Result<(), ApiError>> {
         let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, request: &Reassignment| {
             let target = request.replicas.as_deref().unwrap_or_default();
             if partition.is_reassigning() || !target.starts_with(&partition.replicas) {
-                return Err(ApiError::new(
-                    ErrorCode::REASSIGNMENT_IN_PROGRESS,
-                    "The replica assignment was changed concurrently.",
-                ));
+                return Err(concurrent_change());
             }
             image.check_replicas(target)?;
             let mut next = partition.clone();
@@ -238,4 +276,8 @@ impl Image {
         }
         outcomes
     }
+}
+
+fn concurrent_change() -> ApiError {
+    ApiError::new(ErrorCode::REASSIGNMENT_IN_PROGRESS, "The replica assignment was changed concurrently.")
 }

@@ -101,6 +101,7 @@ pub fn place_new_partitions(
         return Err(ApiError::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message));
     }
     image.check_assignments(manual, replication)?;
+    image.check_accept_replicas(manual.iter().flatten().copied())?;
     Ok(manual.to_vec())
 }
 
@@ -133,6 +134,7 @@ fn check_manual_assignment(image: &Image, layout: &TopicLayout<'_>) -> Result<Ve
     }
     let assignments: Vec<Vec<i32>> = by_index.into_values().collect();
     image.check_assignments(&assignments, assignments[0].len())?;
+    image.check_accept_replicas(assignments.iter().flatten().copied())?;
     Ok(assignments)
 }
 
@@ -159,9 +161,11 @@ fn assign_replicas(
     };
     let candidates = candidates(image);
     if replicas > candidates.len() {
+        let is_any_excluded = candidates.len() < image.brokers().count();
+        let excluded = if is_any_excluded { " and are neither cordoned nor being removed" } else { "" };
         return reject(format!(
             "Unable to replicate the partition {replication} time(s): The target replication factor of {replication} \
-             cannot be reached because only {} broker(s) are registered.",
+             cannot be reached because only {} broker(s) are registered{excluded}.",
             candidates.len()
         ));
     }
@@ -195,13 +199,14 @@ fn choose_replicas(candidates: &[Candidate<'_>], leader: usize, follower_shift: 
     chosen
 }
 
-/// Returns all brokers: first the active ones, then the inactive ones, each ordered so that racks alternate. Inactive
-/// brokers are included because they are usually just restarting.
+/// Returns the brokers that accept replicas: first the active ones, then the inactive ones, each ordered so that racks
+/// alternate. Inactive brokers are included because they are usually just restarting.
 fn candidates(image: &Image) -> Vec<Candidate<'_>> {
     let mut candidates = Vec::new();
     for is_inactive in [false, true] {
         let mut racks: BTreeMap<Option<&str>, Vec<i32>> = BTreeMap::new();
-        for broker in image.brokers().filter(|broker| image.is_active(broker.broker_id) != is_inactive) {
+        let usable = image.brokers().filter(|broker| image.accepts_replicas(broker.broker_id));
+        for broker in usable.filter(|broker| image.is_active(broker.broker_id) != is_inactive) {
             racks.entry(broker.rack.as_deref()).or_default().push(broker.broker_id);
         }
         let longest = racks.values().map(Vec::len).max().unwrap_or(0);

@@ -14,6 +14,7 @@ use super::client_quota::{QuotaEntity, QuotaValue};
 use super::delegation_token::DelegationToken;
 use super::image::{BrokerRegistration, ConfigResource, Image, Topic};
 use super::metadata_version::MetadataVersion;
+use super::node_state::NodeState;
 use super::partition::PartitionState;
 use super::scram_credential::StoredScramCredential;
 use super::serde_adapters;
@@ -56,6 +57,9 @@ pub enum Record {
         name: String,
         /// The partitions, by index.
         partitions: Vec<PartitionState>,
+        /// See [`Image::follows_default_factor`].
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        follows_default_factor: bool,
     },
     /// The config overrides of a resource.
     Configs {
@@ -82,6 +86,15 @@ pub enum Record {
     },
     /// A delegation token.
     DelegationToken(DelegationToken),
+    /// The lifecycle state of a node.
+    Node {
+        /// The node's ID.
+        node_id: i32,
+        /// Its state.
+        state: NodeState,
+    },
+    /// The highest node ID that was allocated to a joining node.
+    LastAllocatedNodeId(i32),
 }
 
 /// A snapshot record that no valid image can produce.
@@ -116,6 +129,7 @@ impl Image {
             id: topic.id,
             name: topic.name.to_string(),
             partitions: topic.partitions.clone(),
+            follows_default_factor: self.follows_default_factor(topic.id),
         });
         let configs = self
             .all_configs()
@@ -130,7 +144,11 @@ impl Image {
         });
         let tokens = self.tokens().map(|token| Record::DelegationToken((**token).clone()));
         let security_records = acls.chain(scram).chain(tokens);
-        std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas).chain(security_records)
+        let nodes = self.node_states().map(|(node_id, state)| Record::Node { node_id, state });
+        let last_id =
+            (self.last_allocated_node_id > 0).then_some(Record::LastAllocatedNodeId(self.last_allocated_node_id));
+        let records = std::iter::once(cluster).chain(brokers).chain(topics).chain(configs).chain(quotas);
+        records.chain(security_records).chain(nodes).chain(last_id)
     }
 
     /// Adds a record's content. An image is restored by adding all its records to an empty image.
@@ -160,12 +178,19 @@ impl Image {
             Record::Broker(broker) => {
                 Arc::make_mut(&mut self.brokers).insert(broker.broker_id, Arc::new(broker));
             }
-            Record::Topic { id, name, partitions } => {
+            Record::Topic { id, name, partitions, follows_default_factor } => {
                 if partitions.is_empty() || self.topic_by_id(id).is_some() || self.topic(&name).is_some() {
                     return Err(InvalidRecord::Topic { name, id });
                 }
                 self.insert_topic(Topic { id, name: name.into(), partitions });
+                if follows_default_factor {
+                    self.default_factor_topics.insert(id, ());
+                }
             }
+            Record::Node { node_id, state } => {
+                Arc::make_mut(&mut self.nodes).insert(node_id, state);
+            }
+            Record::LastAllocatedNodeId(node_id) => self.last_allocated_node_id = node_id,
             Record::Configs { resource, configs } => {
                 self.configs.insert(resource, Arc::new(configs));
             }

@@ -92,6 +92,9 @@ impl Image {
         *partitions_left = partitions_left.checked_sub(new.assignments.len()).ok_or_else(too_many_partitions)?;
         let partitions = new.assignments.iter().map(|replicas| self.new_partition(replicas)).collect();
         self.insert_topic(Topic { id: new.id, name: new.name.as_str().into(), partitions });
+        if new.follows_default_factor {
+            self.default_factor_topics.insert(new.id, ());
+        }
         if !new.configs.is_empty() {
             self.configs.insert(ConfigResource::Topic(new.name.clone()), Arc::new(new.configs.clone()));
         }

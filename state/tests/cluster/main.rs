@@ -49,7 +49,7 @@ fn cluster_with_brokers(brokers: i32) -> Image {
 
 fn topic(name: &str, id: u8, assignments: &[&[i32]]) -> NewTopic {
     let assignments = assignments.iter().map(|replicas| replicas.to_vec()).collect();
-    NewTopic { name: name.to_owned(), id: uuid(id), assignments, configs: BTreeMap::new() }
+    NewTopic { name: name.to_owned(), id: uuid(id), assignments, configs: BTreeMap::new(), ..Default::default() }
 }
 
 fn create(image: &mut Image, new: NewTopic) -> Result<(), ErrorCode> {

@@ -49,7 +49,7 @@ fn random_command(random: &mut fastrand::Rng, image: &Image, step: u32) -> Comma
                 id[0] = random.u8(0..200);
                 let assignments = vec![replicas; random.usize(1..3)];
                 let configs = BTreeMap::from([("k".to_owned(), step.to_string())]);
-                topics.push(NewTopic { name: name(random), id: Uuid(id), assignments, configs });
+                topics.push(NewTopic { name: name(random), id: Uuid(id), assignments, configs, ..Default::default() });
             }
             Command::CreateTopics(topics)
         }

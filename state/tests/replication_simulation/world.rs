@@ -174,7 +174,8 @@ impl World {
         let min_isr = ("min.insync.replicas".to_owned(), self.setup.min_isr.to_string());
         let name = "t".to_owned();
         let configs = BTreeMap::from([min_isr]);
-        let topic = NewTopic { name, id: PARTITION.topic_id, assignments: vec![vec![0, 1, 2]], configs };
+        let topic =
+            NewTopic { name, id: PARTITION.topic_id, assignments: vec![vec![0, 1, 2]], configs, ..Default::default() };
         let created = image.apply(&Command::CreateTopics(vec![topic])).into_items();
         assert_eq!(created, [Ok(())]);
         self.images.push(image);

@@ -47,6 +47,7 @@ impl GroupBroker {
             id: id(index),
             assignments: vec![vec![0]; partition_count()],
             configs: BTreeMap::new(),
+            ..Default::default()
         };
         image.apply(&Command::CreateTopics(topic_names.iter().enumerate().map(topic).collect()));
         GroupBroker {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::{MultiNodeConfig, QuorumConfig};
+use raft::{MultiNodeConfig, NodeRole, QuorumConfig};
 use security::Secret;
 use state::cluster::Image;
 use state::group::GroupConfig;
@@ -258,6 +258,16 @@ impl BrokerConfig {
             retry_backoff_ms: values.unsigned("controller.quorum.retry.backoff.ms").max(1),
             ..QuorumConfig::new(&self.data_dir, self.node_id)
                 .with_fetch_timeout_ms(values.unsigned("controller.quorum.fetch.timeout.ms"))
+        }
+    }
+
+    /// Returns what this node announces about itself to the other members.
+    pub(crate) fn node_role(&self) -> NodeRole {
+        NodeRole {
+            is_broker: self.roles() != Roles::Controller,
+            is_controller: self.roles() != Roles::Broker,
+            is_listed: self.membership.as_ref().is_some_and(|membership| membership.own_node.is_some()),
+            ..NodeRole::default()
         }
     }
 

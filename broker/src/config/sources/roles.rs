@@ -73,7 +73,12 @@ mod tests {
     /// Chooses the mode of node 2 with `settings` and a metadata log that lists `voters`. A log whose only voter is
     /// node 2 counts as standalone.
     fn reconcile(settings: &str, voters: &[i32]) -> Result<(NodeMode, String), String> {
-        let stored = StoredMembers { voters: voters.to_vec(), observers: Vec::new(), is_standalone: voters == [2] };
+        let stored = StoredMembers {
+            voters: voters.to_vec(),
+            observers: Vec::new(),
+            is_standalone: voters == [2],
+            ..Default::default()
+        };
         let stored = Some(&stored).filter(|_| !voters.is_empty());
         let (source, warning) = load(&format!("node.id=2 {settings}")).reconcile(2, stored)?;
         source.resolve(&Image::default(), -1)?;

@@ -220,6 +220,7 @@ mod tests {
             id: Uuid([name.as_bytes()[0]; 16]),
             assignments: vec![vec![1, 2]],
             configs: BTreeMap::from([("min.insync.replicas".to_owned(), min_isr.to_owned())]),
+            ..Default::default()
         };
         image.apply(&Command::CreateTopics([("a", "2"), ("b", "1")].map(topic).into()));
         image.apply(&Command::FenceBroker(incarnations[1]));

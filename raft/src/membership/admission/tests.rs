@@ -11,7 +11,7 @@ fn log_id(term: u64, index: u64) -> LogId {
 }
 
 fn member(node_id: i32) -> Member {
-    Member { node_id, directory_id: Uuid([node_id as u8; 16]).to_string(), address: None }
+    Member { node_id, directory_id: Uuid([node_id as u8; 16]).to_string(), address: None, ..Member::default() }
 }
 
 /// Builds the status report of one of three voters, whose log ends at `index` and is fully committed.
@@ -41,7 +41,7 @@ fn controller(node_id: i32, index: u64) -> NodeReport {
 }
 
 fn decision(own: NodeReport, peers: &[NodeReport], grace_expired: bool) -> AdmissionDecision {
-    decide(&AdmissionInputs { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired })
+    decide(&AdmissionInputs { own: &own, peers, is_list_complete: peers.len() == 2, grace_expired, may_rejoin: false })
 }
 
 #[test]

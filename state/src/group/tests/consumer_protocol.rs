@@ -29,6 +29,7 @@ pub(super) fn topics(partitions: &[usize]) -> Topics {
         id: id(index + 1),
         assignments: vec![vec![0]; *partitions],
         configs: BTreeMap::new(),
+        ..Default::default()
     };
     image.apply(&Command::CreateTopics((0..).zip(partitions).map(topic).collect()));
     Topics::new(Arc::new(image))
