@@ -13,7 +13,7 @@ use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
 use crate::state_machine::StateMachine;
 use crate::wal::WalStore;
-use crate::{dir_listing, format_version, runtime};
+use crate::{dir_listing, format_version, release_marker, runtime};
 
 /// A directory lock, released on drop.
 pub(crate) type DirectoryLock = Box<dyn Send + Sync>;
@@ -172,6 +172,10 @@ pub(crate) fn read_identity(config: &QuorumConfig) -> Result<Option<MetaProperti
 pub(crate) fn write_identity(disk: &dyn Disk, dir: &Path, properties: &MetaProperties) -> Result<(), RaftError> {
     file_io::create_dir(disk, dir).map_err(RaftError::io("create", dir))?;
     let _lock = lock(disk, dir)?;
+    // A release that reads only format 1 would ignore these ids, and appear in the quorum as another member.
+    if properties.member_id.is_some() || properties.recovery.count > 0 {
+        format_version::raise(disk, dir, format_version::V2)?;
+    }
     // The copy of the identity in `node.state` is authoritative, so it is written before `meta.properties`.
     if let Some(state) = NodeState::read(disk, dir)? {
         NodeState { meta: properties.clone(), ..state }.write(disk, dir)?;
@@ -200,21 +204,24 @@ impl Directory {
         // offline and to impersonate the server.
         disk.restrict_permissions(&dir);
         let lock = lock(disk, &dir)?;
+        let format = format_version::check(disk, &config.dir)?;
         let state = match NodeState::read(disk, &config.dir)? {
             Some(state) if state.meta == meta => state,
             found => {
                 // Treat the directory as restored from a copy if `node.state` holds other ids than `meta.properties`,
-                // or was lost. A missing file counts as lost only in the current directory format, which always has
-                // that file.
-                let is_lost =
-                    found.is_some() || format_version::check(disk, &config.dir)? >= Some(format_version::VERSION);
+                // or was lost. A missing file counts as lost only from format 2 on, which always has that file.
+                let is_lost = found.is_some() || format >= Some(format_version::V2);
                 let state = if is_lost { NodeState::restored(meta) } else { NodeState::intact(meta) };
                 state.write(disk, &config.dir)?;
                 state
             }
         };
-        format_version::upgrade(disk, &config.dir)?;
-        remove_temp_files(disk, &dir)?;
+        let can_roll_back = format == Some(format_version::V1);
+        if can_roll_back {
+            release_marker::discard_outdated_files(disk, &config.dir)?;
+        }
+        format_version::raise(disk, &config.dir, format_version::V1)?;
+        remove_temp_files(disk, &dir, can_roll_back)?;
         // Sync the directory, because a killed process may have left directory entries that are visible but not yet
         // durable.
         disk.sync_dir(&dir).map_err(RaftError::io("flush", &dir))?;
@@ -243,8 +250,11 @@ pub(crate) fn lock(disk: &dyn Disk, dir: &Path) -> Result<DirectoryLock, RaftErr
 }
 
 /// Removes temporary files left by a crash.
-fn remove_temp_files(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+fn remove_temp_files(disk: &dyn Disk, dir: &Path, keeps_marker: bool) -> Result<(), RaftError> {
     for path in dir_listing::list(disk, dir, file_io::TEMP_SUFFIX)? {
+        if keeps_marker && path.ends_with(release_marker::FILE_NAME) {
+            continue;
+        }
         // The file may be gone: a quorum that this process just shut down may have renamed its last snapshot since the
         // directory was listed.
         file_io::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;

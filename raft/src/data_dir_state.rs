@@ -12,10 +12,12 @@ use storage::{Disk, file_io};
 use crate::config::METADATA_DIR;
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
-use crate::{disk_frame, format_version};
+use crate::disk_frame;
 
 const FILE_NAME: &str = "node.state";
 const KIND: u8 = 25;
+/// The version of this file's layout: the data format that introduced it.
+const LAYOUT: u32 = 2;
 
 /// The content of the `node.state` file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,7 +57,7 @@ impl NodeState {
             return Ok(None);
         };
         let stored = disk_frame::decode_json::<NodeStateFile>(&bytes, KIND)
-            .filter(|stored| stored.format == format_version::VERSION);
+            .filter(|stored| stored.format == LAYOUT);
         let Some(stored) = stored else { return Ok(None) };
         let Some(meta) = MetaProperties::from_text(&stored.meta_properties) else { return Ok(None) };
         if disk.open(&path, false).map_err(RaftError::io("open", &path))?.identity() != stored.file_identity {
@@ -69,7 +71,7 @@ impl NodeState {
         let path = path(data_dir);
         let written = file_io::replace_file(disk, &path, |out| {
             let stored = NodeStateFile {
-                format: format_version::VERSION,
+                format: LAYOUT,
                 meta_properties: self.meta.to_text(),
                 is_stale: self.is_stale,
                 is_restored: self.is_restored,

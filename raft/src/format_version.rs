@@ -1,14 +1,15 @@
-//! Checks and upgrades the format version of a data directory. [`storage::format_version`] describes the versions.
+//! Checks the format version of a data directory, and raises it together with the metadata version.
+//! [`storage::format_version`] describes the versions.
 
+use std::io;
 use std::path::Path;
 
+use state::cluster::MetadataVersion;
 use storage::format_version::{self, FILE_NAME, NEWEST, parse};
+pub(crate) use storage::format_version::{V1, V2};
 use storage::{Disk, file_io};
 
 use crate::error::RaftError;
-
-/// The data directory format version that this crate's files need. Version 3 adds only the storage crate's journal.
-pub(crate) const VERSION: u32 = format_version::V2;
 
 /// Returns the directory's format version, or `None` if there is no `ottla-format` file.
 ///
@@ -32,8 +33,8 @@ pub(crate) fn check(disk: &dyn Disk, dir: &Path) -> Result<Option<u32>, RaftErro
     Err(RaftError::Mismatch { path, reason })
 }
 
-/// Rewrites `ottla-format` if it holds no valid version. The caller must know from another file that the directory is
-/// in the current version.
+/// Rewrites `ottla-format` if it holds no valid version. The caller must know from `node.state` that this release can
+/// read the directory. The version is raised further once the metadata has been loaded.
 pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
     let path = dir.join(FILE_NAME);
     let content = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))?;
@@ -41,23 +42,36 @@ pub(crate) fn repair(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
         return Ok(());
     }
     tracing::warn!(path = %path.display(), "rewriting a damaged file");
-    write(disk, dir)
+    format_version::raise(disk, dir, V2).map_err(RaftError::io("write", &path))
 }
 
-/// Durably upgrades `ottla-format` to the current version. Must complete before writing anything that an earlier
-/// release would misread. The caller must hold the directory lock and have synced the directory.
+/// Durably raises `ottla-format` to at least `version`. The caller must have synced the directory since it was opened.
 ///
 /// # Errors
 /// See [`check`].
-pub(crate) fn upgrade(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    if check(disk, dir)? >= Some(VERSION) {
+pub(crate) fn raise(disk: &dyn Disk, dir: &Path, version: u32) -> Result<(), RaftError> {
+    if check(disk, dir)? >= Some(version) {
         return Ok(());
     }
-    write(disk, dir)
+    format_version::raise(disk, dir, version).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
 }
 
-fn write(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
-    format_version::raise(disk, dir, VERSION).map_err(RaftError::io("write", &dir.join(FILE_NAME)))
+/// The format of a directory whose metadata has this version.
+pub(crate) fn required_for(version: MetadataVersion) -> u32 {
+    match version {
+        MetadataVersion(..=1) => V1,
+        MetadataVersion::V2 => V2,
+        _ => format_version::V4,
+    }
+}
+
+/// Raises the format of the data directory around `metadata_dir`. Must complete before the metadata log or a snapshot
+/// holds anything of `version`, so that an earlier release rejects the directory instead of misreading it.
+pub(crate) fn prepare_for(disk: &dyn Disk, metadata_dir: &Path, version: MetadataVersion) -> io::Result<()> {
+    match metadata_dir.parent().filter(|_| version > MetadataVersion::V1) {
+        Some(data_dir) => raise(disk, data_dir, required_for(version)).map_err(io::Error::other),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]
@@ -67,26 +81,19 @@ mod tests {
     use storage::OsDisk;
 
     use super::*;
+    use crate::config::METADATA_DIR;
 
     #[test]
-    fn opening_a_directory_writes_its_format_version() {
+    fn format_follows_the_metadata_version_and_is_never_lowered() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(check(&OsDisk, dir.path()).unwrap(), None);
         assert_eq!(check(&OsDisk, &dir.path().join("none")).unwrap(), None);
-        for _ in 0..2 {
-            upgrade(&OsDisk, dir.path()).unwrap();
-            assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(VERSION));
+        raise(&OsDisk, dir.path(), V1).unwrap();
+        for (metadata_version, format) in [(1, 1), (2, 2), (3, 4), (2, 4), (MetadataVersion::LATEST.0, NEWEST)] {
+            prepare_for(&OsDisk, &dir.path().join(METADATA_DIR), MetadataVersion(metadata_version)).unwrap();
+            assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), format!("version={format}\n"));
         }
-        assert_eq!(fs::read_to_string(dir.path().join(FILE_NAME)).unwrap(), "version=2\n");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no temporary file remains");
-    }
-
-    #[test]
-    fn directory_with_a_journal_keeps_its_format_version() {
-        let dir = tempfile::tempdir().unwrap();
-        format_version::raise(&OsDisk, dir.path(), NEWEST).unwrap();
-        upgrade(&OsDisk, dir.path()).unwrap();
-        assert_eq!(check(&OsDisk, dir.path()).unwrap(), Some(NEWEST));
     }
 
     #[test]
@@ -100,7 +107,7 @@ mod tests {
             ("version=two\n", "no valid format version"),
         ] {
             fs::write(&path, text).unwrap();
-            for result in [check(&OsDisk, dir.path()).map(drop), upgrade(&OsDisk, dir.path())] {
+            for result in [check(&OsDisk, dir.path()).map(drop), raise(&OsDisk, dir.path(), V2)] {
                 let error = result.unwrap_err().to_string();
                 assert!(error.contains(expected) && error.lines().count() == 1, "{text:?}: {error}");
             }

@@ -39,6 +39,7 @@ mod quorum;
 mod quorum_change;
 mod quorum_description;
 mod recover;
+mod release_marker;
 mod runtime;
 mod server;
 mod snapshot;

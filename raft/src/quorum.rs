@@ -17,6 +17,7 @@ use crate::config::{MultiNodeConfig, QuorumConfig};
 use crate::data_dir::{self, DirectoryLock, OpenedDirectory, run_blocking};
 use crate::data_dir_state::NodeState;
 use crate::error::{ProposeError, RaftError};
+use crate::format_version;
 use crate::handles::RaftHandles;
 use crate::initial_users;
 use crate::membership::change_requests;
@@ -385,6 +386,9 @@ impl Quorum {
         let raft = Raft::new(id, Arc::new(raft_config), network, wal.clone(), state_machine)
             .await
             .map_err(|error| RaftError::NotStarted(error.to_string()))?;
+        // `ottla-format` may have been lost or repaired.
+        let format = format_version::required_for(published.image().metadata_version());
+        run_blocking(config, move |config| format_version::raise(&*config.disk, &config.dir, format)).await?;
         let propose_timeout = Duration::from_millis(config.propose_timeout_ms);
         let proposals = ProposalQueue::spawn(raft.clone(), propose_timeout, Arc::clone(&metrics));
         Ok(Quorum(Arc::new(Inner {

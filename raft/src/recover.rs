@@ -21,7 +21,7 @@ use crate::quarantine::set_aside;
 use crate::transport::peer_positions;
 use crate::types::{LogId, Member, Membership, SnapshotMeta, Vote, is_dynamic, node_id};
 use crate::wal::{self, Checkpoint, SalvagedLog};
-use crate::{format_version, snapshot};
+use crate::{format_version, release_marker, snapshot};
 
 /// What a recovery from one data directory keeps and may lose.
 #[derive(Clone, Debug)]
@@ -81,6 +81,9 @@ pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, R
 /// See [`plan_recovery`]. Also fails on I/O errors.
 pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
     let metadata = SalvagedMetadata::read(disk, data_dir)?;
+    if format_version::check(disk, data_dir)? == Some(format_version::V1) {
+        release_marker::discard_outdated_files(disk, data_dir)?;
+    }
     let plan = metadata.plan(salvage::apply(disk, data_dir)?);
     Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
 }
@@ -186,7 +189,6 @@ impl SalvagedMetadata {
         // Write the new recovery id first, so that the rewritten log never appears under the old id.
         self.meta.recovery = RecoveryId { count: self.meta.recovery.count + 1, id: random_uuid()?.to_string() };
         NodeState::restored(self.meta.clone()).write(disk, data_dir)?;
-        format_version::upgrade(disk, data_dir)?;
         data_dir::write_identity(disk, data_dir, &self.meta)?;
 
         self.image.recover(self.meta.node_id, &voters);

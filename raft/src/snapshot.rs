@@ -17,6 +17,7 @@ use storage::file_io::{self, FileReader};
 use crate::dir_listing::list;
 use crate::disk_frame::{self, FrameReader, ReadError};
 use crate::error::RaftError;
+use crate::format_version;
 use crate::types::{SnapshotFile, SnapshotMeta};
 
 /// The number of snapshots to keep. The older snapshot is a fallback in case the newest is unreadable.
@@ -84,6 +85,7 @@ pub(crate) fn write_without_cleanup(
     meta: &SnapshotMeta,
     image: &Image,
 ) -> io::Result<PathBuf> {
+    format_version::prepare_for(disk, dir, image.metadata_version())?;
     let path = dir.join(format!("snapshot-{}{SUFFIX}", snapshot_id(meta.last_log_id.as_ref())));
     file_io::replace_file(disk, &path, |file| {
         let mut out = ChecksumWriter { out: file, crc: 0, buffer: Vec::new() };

@@ -262,7 +262,7 @@ fn cluster_id_survives_crashes_after_the_first_start() {
             states += 1;
             crash(&disk, &mut rng);
             let version = crate::format_version::check(&disk, &config.dir).unwrap();
-            assert_eq!(version, Some(2), "the format version was lost after a successful open");
+            assert_eq!(version, Some(1), "the format version was lost after a successful open");
         }
         states
     });

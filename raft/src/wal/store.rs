@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader};
+use state::cluster::{Command, MetadataVersion};
+use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
@@ -110,7 +111,7 @@ impl WalStore {
 
     async fn write(&self, plan: WritePlan) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
-        self.writer.send(Job { plan, last_index: None, completion: Completion::Reply(reply) }).await?;
+        self.writer.send(Job { plan, last_index: None, raised_version: None, completion: Completion::Reply(reply) }).await?;
         done.await.unwrap_or_else(|_| Err(io::Error::other("the metadata log is closed")))
     }
 
@@ -232,13 +233,14 @@ impl RaftLogStorage<TypeConfig> for WalStore {
             sizes.push(u32::try_from(size).map_err(write_failed)?);
         }
         let last_index = entries.last().map(|entry| entry.log_id.index);
+        let raised_version = entries.iter().filter_map(raised_version).max();
         let plan = {
             let mut state = self.state();
             check_contiguous(state.next_index(), &entries).map_err(write_failed)?;
             state.append(entries, bytes, &sizes, self.writer.written_end.load(Ordering::Acquire))
         };
         self.writer
-            .send(Job { plan, last_index, completion: Completion::Flushed(callback) })
+            .send(Job { plan, last_index, raised_version, completion: Completion::Flushed(callback) })
             .await
             .map_err(write_failed)
     }
@@ -264,6 +266,16 @@ impl RaftLogStorage<TypeConfig> for WalStore {
         let plan = self.state().purge(log_id);
         self.write(plan).await.map_err(write_failed)
     }
+}
+
+/// The metadata version that `entry` raises the log to, if it does.
+fn raised_version(entry: &Entry) -> Option<MetadataVersion> {
+    let EntryPayload::Normal(proposal) = &entry.payload else { return None };
+    let version = |command: &Command| match command {
+        Command::RaiseMetadataVersion(version) => Some(*version),
+        _ => None,
+    };
+    proposal.0.iter().filter_map(version).max()
 }
 
 /// Rejects an append that would leave a gap, which would otherwise be detected only at the next start.

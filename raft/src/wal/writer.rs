@@ -11,12 +11,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use openraft::storage::LogFlushed;
+use state::cluster::MetadataVersion;
 use storage::{Disk, DiskFile, file_io};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::checkpoint::{Checkpoint, WalPosition};
 use super::memory_state::WritePlan;
+use crate::format_version;
 use crate::mutex::lock;
 use crate::types::{LogId, TypeConfig};
 
@@ -60,6 +62,8 @@ pub(super) struct Job {
     pub(super) plan: WritePlan,
     /// The index of the job's last entry, if it has entries.
     pub(super) last_index: Option<u64>,
+    /// The highest metadata version that the job's entries raise the log to, if any of them does.
+    pub(super) raised_version: Option<MetadataVersion>,
     pub(super) completion: Completion,
 }
 
@@ -206,6 +210,9 @@ impl WriterThread {
     }
 
     fn write_with_checkpoint(&mut self, jobs: &[Job]) -> io::Result<()> {
+        if let Some(version) = jobs.iter().filter_map(|job| job.raised_version).max() {
+            format_version::prepare_for(&*self.disk, &self.dir, version)?;
+        }
         if !jobs.is_empty() {
             self.write_all(jobs)?;
             self.checkpoint.durable = self.active.end();

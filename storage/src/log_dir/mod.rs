@@ -5,6 +5,7 @@ mod data_loss;
 mod incarnations;
 mod journal_damage;
 mod quarantine;
+mod rollback;
 
 use std::collections::BTreeSet;
 use std::fmt;

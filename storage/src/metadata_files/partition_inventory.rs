@@ -17,7 +17,7 @@ use tracing::debug;
 use super::checkpoint::Checkpoints;
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{read_file, write_file};
+use crate::file_io::{read_file, remove_file, write_file};
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
 
@@ -54,6 +54,12 @@ impl Inventory {
         let entries = String::from_utf8_lossy(&content).lines().filter_map(parse_line).collect();
         let is_saved = render(&entries).as_bytes() == content;
         Ok(Inventory { path, state: Mutex::new(InventoryState { entries, is_saved }) })
+    }
+
+    /// Durably removes the file, if there is one.
+    pub(crate) fn discard(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+        remove_file(disk, &dir.join(FILE))?;
+        disk.sync_dir(dir).map_err(StorageError::io("flush", dir))
     }
 
     /// Returns the partition's entry, or `None` if the partition was never recorded or has been removed.
