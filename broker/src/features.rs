@@ -1,9 +1,21 @@
 //! Feature levels (KIP-584), as reported by ApiVersions and accepted by UpdateFeatures.
 //!
-//! Clients enable behavior based on these features, so a feature is listed only if all of that behavior works. Each
-//! feature has a single fixed level, because no other release in the cluster needs a lower one.
+//! Clients enable behavior based on these features, so a feature is listed only if all of that behavior works. Kafka's
+//! features have a single fixed level, because no other release in the cluster needs a lower one. Only Ottla's own
+//! metadata version changes, when an upgrade is finalized.
 
 use std::ops::RangeInclusive;
+
+use state::cluster::MetadataVersion;
+
+/// The feature whose level is the cluster's [`MetadataVersion`].
+pub(crate) use client::health::METADATA_VERSION_FEATURE as OTTLA_METADATA_VERSION;
+pub(crate) const KAFKA_METADATA_VERSION: &str = "metadata.version";
+/// The `metadata.version` level of Apache Kafka 4.3.
+pub(crate) const KAFKA_METADATA_LEVEL: i16 = 30;
+/// The other features that `kafka-features upgrade --release-version 4.3` sets to level 1.
+pub(crate) const OTHER_RELEASE_FEATURES: [&str; 4] =
+    ["eligible.leader.replicas.version", "kraft.version", "share.version", "streams.version"];
 
 pub(crate) struct Feature {
     pub(crate) name: &'static str,
@@ -13,17 +25,19 @@ pub(crate) struct Feature {
     pub(crate) level: i16,
 }
 
-/// All features, sorted by name.
-pub(crate) static FEATURES: &[Feature] = &[
-    // The consumer group protocol (KIP-848).
-    Feature { name: "group.version", levels: 0..=1, level: 1 },
-    // Level 30 is the metadata version of Apache Kafka 4.3. Tools and web consoles do not recognize a cluster without
-    // this feature.
-    Feature { name: "metadata.version", levels: 7..=30, level: 30 },
-    // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
-    Feature { name: "transaction.version", levels: 0..=2, level: 2 },
-];
-
-pub(crate) fn feature(name: &str) -> Option<&'static Feature> {
-    FEATURES.iter().find(|feature| feature.name == name)
+/// All features of a cluster with the metadata version `finalized`, sorted by name.
+pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
+    vec![
+        // The consumer group protocol (KIP-848).
+        Feature { name: "group.version", levels: 0..=1, level: 1 },
+        // Tools and web consoles do not recognize a cluster without this feature.
+        Feature { name: KAFKA_METADATA_VERSION, levels: 7..=KAFKA_METADATA_LEVEL, level: KAFKA_METADATA_LEVEL },
+        Feature {
+            name: OTTLA_METADATA_VERSION,
+            levels: 1..=MetadataVersion::LATEST.0.cast_signed(),
+            level: finalized.0.cast_signed(),
+        },
+        // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
+        Feature { name: "transaction.version", levels: 0..=2, level: 2 },
+    ]
 }

@@ -23,7 +23,8 @@ use tracing::{error, info, warn};
 use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
 use crate::cluster::{
-    Cluster, ControllerSession, PeerCredentials, remove_expired_tokens, replicate_internal_topics, run_image_applier,
+    Cluster, ControllerSession, PeerCredentials, finalize_after_delay, remove_expired_tokens,
+    replicate_internal_topics, run_image_applier,
 };
 use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
 use crate::coordinator::track_leadership;
@@ -230,6 +231,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_disk_watchdog(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
+    tokio::spawn(finalize_after_delay(Arc::clone(broker.cluster()), stopped.clone()));
     tokio::spawn(remove_expired_tokens(Arc::clone(broker.cluster()), stopped.clone()));
 }
 

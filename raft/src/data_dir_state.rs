@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use storage::{Disk, file_io};
 
 use crate::config::METADATA_DIR;
+use crate::disk_frame;
 use crate::error::RaftError;
 use crate::meta_properties::MetaProperties;
-use crate::disk_frame;
 
 const FILE_NAME: &str = "node.state";
 const KIND: u8 = 25;
@@ -56,8 +56,7 @@ impl NodeState {
         let Some(bytes) = file_io::read_file(disk, &path).map_err(RaftError::io("read", &path))? else {
             return Ok(None);
         };
-        let stored = disk_frame::decode_json::<NodeStateFile>(&bytes, KIND)
-            .filter(|stored| stored.format == LAYOUT);
+        let stored = disk_frame::decode_json::<NodeStateFile>(&bytes, KIND).filter(|stored| stored.format == LAYOUT);
         let Some(stored) = stored else { return Ok(None) };
         let Some(meta) = MetaProperties::from_text(&stored.meta_properties) else { return Ok(None) };
         if disk.open(&path, false).map_err(RaftError::io("open", &path))?.identity() != stored.file_identity {

@@ -171,7 +171,11 @@ impl Quorum {
         if let Some(node) = &self.0.node {
             return change_requests::request(node, &self.0.handles, change).await;
         }
+        let is_dry_run = matches!(change, QuorumChange::CheckMetadataVersion(_));
         let command = change_requests::standalone_command(change, &self.status())?;
+        if is_dry_run {
+            return Ok(());
+        }
         let outcome = self.propose(command).await;
         let outcome = outcome.map_err(|error| ApiError::new(ErrorCode::REQUEST_TIMED_OUT, error.to_string()))?;
         outcome.into_items().into_iter().collect()
@@ -488,14 +492,13 @@ impl Quorum {
             unclean_leader_election: self.0.config.unclean_leader_election,
         };
         let upgrade = async {
-            // Do not raise the metadata version if there are observers. They may run an older release, and a single
-            // node has no connection to them through which to find out.
-            if self.image().metadata_version() < MetadataVersion::LATEST && self.status().observers.is_empty() {
+            // Only a new cluster starts at the latest version. An upgraded one can be rolled back until it is finalized.
+            if self.image().cluster_id().is_none() {
                 self.propose(Command::RaiseMetadataVersion(MetadataVersion::LATEST)).await?;
             }
             Ok(())
         };
-        let (created, upgraded, elected) = tokio::join!(self.propose(created), upgrade, self.propose(elected));
+        let (upgraded, created, elected) = tokio::join!(upgrade, self.propose(created), self.propose(elected));
         upgraded.map_err(not_started)?;
         elected.map_err(not_started)?;
         for item in created.map_err(not_started)?.into_items() {

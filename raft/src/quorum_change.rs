@@ -8,6 +8,8 @@ use state::cluster::MetadataVersion;
 pub enum QuorumChange {
     /// Raises the metadata version, if every member supports that version.
     RaiseMetadataVersion(MetadataVersion),
+    /// Checks whether the metadata version could be raised, and changes nothing.
+    CheckMetadataVersion(MetadataVersion),
     /// Makes an observer a voter (KIP-853).
     AddVoter(VoterKey),
     /// Makes a voter an observer (KIP-853). It is not promoted again automatically.

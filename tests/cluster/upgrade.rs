@@ -1,19 +1,35 @@
-//! A rolling upgrade from the previous release, under acks=all load and metadata changes.
+//! A rolling upgrade from the previous release, and its rollback, under acks=all load and metadata changes.
 //!
 //! `cargo xtask upgrade` builds that release from the git history and runs these tests.
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use fastrand::Rng;
-use test_support::binary_under_test::ottla_path;
+use protocol::ErrorCode;
+use test_support::binary_under_test::{ottla, ottla_path};
 use test_support::supervisor::Supervisor;
+use test_support::topics::send_once;
 
 use crate::node_authentication::{SECRET, add_secret_under_load};
+use crate::test_cluster::create_topic;
+use crate::workload::metadata_changes::{delete_topic, set_retention_bytes};
+use crate::workload::segments::segment_paths;
 use crate::workload::{SETTINGS, Workload};
 
 /// How long the cluster works in each mix of releases.
 const MIXED_VERSION_DURATION: Duration = Duration::from_secs(2);
+
+/// Makes the journal so small that this load would create one.
+const SMALL_JOURNAL: &str = "ottla.log.journal.bytes=1048576";
+/// Segments are small, and are deleted promptly once a topic has a size limit.
+const RETENTION_SETTINGS: [&str; 3] =
+    ["log.segment.bytes=1048576", "log.retention.ms=-1", "log.retention.check.interval.ms=200"];
+/// Topics whose files the previous release deletes after the rollback.
+const TRIMMED_TOPIC: &str = "trimmed";
+const RECREATED_TOPIC: &str = "recreated";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Order {
@@ -43,6 +59,132 @@ async fn a_rolling_upgrade_can_add_the_cluster_secret() {
 #[ignore = "needs the previous release: cargo xtask upgrade"]
 async fn a_rolling_upgrade_keeps_the_cluster_secret() {
     add_secret_under_load(Supervisor::new(3, &previous_binary(), &[&SETTINGS[..], &[SECRET]].concat())).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs the previous release: cargo xtask upgrade"]
+async fn an_upgrade_can_be_rolled_back_until_it_is_finalized() {
+    let (previous, current) = (previous_binary(), PathBuf::from(ottla_path()));
+    let settings = [&SETTINGS[..], &RETENTION_SETTINGS].concat();
+    let mut nodes = Supervisor::new(3, &previous, &settings);
+    nodes.start_all();
+    let mut workload = Workload::start(&mut nodes, Rng::with_seed(1)).await;
+    for id in [1, 2, 3] {
+        nodes.node(id).stop();
+        start_as(&mut nodes, &mut workload, id, &current).await;
+        if id == 2 {
+            for flags in [&["--dry-run"][..], &[]] {
+                let refusal = finalize(&nodes, flags).unwrap_err();
+                assert!(refusal.contains("Node 3 "), "{refusal}");
+            }
+        }
+    }
+    finalize(&nodes, &["--dry-run"]).unwrap();
+    fill_topics(&mut nodes).await;
+    workload.verify(&mut nodes).await;
+    workload.await_progress(&mut nodes).await;
+
+    for id in [1, 2, 3] {
+        if id == 2 {
+            nodes.node(id).kill()
+        } else {
+            nodes.node(id).stop()
+        }
+        start_as(&mut nodes, &mut workload, id, &previous).await;
+    }
+    delete_files(&mut nodes).await;
+    workload.verify(&mut nodes).await;
+    workload.await_progress(&mut nodes).await;
+
+    for id in [1, 2, 3] {
+        if id == 3 {
+            nodes.node(id).kill()
+        } else {
+            nodes.node(id).stop()
+        }
+        start_as(&mut nodes, &mut workload, id, &current).await;
+    }
+    workload.verify(&mut nodes).await;
+    // A node that took the deleted files for lost data would have raised the format in order to report that.
+    assert_eq!(formats(&nodes), [1; 3]);
+
+    workload.await_progress(&mut nodes).await;
+    finalize(&nodes, &[]).unwrap();
+    workload.finish(&mut nodes).await;
+    assert_eq!((formats(&nodes), nodes.restarts), (vec![4; 3], 0));
+    let node = nodes.node(1);
+    let before = files(&node.data_dir);
+    node.settings.retain(|setting| setting != SMALL_JOURNAL);
+    node.program = previous;
+    node.start();
+    assert_eq!(node.wait().code(), Some(1));
+    assert!(node.log().contains("the data directory is in format 4"), "{}", node.log());
+    assert!(files(&node.data_dir) == before, "the previous release changed the directory");
+}
+
+/// Starts a stopped node with `program`, and waits until it is back in sync.
+async fn start_as(nodes: &mut Supervisor, workload: &mut Workload, id: i32, program: &Path) {
+    workload.await_progress(nodes).await;
+    let node = nodes.node(id);
+    node.settings.retain(|setting| setting != SMALL_JOURNAL);
+    node.settings.extend((program == Path::new(ottla_path())).then(|| SMALL_JOURNAL.to_owned()));
+    node.program = program.to_owned();
+    node.start();
+    nodes.wait_until_healthy().await;
+    workload.await_progress(nodes).await;
+}
+
+/// Finalizes the upgrade through node 1, as an operator of Apache Kafka would.
+fn finalize(nodes: &Supervisor, flags: &[&str]) -> Result<(), String> {
+    let mut command = ottla();
+    command.args(["kafka-features", "--bootstrap-server", &nodes.nodes[&1].client_address()]);
+    let output = command.args(["upgrade", "--release-version", "4.3"]).args(flags).output().unwrap();
+    output.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Creates two topics with several segments each.
+async fn fill_topics(nodes: &mut Supervisor) {
+    let cluster = nodes.client().await;
+    for topic in [TRIMMED_TOPIC, RECREATED_TOPIC] {
+        create_topic(&cluster, topic, 1, 3).await;
+        for _ in 0..3 {
+            let send = async |_: &Supervisor| {
+                send_once(&cluster, topic, &vec![0; 600_000]).await.map_err(|error| error.to_string())
+            };
+            nodes.wait_until("a record is acknowledged", send).await;
+        }
+    }
+}
+
+/// Has the nodes delete the first segment of one topic, and replace the other topic with an empty one.
+async fn delete_files(nodes: &mut Supervisor) {
+    let address = nodes.node(1).client_address();
+    assert_eq!(set_retention_bytes(&address, TRIMMED_TOPIC, 1).await, Ok(ErrorCode::NONE));
+    assert_eq!(delete_topic(&address, RECREATED_TOPIC).await, Ok(ErrorCode::NONE));
+    create_topic(&nodes.client().await, RECREATED_TOPIC, 1, 3).await;
+    let is_trimmed = async |nodes: &Supervisor| {
+        let directories = nodes.nodes.values().map(|node| node.data_dir.join(format!("{TRIMMED_TOPIC}-0")));
+        let mut segments = directories.flat_map(|directory| segment_paths(&directory));
+        segments
+            .find(|path| path.ends_with("00000000000000000000.log"))
+            .map_or(Ok(()), |path| Err(format!("{path:?} exists")))
+    };
+    nodes.wait_until("retention deletes a segment", is_trimmed).await;
+}
+
+fn formats(nodes: &Supervisor) -> Vec<u32> {
+    let contents = nodes.nodes.values().map(|node| fs::read(node.data_dir.join("ottla-format")).unwrap());
+    contents.map(|content| storage::format_version::parse(&content).unwrap()).collect()
+}
+
+/// Returns all files under a directory, with their contents.
+fn files(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let files = paths.map(|path| match path.is_dir() {
+        true => files(&path),
+        false => BTreeMap::from([(path.clone(), fs::read(&path).unwrap())]),
+    });
+    files.flatten().collect()
 }
 
 fn previous_binary() -> PathBuf {
@@ -76,6 +218,9 @@ async fn upgrade(order: Order) {
         }
         workload.await_progress(&mut nodes).await;
     }
+    // A controller change may still be under way.
+    nodes.wait_until("the upgrade is finalized", async |nodes| finalize(nodes, &[])).await;
+    workload.await_progress(&mut nodes).await;
     nodes.kill_all();
     nodes.start_all();
     workload.finish(&mut nodes).await;

@@ -4,8 +4,10 @@
 //! clients must find in it. `sample.rs` creates them, and `three_nodes.rs` creates and checks the cluster samples.
 
 mod coordinator_state;
+mod finalization;
 mod groups;
 mod populate;
+mod rollback;
 mod sample;
 mod settings;
 mod state_listing;

@@ -14,7 +14,7 @@ fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     assert_eq!(broker.stop().code(), Some(0));
     let data = broker.data_dir();
     let format = data.join("ottla-format");
-    assert_eq!(fs::read_to_string(&format).unwrap(), "version=2\n");
+    assert_eq!(fs::read_to_string(&format).unwrap(), "version=4\n");
     fs::write(&format, "version=5\n").unwrap();
 
     let before = files(&data);
@@ -32,7 +32,7 @@ fn newer_data_format_is_rejected_with_remedy_and_not_modified() {
     }
     assert_eq!(files(&data), before);
 
-    fs::write(&format, "version=2\n").unwrap();
+    fs::write(&format, "version=4\n").unwrap();
     drop(broker.restart());
 }
 

@@ -9,7 +9,7 @@
 //!   linked, as `cargo build` makes it. Existing samples are never overwritten, and every later release must read
 //!   them. Between two version numbers, VERSION includes a date, as in `0.1.0+2026-12-21`.
 //!
-//! A format change that the previous release would misread needs a new version in `raft/src/format_version.rs`.
+//! A format change that the previous release would misread needs a new version in `storage/src/format_version.rs`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

@@ -62,7 +62,7 @@ async fn light_load_or_a_size_of_zero_creates_no_journal() {
             send_once(&cluster, "orders", b"value").await.unwrap();
         }
         assert!(!broker.data_dir().join(JOURNAL_FILE).exists());
-        assert_eq!(format_file(&broker), "version=2\n");
+        assert_eq!(format_file(&broker), "version=4\n");
     }
 }
 

@@ -1,4 +1,4 @@
-//! `cargo xtask upgrade`: the rolling-upgrade tests, from the previous release to this tree.
+//! `cargo xtask upgrade`: the upgrade and rollback tests, between the previous release and this tree.
 
 use std::fs;
 use std::path::PathBuf;
@@ -21,7 +21,8 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     };
     let mut cargo = process::cargo();
     // Select the whole workspace, as every other check does, so that nothing is compiled again.
-    cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "upgrade::", "--", "--ignored"]);
+    cargo.args(["test", "--locked", "--workspace", "--test", "cluster", "--test", "released"]);
+    cargo.args(["--", "--ignored", "upgrade::", "rollback::"]);
     run_checked(cargo.envs(process::CLIPPY_ENV).env(PREVIOUS_BIN, previous).current_dir(paths::root()))
 }
 

@@ -125,6 +125,7 @@ async fn apply_changes(cluster: &Arc<Cluster>, name: &str, changes: &[Change]) -
     let factor = changes.iter().find_map(Change::replication_factor);
     if let Some(factor) = factor {
         added_replicas(cluster, name, factor)?;
+        cluster.require_metadata_version(MetadataVersion::V2, "the topics file adds replicas").await?;
     }
     let count = changes.iter().find(|change| change.name == declared::PARTITIONS).and_then(|change| change.to.as_ref());
     if let Some(count) = count {
@@ -153,9 +154,6 @@ fn added_replicas(cluster: &Cluster, name: &str, factor: NonZeroUsize) -> Result
             "the topic has more than the declared {factor} replicas, and a broker never removes replicas at startup; \
              change the file, or run `ottla topic alter {name} --replication-factor {factor}`"
         )));
-    }
-    if image.metadata_version() < MetadataVersion::V2 {
-        return Err(invalid("replicas can be added at startup only after all nodes have been upgraded".to_owned()));
     }
     let layout = replica_layout(&image);
     let moves = change_replication_factor(&layout, name, factor).map_err(|error| invalid(error.to_string()))?;

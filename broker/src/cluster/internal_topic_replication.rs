@@ -32,7 +32,7 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
         loop {
             let image = Arc::clone(&images.borrow_and_update());
             let lowest = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).min();
-            let may_act = lowest == Some(cluster.node_id()) && image.metadata_version() >= MetadataVersion::V2;
+            let may_act = lowest == Some(cluster.node_id());
             if may_act && cluster.raise_internal_topic_replication(&image).await {
                 sleep(BACKOFF).await;
             } else if images.changed().await.is_err() {
@@ -47,8 +47,8 @@ pub(crate) async fn replicate_internal_topics(cluster: Arc<Cluster>, mut stop: w
 }
 
 impl Cluster {
-    /// Proposes more replicas or a higher min ISR for the internal topics that need them. Returns whether anything was
-    /// proposed.
+    /// Proposes more replicas or a higher min ISR for the internal topics that need them. Returns whether any topic
+    /// needed a change.
     async fn raise_internal_topic_replication(self: &Arc<Self>, image: &Image) -> bool {
         let (offsets_replicas, transactions) = {
             let config = self.config();
@@ -66,6 +66,11 @@ impl Cluster {
             let replicas = usize::try_from(replicas).unwrap_or(1);
             let additions = replica_additions(image, topic, replicas);
             let command = if !additions.is_empty() {
+                let reason = "an internal topic needs more replicas";
+                if self.require_metadata_version(MetadataVersion::V2, reason).await.is_err() {
+                    // Retry, because the metadata does not change when the last controller has been upgraded.
+                    return true;
+                }
                 info!(topic = name, partitions = additions.len(), replicas, "adding replicas to an internal topic");
                 Command::AddReplicas(additions)
             } else if let Some(min_isr) = min_isr.filter(|min_isr| can_raise_min_isr(image, topic, replicas, *min_isr))

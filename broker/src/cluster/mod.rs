@@ -5,6 +5,7 @@
 
 mod controller_session;
 mod declared_topics;
+mod finalization;
 mod internal_topic_replication;
 mod metadata_budget;
 mod partition_events;
@@ -46,6 +47,7 @@ use peers::Peers;
 use producer_ids::ProducerIds;
 
 pub(crate) use controller_session::ControllerSession;
+pub(crate) use finalization::{finalize_after_delay, raise_metadata_version};
 pub(crate) use internal_topic_replication::replicate_internal_topics;
 pub(crate) use peer_credentials::PeerCredentials;
 pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};

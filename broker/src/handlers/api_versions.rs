@@ -12,7 +12,7 @@ use protocol::messages::{ApiVersionsRequest, EnvelopeRequest, GetTelemetrySubscr
 
 use crate::cluster::PEER_CLIENT_ID_PREFIX;
 use crate::context::Context;
-use crate::features::{FEATURES, Feature};
+use crate::features::{Feature, features};
 
 /// The first version that carries the client software name.
 const FIRST_SOFTWARE_NAME_VERSION: i16 = 3;
@@ -48,22 +48,24 @@ pub(crate) async fn handle(
     if !context.client_id.starts_with(PEER_CLIENT_ID_PREFIX) {
         api_keys.retain(|api| !INTER_BROKER_API_KEYS.contains(&api.api_key));
     }
-    // Use the broker epoch as the features epoch. It grows on every restart, so clients prefer the features of an
-    // upgraded broker.
-    let epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
+    // The features epoch grows on every restart, so that clients prefer the features of an upgraded broker, and when an
+    // upgrade is finalized.
+    let broker_epoch = image.broker(context.broker.node_id()).map_or(0, |registered| registered.epoch);
+    let epoch = broker_epoch + i64::from(image.metadata_version().0);
+    let features = features(image.metadata_version());
     ApiVersionsResponse {
         api_keys,
-        supported_features: supported_features(context.version),
+        supported_features: supported_features(&features, context.version),
         finalized_features_epoch: epoch,
-        finalized_features: finalized_features(),
+        finalized_features: finalized_features(&features),
         ..Default::default()
     }
 }
 
 /// Returns the supported features. Before v4, features with a minimum level of 0 are omitted, because some clients
 /// cannot read them (KAFKA-17492).
-fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
-    let visible = FEATURES.iter().filter(|feature| version >= FIRST_ZERO_LEVEL_VERSION || *feature.levels.start() > 0);
+fn supported_features(features: &[Feature], version: i16) -> Vec<SupportedFeatureKey> {
+    let visible = features.iter().filter(|feature| version >= FIRST_ZERO_LEVEL_VERSION || *feature.levels.start() > 0);
     visible
         .map(|feature| SupportedFeatureKey {
             name: feature.name.into(),
@@ -73,13 +75,13 @@ fn supported_features(version: i16) -> Vec<SupportedFeatureKey> {
         .collect()
 }
 
-fn finalized_features() -> Vec<FinalizedFeatureKey> {
+fn finalized_features(features: &[Feature]) -> Vec<FinalizedFeatureKey> {
     let key = |feature: &Feature| FinalizedFeatureKey {
         name: feature.name.into(),
         max_version_level: feature.level,
         min_version_level: feature.level,
     };
-    FEATURES.iter().map(key).collect()
+    features.iter().map(key).collect()
 }
 
 /// Builds the response to an unsupported ApiVersions version, whose body was not read. `supported` is the supported
@@ -106,14 +108,15 @@ mod tests {
 
     #[test]
     fn features_with_min_level_0_are_hidden_before_v4() {
+        let all = features(state::cluster::MetadataVersion::V1);
         let supported = |version| -> Vec<(String, i16, i16)> {
-            let features = supported_features(version).into_iter();
+            let features = supported_features(&all, version).into_iter();
             features.map(|feature| (feature.name, feature.min_version, feature.max_version)).collect()
         };
         let metadata = ("metadata.version".to_owned(), 7, 30);
-        assert_eq!(supported(3), std::slice::from_ref(&metadata));
-        assert!(supported(4).contains(&metadata) && supported(4).len() == FEATURES.len());
-        let finalized = finalized_features().into_iter().find(|feature| feature.name == metadata.0);
+        assert!(supported(3).contains(&metadata) && supported(3).iter().all(|(_, min, _)| *min > 0));
+        assert!(supported(4).contains(&metadata) && supported(4).len() == all.len());
+        let finalized = finalized_features(&all).into_iter().find(|feature| feature.name == metadata.0);
         assert_eq!(finalized.map(|feature| (feature.min_version_level, feature.max_version_level)), Some((30, 30)));
     }
 

@@ -2,52 +2,90 @@
 //!
 //! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
-//! Each feature has a single fixed level (`features.rs`). A request for that level is a no-op. Any other update is
-//! rejected, with Kafka's message where Kafka would also reject it.
+//! Raising `ottla.metadata.version` finalizes an upgrade. So does an upgrade to the current Kafka release's
+//! `metadata.version`, which is how Kafka's operators finalize. Every other feature has a single fixed level
+//! (`features.rs`): a request for that level is a no-op, and any other update is rejected, with Kafka's message where
+//! Kafka would also reject it.
 
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
 use protocol::messages::update_features::*;
+use raft::QuorumChange;
 use state::acl::Operation;
-use state::cluster::ApiError;
+use state::cluster::{ApiError, MetadataVersion};
 use tracing::info;
 
 use crate::context::Context;
-use crate::features::feature;
+use crate::features::{
+    Feature, KAFKA_METADATA_LEVEL, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION, features,
+};
 
+const UPGRADE: i8 = 1;
 /// The upgrade types: upgrade, safe downgrade and unsafe downgrade.
-const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = 1..=3;
+const UPGRADE_TYPES: std::ops::RangeInclusive<i8> = UPGRADE..=3;
 
 /// Accepts all updates or none.
 pub(crate) async fn handle(context: Context, request: UpdateFeaturesRequest) -> UpdateFeaturesResponse {
-    if let Err(ApiError { error: error_code, message }) = context.check_cluster(Operation::Alter) {
+    if let Err(ApiError { error: error_code, message }) = update(&context, &request).await {
         return UpdateFeaturesResponse { error_code, error_message: Some(message), ..Default::default() };
     }
-    let rejected = request
-        .feature_updates
-        .iter()
-        .find_map(|update| Some((update, rejection_reason(update, context.broker.node_id())?)));
-    let Some((update, reason)) = rejected else {
-        let success_result =
-            |update: FeatureUpdateKey| UpdatableFeatureResult { feature: update.feature, ..Default::default() };
-        let results = request.feature_updates.into_iter().map(success_result).collect();
-        return UpdateFeaturesResponse { results, ..Default::default() };
+    let success_result =
+        |update: FeatureUpdateKey| UpdatableFeatureResult { feature: update.feature, ..Default::default() };
+    let results = request.feature_updates.into_iter().map(success_result).collect();
+    UpdateFeaturesResponse { results, ..Default::default() }
+}
+
+async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<(), ApiError> {
+    context.check_cluster(Operation::Alter)?;
+    let (cluster, updates) = (context.broker.cluster(), &request.feature_updates);
+    let finalized = cluster.image().metadata_version();
+    let features = features(finalized);
+    let release_upgrade =
+        updates.iter().find(|update| is_upgrade(update, KAFKA_METADATA_VERSION, KAFKA_METADATA_LEVEL));
+    for update in updates {
+        // `--release-version` names every feature of that Kafka release. Those that Ottla lacks stay absent.
+        let is_implied = OTHER_RELEASE_FEATURES.iter().any(|name| is_upgrade(update, name, 1));
+        if !(release_upgrade.is_some() && is_implied)
+            && let Some(reason) = rejection_reason(update, &features, cluster.node_id())
+        {
+            return Err(reject(context, update, &reason));
+        }
+    }
+    let explicit = updates.iter().find(|update| update.feature == OTTLA_METADATA_VERSION);
+    let explicit = explicit.map(|update| (update, MetadataVersion(update.max_version_level.cast_unsigned())));
+    let target = explicit.or(release_upgrade.map(|update| (update, MetadataVersion::LATEST)));
+    let Some((update, version)) = target.filter(|(_, version)| *version > finalized) else { return Ok(()) };
+    let raised = match request.validate_only {
+        true => cluster.quorum().change(QuorumChange::CheckMetadataVersion(version)).await,
+        false => cluster.require_metadata_version(version, "a client requested it with UpdateFeatures").await,
     };
+    raised.map_err(|error| match error.error {
+        ErrorCode::UNSUPPORTED_VERSION => reject(context, update, &error.message),
+        _ => error,
+    })
+}
+
+fn is_upgrade(update: &FeatureUpdateKey, name: &str, level: i16) -> bool {
+    update.feature == name && update.max_version_level == level && !is_downgrade(update)
+}
+
+/// v0 has only `allow_downgrade`, and later versions only `upgrade_type`.
+fn is_downgrade(update: &FeatureUpdateKey) -> bool {
+    update.allow_downgrade || update.upgrade_type != UPGRADE
+}
+
+fn reject(context: &Context, update: &FeatureUpdateKey, reason: &str) -> ApiError {
     let (feature, level, client_id) = (&update.feature, update.max_version_level, &*context.client_id);
     info!(feature, level, client_id, reason, "feature update rejected");
     let message = format!(
         "The update failed for all features since the following feature had an error: Invalid update version {level} for \
          feature {feature}. {reason}"
     );
-    UpdateFeaturesResponse {
-        error_code: ErrorCode::INVALID_UPDATE_VERSION,
-        error_message: Some(message),
-        ..Default::default()
-    }
+    ApiError::new(ErrorCode::INVALID_UPDATE_VERSION, message)
 }
 
-/// Returns the reason for rejecting an update, or `None` if it requests the current level.
-fn rejection_reason(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
+/// Returns the reason for rejecting an update, or `None` if this node can accept it.
+fn rejection_reason(update: &FeatureUpdateKey, features: &[Feature], node_id: i32) -> Option<String> {
     let level = update.max_version_level;
     if !UPGRADE_TYPES.contains(&update.upgrade_type) {
         return Some("The controller does not support the given upgrade type.".into());
@@ -55,7 +93,7 @@ fn rejection_reason(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
     if level < 0 {
         return Some("A feature version cannot be less than 0.".into());
     }
-    let Some(known) = feature(&update.feature) else {
+    let Some(known) = features.iter().find(|feature| feature.name == update.feature) else {
         return Some(match level {
             0 => format!("Feature {} not found.", update.feature),
             _ => format!("Local controller {node_id} does not support this feature."),
@@ -65,7 +103,17 @@ fn rejection_reason(update: &FeatureUpdateKey, node_id: i32) -> Option<String> {
     if !known.levels.contains(&level) {
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
-    (level != known.level).then(|| format!("This release only supports level {}.", known.level))
+    if known.name != OTTLA_METADATA_VERSION {
+        return (level != known.level).then(|| format!("This release only supports level {}.", known.level));
+    }
+    if level < known.level {
+        return Some(format!(
+            "Level {} is finalized and cannot be lowered. To return to an earlier release, restore all data \
+             directories from a backup that was taken before the upgrade was finalized.",
+            known.level
+        ));
+    }
+    (level > known.level && is_downgrade(update)).then(|| "Can't downgrade to a newer version.".into())
 }
 
 #[cfg(test)]
@@ -77,7 +125,7 @@ mod tests {
         let reason_for = |feature: &str, max_version_level, upgrade_type| {
             let update =
                 FeatureUpdateKey { feature: feature.into(), max_version_level, upgrade_type, ..Default::default() };
-            rejection_reason(&update, 7).unwrap_or_default()
+            rejection_reason(&update, &features(MetadataVersion::V2), 7).unwrap_or_default()
         };
         let rejected = |level, upgrade_type| reason_for("f", level, upgrade_type);
         assert_eq!(rejected(-1, 0), "The controller does not support the given upgrade type.");
@@ -92,5 +140,9 @@ mod tests {
         assert_eq!(metadata(0), "Local controller 7 only supports versions 7-30");
         assert_eq!(metadata(29), "This release only supports level 30.");
         assert_eq!(metadata(30), "");
+        let ottla = |level, upgrade_type| reason_for(OTTLA_METADATA_VERSION, level, upgrade_type);
+        assert!(ottla(1, 3).contains("Level 2 is finalized") && ottla(1, 1) == ottla(1, 3));
+        assert_eq!(ottla(3, 2), "Can't downgrade to a newer version.");
+        assert_eq!((ottla(2, 2), ottla(3, 1)), Default::default());
     }
 }

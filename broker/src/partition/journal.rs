@@ -3,12 +3,13 @@
 //!
 //! An idle or lightly used broker has no journal. The broker counts the small flushes that requests wait for, and
 //! creates the journal once they have cost about as much as writing the journal file. The journal is kept until
-//! shutdown or until disk space runs low.
+//! shutdown or until disk space runs low. It needs metadata version 3, because earlier releases would not replay it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use state::cluster::MetadataVersion;
 use storage::{CheckpointScope, Journal, StorageError};
 use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
@@ -84,7 +85,9 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
                 // Ignore the result: a failure has already been logged and has taken the log directory offline.
                 drop(tokio::task::spawn_blocking(move || worker.maintain_journal()).await);
             }
-        } else if window_start.elapsed() <= DEMAND_WINDOW {
+        } else if window_start.elapsed() <= DEMAND_WINDOW
+            && partitions.image().metadata_version() >= MetadataVersion::V3
+        {
             let is_created = tokio::task::spawn_blocking(move || worker.create_journal()).await.unwrap_or(false);
             tokio::select! {
                 () = sleep(CREATE_BACKOFF), if !is_created => {}

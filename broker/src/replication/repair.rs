@@ -29,6 +29,7 @@ pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver
         // Skip repairs while the log directory is offline: after a failed flush, neither a rename nor a truncation is
         // durable.
         if partitions.log_dir().state().offline().is_none() {
+            enable_loss_reports(&cluster).await;
             take_corrupt_replicas_offline(&cluster).await;
             repair_offline_replicas(&cluster).await;
         }
@@ -46,6 +47,20 @@ pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver
 
 fn partition_state(image: &Image, key: PartitionKey) -> Option<&PartitionState> {
     image.topic_by_id(key.0)?.partition(key.1)
+}
+
+/// Raises the metadata version to 2 if a replica needs repair, because data safety outranks a rollback.
+async fn enable_loss_reports(cluster: &Arc<Cluster>) {
+    let (image, partitions) = (cluster.image(), cluster.partitions());
+    if image.metadata_version() >= MetadataVersion::V2 {
+        return;
+    }
+    let offline = partitions.offline_replicas().into_keys();
+    let mut damaged = offline.chain(partitions.corrupt_replicas());
+    if damaged.any(|key| partition_state(&image, key).is_some_and(|state| state.replicas.len() > 1)) {
+        // This fails while a member runs an older release, and is retried for as long as the replica needs repair.
+        let _ = cluster.require_metadata_version(MetadataVersion::V2, "a replica is lost or damaged").await;
+    }
 }
 
 /// Takes this broker's corrupt replicas offline, if another replica can serve the partition. The last in-sync replica

@@ -12,7 +12,7 @@ use storage::LogDir;
 use tracing::warn;
 
 use super::BrokerError;
-use crate::cluster::new_id;
+use crate::cluster::{new_id, raise_metadata_version};
 use crate::config::BrokerConfig;
 use crate::replication::REPORTS_PER_COMMAND;
 use crate::server::BoundListener;
@@ -60,7 +60,13 @@ pub(super) async fn register(
                     && (quorum.was_restored() || is_stale_data_dir(last, &incarnations, log_dir))
             });
         let lost_power = is_cluster_member && log_dir.lost_page_cache();
-        let reports_by_partition = image.metadata_version() >= MetadataVersion::V2;
+        let has_new_disk = last.is_some_and(|last| last.directory_id != quorum.directory_id());
+        if lost_power || is_stale || has_new_disk {
+            // Only version 2 elects by comparing logs, and data safety outranks a rollback. While a member runs an
+            // older release, this fails and the rules of version 1 apply.
+            let _ = raise_metadata_version(quorum, MetadataVersion::V2, "this broker may have lost records").await;
+        }
+        let reports_by_partition = quorum.image().metadata_version() >= MetadataVersion::V2;
         let command = Command::RegisterBroker(RegisterBroker {
             broker_id: config.node_id,
             incarnation_id,

@@ -22,6 +22,9 @@ pub use quorum::{Voter, VoterState, quorum, voters};
 /// The name of a read-only config entry that a broker reports if it authenticates other nodes only by their address.
 pub const NODE_AUTHENTICATION_KEY: &str = "ottla.cluster.authentication";
 
+/// The feature (KIP-584) whose level is Ottla's metadata version. An upgrade is finalized by raising it.
+pub const METADATA_VERSION_FEATURE: &str = "ottla.metadata.version";
+
 /// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]

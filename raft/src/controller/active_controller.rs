@@ -64,11 +64,6 @@ async fn controller_loop(node: &Arc<Node>, handles: &RaftHandles) {
         if !node.is_active_controller(handles) {
             continue;
         }
-        if let Some(command) = version_upgrade(node, handles)
-            && handles.proposals.propose(command).await.is_ok()
-        {
-            tracing::info!(version = handles.published.image().metadata_version().0, "metadata version raised");
-        }
         for command in node.broker_sessions.poll_commands(&handles.published.image()) {
             log_decision(&command);
             let proposals = handles.proposals.clone();
@@ -99,8 +94,8 @@ async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     let mut commands = Vec::new();
     if let (None, Some(cluster_id)) = (handles.published.image().cluster_id(), node.cluster_id()) {
         commands.push(Command::ClusterCreated { cluster_id: cluster_id.clone(), features: BTreeMap::new() });
+        commands.extend(initial_version(node, handles));
     }
-    commands.extend(version_upgrade(node, handles));
     commands.push(Command::ControllerElected {
         controller_id: node_id(handles.id),
         min_insync_replicas: node.min_insync_replicas,
@@ -109,15 +104,11 @@ async fn announce_election(node: &Node, handles: &RaftHandles) -> bool {
     handles.raft.client_write(Proposal(commands.into())).await.is_ok()
 }
 
-/// The command that raises the metadata version, once every member has announced support for a newer one.
-fn version_upgrade(node: &Node, handles: &RaftHandles) -> Option<Command> {
-    let current = handles.published.image().metadata_version();
-    if current >= MetadataVersion::LATEST {
-        return None;
-    }
+/// The command that gives a new cluster the latest metadata version that its members support. A member that has not
+/// connected yet is assumed to run this release. Later, the version rises only when an upgrade is finalized.
+fn initial_version(node: &Node, handles: &RaftHandles) -> Option<Command> {
     let membership = handles.membership();
-    let others = membership.nodes().filter(|(id, _)| **id != handles.id);
-    let supported = others.map(|(_, member)| node.connections.metadata_version(member));
-    let supported = supported.fold(MetadataVersion::LATEST, Ord::min);
-    (supported > current).then_some(Command::RaiseMetadataVersion(supported))
+    let announced = membership.nodes().filter_map(|(_, member)| node.connections.announced_metadata_version(member));
+    let supported = announced.fold(MetadataVersion::LATEST, Ord::min);
+    (supported > MetadataVersion::V1).then_some(Command::RaiseMetadataVersion(supported))
 }

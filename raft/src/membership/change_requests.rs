@@ -69,6 +69,7 @@ pub(crate) async fn handle(node: &Node, handles: &RaftHandles, change: QuorumCha
     let allocated_node_id = match change {
         QuorumChange::AllocateNodeId => leader.allocate_node_id().await.map(Some),
         QuorumChange::RaiseMetadataVersion(version) => leader.require_version(version).await.map(|()| None),
+        QuorumChange::CheckMetadataVersion(version) => leader.check_version_without(version, &[]).map(|()| None),
         QuorumChange::AddVoter(key) => leader.add_voter(key).await.map(|()| None),
         QuorumChange::RemoveVoter(key) => leader.remove_voter(key).await.map(|()| None),
         QuorumChange::UnregisterBroker(broker_id) => leader.unregister_broker(broker_id).await.map(|()| None),
@@ -86,11 +87,13 @@ pub(crate) fn standalone_command(change: QuorumChange, status: &QuorumStatus) ->
     match change {
         QuorumChange::UnregisterBroker(broker_id) => Ok(Command::UnregisterBroker(broker_id)),
         // A standalone node has no connection to its observers, so it cannot find out which release they run.
-        QuorumChange::RaiseMetadataVersion(version) => match status.observers.first() {
-            Some(observer) => Err(older_release(observer.node_id, version)),
-            None if version > MetadataVersion::LATEST => Err(older_release(status.node_id, version)),
-            None => Ok(Command::RaiseMetadataVersion(version)),
-        },
+        QuorumChange::RaiseMetadataVersion(version) | QuorumChange::CheckMetadataVersion(version) => {
+            match status.observers.first() {
+                Some(observer) => Err(older_release(observer.node_id, version)),
+                None if version > MetadataVersion::LATEST => Err(older_release(status.node_id, version)),
+                None => Ok(Command::RaiseMetadataVersion(version)),
+            }
+        }
         QuorumChange::RemoveNodes { node_ids, .. } if !node_ids.contains(&status.node_id) => {
             Err(unknown_node(node_ids.first().copied().unwrap_or(-1)))
         }
@@ -136,6 +139,16 @@ impl Leader<'_> {
         if self.handles.published.image().metadata_version() >= version {
             return Ok(());
         }
+        self.check_version_without(version, departing)?;
+        self.propose(Command::RaiseMetadataVersion(version)).await?;
+        tracing::info!(
+            version = version.0,
+            "metadata version raised; older releases can no longer run in this cluster"
+        );
+        Ok(())
+    }
+
+    fn check_version_without(&self, version: MetadataVersion, departing: &[i32]) -> Result<(), ApiError> {
         let is_asked = |id: RaftId, member: &Member| {
             let is_down = || self.candidates().iter().any(|candidate| candidate.id == id && !candidate.is_ready);
             id != self.handles.id && !(departing.contains(&member.node_id) && is_down())
@@ -147,11 +160,6 @@ impl Leader<'_> {
         if version > MetadataVersion::LATEST {
             return Err(older_release(self.node.me.node_id, version));
         }
-        self.propose(Command::RaiseMetadataVersion(version)).await?;
-        tracing::info!(
-            version = version.0,
-            "metadata version raised; older releases can no longer run in this cluster"
-        );
         Ok(())
     }
 

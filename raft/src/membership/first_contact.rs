@@ -51,7 +51,9 @@ pub async fn contact_cluster(
     let info = match call(&node, CallTarget::Address(address.clone()), Request::NodeInfo).await? {
         Reply::NodeInfo(info) if info.has_log => info,
         _ => {
-            return Err(ContactError::Unavailable("the node is starting, or its cluster has not formed yet".to_owned()));
+            return Err(ContactError::Unavailable(
+                "the node is starting, or its cluster has not formed yet".to_owned(),
+            ));
         }
     };
     node.connections.record_addresses(&info);

@@ -349,7 +349,12 @@ impl ConnectionPool {
 
     /// The newest metadata version that a member announced in its last handshake.
     pub(crate) fn metadata_version(&self, member: &Member) -> MetadataVersion {
-        lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version).unwrap_or_default()
+        self.announced_metadata_version(member).unwrap_or_default()
+    }
+
+    /// The metadata version in the member's last handshake, or `None` if it has not connected to this process.
+    pub(crate) fn announced_metadata_version(&self, member: &Member) -> Option<MetadataVersion> {
+        lock(&self.handshakes).get(&member.directory_id).map(|hello| hello.metadata_version)
     }
 
     /// Records the handshake and source IP of an inbound connection.

@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
-use state::cluster::{Command, MetadataVersion};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
+use state::cluster::{Command, MetadataVersion};
 use storage::{Disk, DiskFile};
 use tokio::sync::oneshot;
 
@@ -111,7 +111,9 @@ impl WalStore {
 
     async fn write(&self, plan: WritePlan) -> io::Result<()> {
         let (reply, done) = oneshot::channel();
-        self.writer.send(Job { plan, last_index: None, raised_version: None, completion: Completion::Reply(reply) }).await?;
+        self.writer
+            .send(Job { plan, last_index: None, raised_version: None, completion: Completion::Reply(reply) })
+            .await?;
         done.await.unwrap_or_else(|_| Err(io::Error::other("the metadata log is closed")))
     }
 

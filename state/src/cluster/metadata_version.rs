@@ -2,8 +2,8 @@
 //!
 //! During a rolling upgrade, nodes of two releases apply the same log. The older release cannot parse a new command, and it
 //! drops an unknown field, after which the images differ. A node therefore proposes a new command or sets a new field only
-//! when `Image::metadata_version` allows it, and the controller raises the version only after every member has announced
-//! support for it. For the same reason, `Image::apply` may change the effect of an existing command only at a new version.
+//! when `Image::metadata_version` allows it, and the version is raised only when an upgrade is finalized, which every member
+//! must support. For the same reason, `Image::apply` may change the effect of an existing command only at a new version.
 
 use serde::{Deserialize, Serialize};
 

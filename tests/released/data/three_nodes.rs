@@ -21,7 +21,7 @@ use super::{
     settings,
 };
 
-const STOPPED: &str = "three-nodes-stopped";
+pub(super) const STOPPED: &str = "three-nodes-stopped";
 const KILLED: &str = "three-nodes-killed";
 /// The subnet in which sample clusters are written. A sample stores its nodes' addresses. No other test uses this
 /// subnet, so a node started from a sample cannot reach another test's cluster.
@@ -61,11 +61,17 @@ async fn assert_all_samples_load(name: &str) {
     }
 }
 
-async fn assert_sample_loads(sample: &Path) {
+/// Starts a cluster on a sample's data directories, without waiting for it.
+pub(super) fn start_from(sample: &Path) -> Supervisor {
     let mut nodes = Supervisor::new(3, Path::new(ottla_path()), &SETTINGS);
     sample::unpack(sample, nodes.root());
     configure(&mut nodes);
     nodes.start_all();
+    nodes
+}
+
+async fn assert_sample_loads(sample: &Path) {
+    let mut nodes = start_from(sample);
     let expected = fs::read_to_string(sample.with_extension("txt")).unwrap();
     let expected: Vec<String> = expected.lines().map(str::to_owned).collect();
     assert_same_state(&expected, &read_all(&mut nodes).await, sample);

@@ -238,6 +238,15 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          YAML as `ottla topic apply` (Strimzi KafkaTopic resources or Ottla's topic list), up to 1 MiB in total. A \
          definition that cannot be applied is logged with its line number and does not affect the others.",
     ),
+    Key::broker(
+        "ottla.upgrade.finalize.delay.ms",
+        Long,
+        "86400000",
+        "How long all nodes must have run a new release before the active controller finalizes the upgrade, which rules \
+         out a rollback. The delay starts again when the controller changes or restarts. -1 means never.",
+    )
+    .at_least(-1)
+    .cluster_wide(),
     Key::unset(
         "ottla.users",
         Password,

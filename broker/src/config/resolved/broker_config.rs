@@ -210,6 +210,11 @@ impl BrokerConfig {
         if problems.is_empty() { Ok(config) } else { Err(problems) }
     }
 
+    /// `ottla.upgrade.finalize.delay.ms`; `None` means never.
+    pub(crate) fn upgrade_finalize_delay(&self) -> Option<Duration> {
+        TypedReader(&self.layers).duration("ottla.upgrade.finalize.delay.ms")
+    }
+
     /// Checks that `text` is a valid `advertised.listeners` value for the current listeners.
     ///
     /// # Errors

@@ -1,0 +1,95 @@
+//! Finalizes an upgrade by raising the metadata version, after which the previous release can no longer be started.
+//!
+//! An upgraded cluster keeps its metadata version until an operator raises it with UpdateFeatures, a delay has passed,
+//! or the cluster needs a command of a newer version.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use raft::{Quorum, QuorumChange};
+use state::cluster::{ApiError, MetadataVersion};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info};
+
+use super::Cluster;
+
+/// How often the active controller checks whether all members run this release.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Raises the metadata version to at least `version`. `reason` is logged if this changes anything.
+///
+/// # Errors
+/// If a member runs an older release, or there is no active controller.
+pub(crate) async fn raise_metadata_version(
+    quorum: &Quorum,
+    version: MetadataVersion,
+    reason: &str,
+) -> Result<(), ApiError> {
+    if quorum.image().metadata_version() >= version {
+        return Ok(());
+    }
+    let raised = quorum.raise_metadata_version(version).await;
+    match &raised {
+        Ok(()) => info!(
+            metadata_version = version.0,
+            reason, "upgrade finalized; releases that lack this metadata version can no longer be started"
+        ),
+        Err(error) => debug!(reason, error = error.message, "cannot raise the metadata version yet"),
+    }
+    raised
+}
+
+impl Cluster {
+    /// Like [`raise_metadata_version`], and applies the resulting image.
+    pub(crate) async fn require_metadata_version(
+        self: &Arc<Self>,
+        version: MetadataVersion,
+        reason: &str,
+    ) -> Result<(), ApiError> {
+        if self.image().metadata_version() < version {
+            raise_metadata_version(self.quorum(), version, reason).await?;
+            self.apply_latest_image().await;
+        }
+        Ok(())
+    }
+
+    /// Whether this node is the active controller, and every member last ran a release with the latest version.
+    async fn may_finalize(&self) -> bool {
+        let check = QuorumChange::CheckMetadataVersion(MetadataVersion::LATEST);
+        self.quorum().is_controller() && self.quorum().change(check).await.is_ok()
+    }
+}
+
+/// Finalizes the upgrade once this node, as the active controller, has seen all members support the latest version for
+/// `ottla.upgrade.finalize.delay.ms`. Returns when the upgrade is finalized or `stop` changes.
+pub(crate) async fn finalize_after_delay(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let is_pending = || cluster.image().metadata_version() < MetadataVersion::LATEST;
+    if is_pending() {
+        info!(
+            metadata_version = cluster.image().metadata_version().0,
+            supported = MetadataVersion::LATEST.0,
+            "the upgrade is not finalized, so it can still be rolled back; finalize it with kafka-features upgrade"
+        );
+    }
+    let work = async {
+        let mut supported_since = None;
+        while is_pending() {
+            supported_since = cluster.may_finalize().await.then(|| supported_since.unwrap_or_else(Instant::now));
+            let delay = cluster.config().upgrade_finalize_delay();
+            let is_due = supported_since.zip(delay).is_some_and(|(since, delay)| since.elapsed() >= delay);
+            // A broker that is down may be in the middle of being rolled back.
+            let image = cluster.image();
+            if is_due && image.brokers().all(|broker| image.is_active(broker.broker_id)) {
+                let reason = "ottla.upgrade.finalize.delay.ms has passed";
+                // A failure is retried in the next iteration.
+                let _ = cluster.require_metadata_version(MetadataVersion::LATEST, reason).await;
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = work => {}
+        _ = stop.changed() => {}
+    }
+}

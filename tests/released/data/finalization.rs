@@ -1,0 +1,148 @@
+//! Data of an earlier release keeps its format until the upgrade is finalized, so that it can be rolled back.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::Arc;
+
+use client::Cluster;
+use test_support::binary_under_test::{ottla, ottla_path};
+use test_support::broker_process::BrokerProcess;
+use test_support::supervisor::Supervisor;
+use test_support::topics::{create_topic, read_values, send_once};
+
+use super::{IDEMPOTENT_TOPIC, STOPPED, releases, sample, three_nodes};
+
+const FORMAT_1_RELEASE: &str = "0.1.0+2026-12-26.f23ee41";
+const FORMAT_2_RELEASE: &str = "0.1.0+2026-12-27";
+
+fn release(name: &str) -> PathBuf {
+    releases().into_iter().find(|release| release.ends_with(name)).unwrap()
+}
+
+fn start_from(release_name: &str, setting: &str) -> BrokerProcess {
+    let directory = Arc::new(tempfile::tempdir().unwrap());
+    sample::unpack(&release(release_name).join(STOPPED), directory.path());
+    let mut command = Command::new(ottla_path());
+    command.args(["--set", setting]);
+    BrokerProcess::start_in_directory(command, directory)
+}
+
+fn format(data_dir: &Path) -> u32 {
+    storage::format_version::parse(&fs::read(data_dir.join("ottla-format")).unwrap()).unwrap()
+}
+
+/// Runs `kafka-features`, and returns its output as `Ok` if it succeeded.
+fn features(address: &str, arguments: &str) -> Result<String, String> {
+    let mut command = ottla();
+    command.args(["kafka-features", "--bootstrap-server", address]).args(arguments.split(' '));
+    let output = command.output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+fn finalized_level(address: &str) -> u32 {
+    let described = features(address, "describe").unwrap();
+    let line = described.lines().find(|line| line.contains("ottla.metadata.version")).unwrap();
+    line.split_whitespace().skip_while(|word| *word != "FinalizedVersionLevel:").nth(1).unwrap().parse().unwrap()
+}
+
+fn doctor(address: &str) -> String {
+    String::from_utf8(ottla().args(["doctor", "--read-only", "-b", address]).output().unwrap().stdout).unwrap()
+}
+
+#[tokio::test]
+async fn single_node_keeps_its_format_until_the_operator_finalizes() {
+    let broker = start_from(FORMAT_1_RELEASE, "ottla.log.journal.bytes=1048576");
+    let state = |broker: &BrokerProcess| (finalized_level(&broker.address), format(&broker.data_dir()));
+    // After finalization, this many flushes would justify a journal.
+    let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
+    create_topic(&cluster, "busy", 1, &[]).await;
+    for _ in 0..100 {
+        send_once(&cluster, "busy", b"value").await.unwrap();
+    }
+    let report = doctor(&broker.address);
+    assert!(
+        report.contains("not finalized") && report.contains("upgrade --feature ottla.metadata.version=3"),
+        "{report}"
+    );
+    features(&broker.address, "upgrade --release-version 4.3 --dry-run").unwrap();
+    features(&broker.address, "upgrade --feature ottla.metadata.version=9").unwrap_err();
+    features(&broker.address, "upgrade --feature ottla.metadata.version=3 --feature share.version=1").unwrap_err();
+    let broker = broker.restart();
+    assert_eq!(state(&broker), (1, 1));
+
+    features(&broker.address, "upgrade --feature ottla.metadata.version=2").unwrap();
+    assert_eq!(state(&broker), (2, 2));
+    features(&broker.address, "upgrade --release-version 4.3").unwrap();
+    assert_eq!(state(&broker), (3, 4));
+    broker.await_line(&["INFO", "upgrade finalized", "metadata_version=3"]);
+    assert!(!doctor(&broker.address).contains("not finalized"));
+    let refusal = features(&broker.address, "downgrade --feature ottla.metadata.version=2 --unsafe").unwrap_err();
+    assert!(refusal.contains("restore all data directories from a backup"), "{refusal}");
+
+    fs::remove_file(broker.data_dir().join("ottla-format")).unwrap();
+    assert_eq!(state(&broker.restart()), (3, 4), "a lost format file is restored");
+}
+
+#[test]
+fn upgrade_is_finalized_after_the_delay_unless_that_is_disabled() {
+    let broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
+    assert_eq!((finalized_level(&broker.address), format(&broker.data_dir())), (2, 2));
+    let broker = broker.restart_with(&["ottla.upgrade.finalize.delay.ms=100"]);
+    broker.await_line(&["INFO", "upgrade finalized", "ottla.upgrade.finalize.delay.ms"]);
+    assert_eq!(format(&broker.data_dir()), 4);
+}
+
+#[tokio::test]
+async fn segments_that_an_earlier_release_deleted_are_not_reported_as_lost() {
+    let mut broker = start_from(FORMAT_1_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
+    let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
+    create_topic(&cluster, "rolled", 1, &[("segment.bytes", "1048576"), ("retention.ms", "-1")]).await;
+    let value = "x".repeat(600_000);
+    for _ in 0..2 {
+        send_once(&cluster, "rolled", value.as_bytes()).await.unwrap();
+    }
+    assert_eq!(broker.stop().code(), Some(0));
+
+    // Do what the earlier release does at startup and for retention.
+    for (directory, fragment) in [("ottla-metadata", ".tmp"), ("rolled-0", "00000000000000000000.")] {
+        let paths = fs::read_dir(broker.data_dir().join(directory)).unwrap().map(|entry| entry.unwrap().path());
+        let removed = paths.filter(|path| path.file_name().unwrap().to_string_lossy().contains(fragment));
+        assert!(removed.map(|path| fs::remove_file(path).unwrap()).count() > 0);
+    }
+    let broker = broker.restart();
+    let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
+    assert_eq!(send_once(&cluster, "rolled", b"more").await.unwrap().base_offset, 2);
+    assert_eq!(read_values(&cluster, "rolled", 0).await, [value.as_str(), "more"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
+    let mut nodes = three_nodes::start_from(&release(FORMAT_1_RELEASE).join(three_nodes::STOPPED));
+    nodes.wait_until_healthy().await;
+    let follower = nodes.controller().await % 3 + 1;
+    let address = nodes.node(follower).client_address();
+    features(&address, "upgrade --feature ottla.metadata.version=3 --dry-run").unwrap();
+    await_format(&mut nodes, 1).await;
+
+    nodes.node(follower).stop();
+    let replica = nodes.node(follower).data_dir.join(format!("{IDEMPOTENT_TOPIC}-0"));
+    fs::remove_dir_all(&replica).unwrap();
+    nodes.node(follower).start();
+    await_format(&mut nodes, 2).await;
+    nodes.wait_until_healthy().await;
+    assert!(replica.exists());
+
+    features(&address, "upgrade --feature ottla.metadata.version=3").unwrap();
+    assert_eq!(finalized_level(&address), 3);
+    await_format(&mut nodes, 4).await;
+}
+
+async fn await_format(nodes: &mut Supervisor, expected: u32) {
+    let has_format = async |nodes: &Supervisor| {
+        let formats: Vec<u32> = nodes.nodes.values().map(|node| format(&node.data_dir)).collect();
+        formats.iter().all(|found| *found == expected).then_some(()).ok_or(format!("the formats are {formats:?}"))
+    };
+    nodes.wait_until(&format!("all nodes are in format {expected}"), has_format).await;
+}
