@@ -27,6 +27,7 @@ mod network_partition;
 mod no_quorum;
 mod node_authentication;
 mod outage_monitoring;
+mod pauses;
 mod process_roles;
 mod reassignment_throttle;
 mod replica_repair;
