@@ -72,6 +72,8 @@ pub(crate) struct ConnectionInfo {
     /// The local address that the client connected to, and can therefore reach.
     pub(crate) local: SocketAddr,
     pub(crate) listener: Arc<Listener>,
+    /// Whether `listener` is a controller listener, which offers only some APIs (KIP-919).
+    pub(crate) is_controller_listener: bool,
     /// Set after authentication.
     principal: OnceLock<Principal>,
     /// The TLS SNI name, if the client sent one.
@@ -103,6 +105,7 @@ impl ConnectionInfo {
             local,
             metrics: OpenConnectionGuard::new(&listener.name),
             listener,
+            is_controller_listener: false,
             principal: OnceLock::new(),
             sni_name: OnceLock::new(),
             authenticator: Arc::clone(authenticator),
@@ -127,6 +130,12 @@ impl ConnectionInfo {
     /// Records the TLS SNI name: the host name that the client connected to and expects in the certificate.
     pub(crate) fn set_sni_name(&self, name: &str) {
         let _ = self.sni_name.set(name.to_owned());
+    }
+
+    /// Returns the name or address, and the port, that the client connected to.
+    pub(crate) fn connected_endpoint(&self) -> (String, u16) {
+        let address = || self.local.ip().to_canonical().to_string();
+        (self.sni_name.get().cloned().unwrap_or_else(address), self.local.port())
     }
 
     /// Records the authenticated principal. It never changes for the life of the connection.
@@ -302,10 +311,8 @@ impl Context {
             // Use the current configuration, because advertised listeners can change at runtime.
             let config = broker.config();
             let listener = config.listeners.iter().find(|listener| listener.name == connection.listener.name);
-            let address = || connection.local.ip().to_canonical().to_string();
-            let connected_endpoint =
-                || (connection.sni_name.get().cloned().unwrap_or_else(address), connection.local.port());
-            return Some(listener.and_then(|listener| listener.advertised.clone()).unwrap_or_else(connected_endpoint));
+            let advertised = listener.and_then(|listener| listener.advertised.clone());
+            return Some(advertised.unwrap_or_else(|| connection.connected_endpoint()));
         }
         let image = broker.image();
         let listener = image.broker(broker_id)?.listener(&connection.listener.name)?;

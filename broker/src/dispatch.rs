@@ -3,6 +3,7 @@
 //! ApiVersions, COMPAT.md and request routing all derive from this table, so an API is advertised if and only if it
 //! has a handler.
 
+mod controller_apis;
 mod internal_requests;
 mod memory_admission;
 mod memory_costs;
@@ -31,6 +32,7 @@ use crate::handlers;
 use crate::instruments::{ApiStats, ClientLatency};
 use crate::memory::{Frame, Memory};
 use crate::quota::{CpuMeter, RequestThrottle};
+use controller_apis::is_offered;
 use memory_admission::Admission;
 use memory_costs::MemoryProfile;
 use paging::{ApiSchema, Layout};
@@ -107,7 +109,9 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<DescribeGroupsRequest, _, _>(0..=6, handlers::describe_groups::handle),
         async_deferred::<ListGroupsRequest, _, _>(0..=5, handlers::list_groups::handle),
         async_immediate::<ApiVersionsRequest, _, _>(0..=4, |context, request| {
-            handlers::api_versions::handle(context, request, ROUTES.iter().map(Route::api_version).collect())
+            let offered = ROUTES.iter().filter(|route| is_offered(&context.connection, route.key));
+            let api_keys = offered.map(Route::api_version).collect();
+            handlers::api_versions::handle(context, request, api_keys)
         }),
         async_immediate::<CreateTopicsRequest, _, _>(0..=7, handlers::create_topics::handle),
         async_immediate::<DeleteTopicsRequest, _, _>(0..=6, handlers::delete_topics::handle),
@@ -430,6 +434,11 @@ pub(crate) async fn start(broker: &Arc<Broker>, connection: &Arc<ConnectionInfo>
     let route = ROUTES.binary_search_by_key(&key, |route| route.key).ok().map(|index| &ROUTES[index]);
     let context = Context::new(broker, connection, header, buffer_bytes, request_bytes);
     match route {
+        Some(route) if !is_offered(connection, key) => {
+            let (api, client_id) = (route.name, &*context.client_id);
+            warn!(%client, client_id, api, "connection closed: the controller listener does not offer this API; connect to a client listener");
+            EncodedOutcome::Close
+        }
         Some(route) if route.versions.contains(&version) => {
             debug!(%client, api = route.name, version, correlation_id, "request");
             let outcome = match Admission::classify(route, &context, &body) {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft::{METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
+use raft::{KafkaHandler, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
 use security::Secret;
 use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
@@ -150,7 +150,7 @@ pub(crate) async fn start_cancellable(
     let registry =
         serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
     let joining = join_cluster(source, &config, certificates, multi_node, &listeners, &health);
-    let JoinedBroker { broker, session, flusher, flusher_thread, stop } = match membership {
+    let JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler } = match membership {
         None => joining.await?,
         Some(nodes) => {
             health.set_blocked_on(format!(
@@ -176,7 +176,7 @@ pub(crate) async fn start_cancellable(
         broker.cluster().create_initial_topics().await;
         broker.cluster().apply_declared_topics().await;
     }
-    serve_kafka_listeners(&broker, listeners, &stopped).await;
+    serve_kafka_listeners(&broker, listeners, &kafka_handler, &stopped).await;
     health.enter(Phase::Running);
     let (ms, topics, node_id) = (started.elapsed().as_millis() as u64, broker.image().topic_count(), broker.node_id());
     let console = http.as_ref().filter(|_| is_broker).map(|server| display(server.url()));
@@ -206,7 +206,12 @@ pub(crate) async fn start_cancellable(
 }
 
 /// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.
-async fn serve_kafka_listeners(broker: &Arc<Broker>, listeners: Vec<BoundListener>, stopped: &watch::Receiver<bool>) {
+async fn serve_kafka_listeners(
+    broker: &Arc<Broker>,
+    listeners: Vec<BoundListener>,
+    controller_handler: &KafkaHandler,
+    stopped: &watch::Receiver<bool>,
+) {
     authn::fetch_jwks(broker.authn()).await;
     let images = broker.cluster().applied_images();
     tokio::spawn(authn::run_refresh(
@@ -219,6 +224,7 @@ async fn serve_kafka_listeners(broker: &Arc<Broker>, listeners: Vec<BoundListene
     for (bound, authenticator) in listeners.into_iter().zip(broker.authn().kafka_listeners()) {
         server::serve(broker, bound, authenticator, stopped);
     }
+    server::serve_controller_clients(broker, Arc::clone(&broker.config()), controller_handler, stopped);
 }
 
 /// Starts the periodic tasks that every node runs.
@@ -242,6 +248,7 @@ struct JoinedBroker {
     flusher: Flusher,
     flusher_thread: JoinHandle<()>,
     stop: watch::Sender<bool>,
+    kafka_handler: KafkaHandler,
 }
 
 /// Joins the metadata quorum, registers, opens the logs and waits to be unfenced. A single node is never fenced.
@@ -255,7 +262,9 @@ async fn join_cluster(
 ) -> Result<JoinedBroker, BrokerError> {
     let (node_id, is_broker) = (config.node_id, config.roles() != Roles::Controller);
     let needs_session = is_broker && config.membership.is_some();
-    let quorum = start_quorum(config.quorum(multi_node), health).await?;
+    let kafka_handler = KafkaHandler::default();
+    let quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
+    let quorum = start_quorum(quorum_config, health).await?;
     // Log an invalid dynamic setting and start with the static configuration. Failing would leave no way to fix the
     // setting, because deleting it requires a running broker.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {
@@ -293,7 +302,7 @@ async fn join_cluster(
     if !is_broker {
         tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(metrics::count_elections(cluster, stopped));
-        return Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop });
+        return Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler });
     }
     broker.groups().start_existing();
     broker.transactions().start_existing();
@@ -313,7 +322,7 @@ async fn join_cluster(
             cluster.wait_for_brokers().await;
         }
     }
-    Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop })
+    Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler })
 }
 
 /// Starts the metadata quorum. Meanwhile `/readyz` reports what the quorum is waiting for.
@@ -435,6 +444,7 @@ impl RunningBroker {
         standalone_or_cluster::wait_for_join_request(
             cluster.config_source().clone(),
             !cluster.quorum().status().observers.is_empty(),
+            |config, handler| server::serve_controller_clients(&self.broker, config, handler, &self.stop.subscribe()),
         )
         .await;
     }

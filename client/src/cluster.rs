@@ -26,6 +26,7 @@ struct Inner {
     bootstrap: Vec<String>,
     client_id: String,
     security: Arc<ClientSecurity>,
+    is_controllers: bool,
     state: Mutex<State>,
 }
 
@@ -74,11 +75,24 @@ impl Cluster {
                 bootstrap: bootstrap.map(str::to_owned).collect(),
                 client_id: client_id.into(),
                 security,
+                is_controllers: false,
                 state: Mutex::default(),
             }),
         };
         cluster.refresh(Some(&[]), false).await?;
         Ok(cluster)
+    }
+
+    /// Creates a handle to the controller listeners at `addresses`, by node id (KIP-919). Controllers serve no metadata,
+    /// so only requests to [`Cluster::any`] and [`Cluster::broker`] work.
+    pub fn of_controllers(addresses: BTreeMap<i32, String>, client_id: &str, security: Arc<ClientSecurity>) -> Cluster {
+        let (client_id, state) = (client_id.into(), Mutex::new(State { addresses, ..State::default() }));
+        Cluster { inner: Arc::new(Inner { bootstrap: Vec::new(), client_id, security, is_controllers: true, state }) }
+    }
+
+    /// Whether this handle was created by [`Cluster::of_controllers`].
+    pub fn is_controllers(&self) -> bool {
+        self.inner.is_controllers
     }
 
     /// Returns a connection to any reachable broker.

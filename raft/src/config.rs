@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig};
 
 use crate::error::RaftError;
+use crate::kafka_clients::KafkaHandler;
 
 /// The directory of the metadata log, within the data directory.
 pub const METADATA_DIR: &str = "ottla-metadata";
@@ -57,6 +58,8 @@ pub struct QuorumConfig {
     pub multi_node: Option<MultiNodeConfig>,
     /// While [`Quorum::start`](crate::Quorum::start) waits for other nodes, it publishes the reason here.
     pub wait_reason: watch::Sender<Option<String>>,
+    /// Serves the Kafka clients that connect to the controller listener.
+    pub kafka_handler: KafkaHandler,
     /// The timeouts after which the active controller fences an unresponsive broker.
     pub liveness: LivenessConfig,
     /// `min.insync.replicas` from this node's configuration file; `None` means Kafka's default. While this node is the
@@ -161,6 +164,7 @@ impl QuorumConfig {
             snapshot_interval_entries: 10_000,
             multi_node: None,
             wait_reason: watch::Sender::new(None),
+            kafka_handler: KafkaHandler::default(),
             liveness: LivenessConfig {
                 heartbeat_interval_ms: 250,
                 session_timeout_ms: 3_000,

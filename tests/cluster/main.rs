@@ -6,6 +6,7 @@
 mod acked_record_checks;
 mod balance;
 mod bootstrap;
+mod bootstrap_controller;
 mod broker_failover;
 mod chaos;
 mod cli_commands;

@@ -85,7 +85,7 @@ fn jwks_caches(authenticators: &Authenticators) -> Vec<Arc<JwksCache>> {
         .collect()
 }
 
-async fn refresh_jwks(jwks: Arc<JwksCache>, mut stop: watch::Receiver<bool>) {
+pub(super) async fn refresh_jwks(jwks: Arc<JwksCache>, mut stop: watch::Receiver<bool>) {
     loop {
         tokio::select! {
             () = sleep(JWKS_CHECK_INTERVAL) => jwks.refresh_if_due().await,

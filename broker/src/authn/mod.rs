@@ -16,6 +16,7 @@ mod sasl_session;
 use std::sync::Arc;
 
 use security::TlsSettings;
+use tokio::sync::watch;
 
 use credential_lookup::{CommonAccounts, ListenerAccounts};
 use failure_tracker::FailureTracker;
@@ -37,6 +38,7 @@ pub(crate) struct Authenticators {
     /// The authenticators of the HTTP listeners that require authentication.
     http: Vec<Arc<HttpAuthenticator>>,
     internal: Arc<Authenticator>,
+    common: Arc<CommonAccounts>,
     /// The certificates of all TLS listeners, including controller listeners.
     certificates: Vec<Arc<ListenerCertificates>>,
 }
@@ -126,7 +128,30 @@ impl Authenticators {
             clock: *partitions.clock(),
             traffic: Arc::default(),
         });
-        Arc::new(Authenticators { kafka_listeners, http, internal, certificates })
+        Arc::new(Authenticators { kafka_listeners, http, internal, common, certificates })
+    }
+
+    /// Creates the authenticator of a controller listener, and refreshes its JWKS until `stop` changes. It has no
+    /// certificates, because the `raft` crate performs that listener's TLS handshakes.
+    pub(crate) fn for_controller_listener(
+        &self,
+        listener: Listener,
+        stop: &watch::Receiver<bool>,
+    ) -> Arc<Authenticator> {
+        let sasl = listener.security.sasl.as_ref();
+        let accounts = sasl.map(|settings| Arc::new(ListenerAccounts::new(&self.common, settings)));
+        if let Some(jwks) = accounts.as_ref().and_then(|accounts| accounts.bearer.clone()) {
+            tokio::spawn(cert_and_jwks_refresh::refresh_jwks(jwks, stop.clone()));
+        }
+        Arc::new(Authenticator {
+            traffic: ListenerTraffic::for_listener(&listener.name),
+            listener: Arc::new(listener),
+            certificates: None,
+            accounts,
+            failures: Arc::clone(&self.internal.failures),
+            failure_delay: self.internal.failure_delay,
+            clock: self.internal.clock,
+        })
     }
 
     /// Returns the authenticator for requests that the broker dispatches to itself. It uses no TLS or SASL, because

@@ -18,6 +18,7 @@ mod security;
 mod sources;
 mod values;
 
+pub(crate) use checks::controller_access::ControllerAccess;
 pub(crate) use dynamic::client_metrics::{describe_client_metrics, validate_client_metrics};
 pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_default_broker, describe_new_topic, describe_topic,

@@ -35,7 +35,9 @@ pub(crate) async fn handle(context: Context, request: DescribeQuorumRequest) -> 
     let quorum = context.broker.cluster().quorum();
     let status = quorum.status();
     // If the quorum leader is another broker, forward over the Kafka protocol, which every Ottla release understands.
-    let is_other_broker = |id: &i32| *id != status.node_id && context.broker.image().is_active(*id);
+    // The controller listener never does, because a controller-only node has no credentials for the brokers' listeners.
+    let may_forward = !context.connection.is_controller_listener;
+    let is_other_broker = |id: &i32| may_forward && *id != status.node_id && context.broker.image().is_active(*id);
     let response = match status.leader_id.filter(is_other_broker) {
         Some(_) if context.is_from_broker() => None,
         Some(leader) => forward_to_leader(&context, leader, &request).await,

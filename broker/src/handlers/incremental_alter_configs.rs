@@ -10,7 +10,7 @@ use state::cluster::{ApiError, ConfigAlteration, ConfigChange, ConfigOperation, 
 
 use super::broker_loggers;
 use super::config_resources::{
-    APPEND, AlterResult, BROKER_LOGGER, DELETE, SET, SUBTRACT, alter_each, check_no_duplicate_keys, resource,
+    APPEND, AlterResult, BROKER, BROKER_LOGGER, DELETE, SET, SUBTRACT, alter_each, check_no_duplicate_keys, resource,
 };
 use crate::config;
 use crate::context::Context;
@@ -37,6 +37,18 @@ fn alteration(
         // Log levels are local to this process and are not stored in the metadata log.
         return broker_loggers::alter(context, requested, validate_only).map(|()| None);
     }
+    if is_controller_only_node(context, &requested) {
+        // There is nothing to delete. `kafka-reassign-partitions --cancel` deletes the throttles of every controller.
+        if requested.configs.iter().all(|config| config.config_operation == DELETE) {
+            return Ok(None);
+        }
+        let message = format!(
+            "Node {} is controller-only and has no dynamic configs of its own. Set the default for all nodes with \
+             --entity-default, or edit the node's configuration file.",
+            requested.resource_name
+        );
+        return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+    }
     let resource = resource(context, requested.resource_type, &requested.resource_name)?;
     check_no_duplicate_keys(requested.configs.iter().map(|config| config.name.as_str()))?;
     let mut operations = BTreeMap::new();
@@ -44,6 +56,15 @@ fn alteration(
         operations.insert(config.name.clone(), operation(context, &resource, config)?);
     }
     Ok(Some(ConfigAlteration { resource, change: ConfigChange::Update(operations) }))
+}
+
+/// Whether a request on the controller listener names a voter that is not a broker.
+fn is_controller_only_node(context: &Context, requested: &AlterConfigsResource) -> bool {
+    let Ok(id) = requested.resource_name.parse() else { return false };
+    context.connection.is_controller_listener
+        && requested.resource_type == BROKER
+        && context.broker.image().broker(id).is_none()
+        && context.broker.cluster().quorum().status().voters.iter().any(|voter| voter.node_id == id)
 }
 
 fn operation(

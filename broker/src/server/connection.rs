@@ -36,7 +36,7 @@ use crate::dispatch::{self, EncodedOutcome};
 use crate::memory::Frame;
 
 /// The combined timeout for the TLS handshake and SASL. Otherwise an unused connection would stay open for minutes.
-const AUTHN_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const AUTHN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to keep sending responses after the peer has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait after a final response before closing, unless the client closes first.
@@ -111,7 +111,7 @@ async fn serve_tls(
 }
 
 /// Serves requests from `reader` until it ends or `stop` changes.
-async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
+pub(super) async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
     broker: Arc<Broker>,
     info: Arc<ConnectionInfo>,
     reader: R,

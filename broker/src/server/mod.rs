@@ -2,6 +2,7 @@
 
 mod connection;
 mod connection_stats;
+mod controller_listener;
 mod frame_reader;
 mod listener;
 mod poll_once;
@@ -17,4 +18,5 @@ mod tls_read_buffer;
 mod tls_stream;
 
 pub(crate) use connection_stats::CONNECTION_STATS;
+pub(crate) use controller_listener::serve_controller_clients;
 pub(crate) use listener::{BoundListener, bind, bind_tcp, serve};

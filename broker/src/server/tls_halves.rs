@@ -1,5 +1,7 @@
 //! The read and write halves of a TLS connection, both driven by one task. Input is decrypted in place. Output is
 //! encrypted piece by piece, so a large response is never in memory twice.
+//!
+//! Connections to the controller listener use these halves too, with or without TLS.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -26,8 +28,47 @@ use crate::mutex::lock;
 /// The timeout for sending close_notify, which the peer may never read.
 const CLOSE_NOTIFY_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The TLS stream that the read and write halves share. One task drives both, so the lock is never contended.
-type Shared = Arc<Mutex<TlsStream>>;
+/// A stream that buffers in both directions, as TLS does.
+pub(super) trait RecordStream: Send {
+    /// See [`ReadHalf::readable`].
+    fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
+    /// See [`ReadHalf::has_more`].
+    fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>>;
+    fn poll_receive(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>>;
+    /// Queues at most `PIECE_BYTES` of plaintext, which `poll_send` then sends.
+    fn queue(&mut self, data: &[&[u8]]) -> io::Result<()>;
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
+    fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>>;
+}
+
+impl RecordStream for TlsStream {
+    fn poll_readable(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        TlsStream::poll_readable(self, context)
+    }
+
+    fn poll_has_more(&mut self, context: &mut Context<'_>) -> Poll<io::Result<bool>> {
+        TlsStream::poll_has_more(self, context)
+    }
+
+    fn poll_receive(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(self).poll_read(context, buffer)
+    }
+
+    fn queue(&mut self, data: &[&[u8]]) -> io::Result<()> {
+        self.encrypt(data)
+    }
+
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(self).poll_flush(context)
+    }
+
+    fn poll_close(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(self).poll_shutdown(context)
+    }
+}
+
+/// The stream that the read and write halves share. One task drives both, so the lock is never contended.
+type Shared = Arc<Mutex<dyn RecordStream>>;
 
 /// The read half.
 pub(super) struct TlsReader(Shared);
@@ -40,14 +81,14 @@ pub(super) struct TlsWriter {
 }
 
 /// Splits a connection after its handshake.
-pub(super) fn split(stream: TlsStream) -> (TlsReader, TlsWriter) {
-    let shared = Arc::new(Mutex::new(stream));
+pub(super) fn split(stream: impl RecordStream + 'static) -> (TlsReader, TlsWriter) {
+    let shared: Shared = Arc::new(Mutex::new(stream));
     (TlsReader(Arc::clone(&shared)), TlsWriter { stream: shared, unsent_bytes: 0 })
 }
 
 impl AsyncRead for TlsReader {
     fn poll_read(self: Pin<&mut Self>, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *lock(&self.0)).poll_read(context, buffer)
+        lock(&self.0).poll_receive(context, buffer)
     }
 }
 
@@ -67,12 +108,12 @@ impl WriteHalf for TlsWriter {
         if self.unsent_bytes == 0 {
             self.unsent_bytes = self.encrypt(chunks).await?;
         }
-        poll_fn(|context| Pin::new(&mut *lock(&self.stream)).poll_flush(context)).await?;
+        poll_fn(|context| lock(&self.stream).poll_send(context)).await?;
         Ok(std::mem::take(&mut self.unsent_bytes))
     }
 
     async fn finish(&mut self) {
-        let close_notify = poll_fn(|context| Pin::new(&mut *lock(&self.stream)).poll_shutdown(context));
+        let close_notify = poll_fn(|context| lock(&self.stream).poll_close(context));
         let _ = timeout(CLOSE_NOTIFY_TIMEOUT, close_notify).await;
     }
 }
@@ -93,12 +134,12 @@ impl TlsWriter {
             count += 1;
         }
         let Some((part, length)) = file_part else {
-            lock(&self.stream).encrypt(&slices[..count])?;
+            lock(&self.stream).queue(&slices[..count])?;
             return Ok(PIECE_BYTES - remaining);
         };
         let scratch = read_file_part(part, length).await?;
         slices[count] = &scratch[..length];
-        lock(&self.stream).encrypt(&slices[..=count])?;
+        lock(&self.stream).queue(&slices[..=count])?;
         return_scratch(scratch);
         Ok(PIECE_BYTES - remaining + length)
     }

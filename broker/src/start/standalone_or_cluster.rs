@@ -4,8 +4,9 @@
 use std::future::pending;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 
-use raft::{PeerAuthn, RaftError};
+use raft::{KafkaHandler, PeerAuthn, RaftError};
 use state::cluster::Image;
 use storage::{LogDir, OsDisk, file_io};
 use tokio::task::spawn_blocking;
@@ -94,8 +95,13 @@ fn reject_partitions_on_controller(path: &Path) -> Result<(), BrokerError> {
 
 /// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
 /// cluster member. If joining is impossible, logs why and never resolves, because this node must keep serving.
-pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: bool) {
-    match listen_for_joiner(source, has_observers).await {
+/// `serve_kafka` sets up the controller listener's Kafka clients.
+pub(super) async fn wait_for_join_request(
+    source: ConfigSource,
+    has_observers: bool,
+    serve_kafka: impl Fn(Arc<BrokerConfig>, &KafkaHandler),
+) {
+    match listen_for_joiner(source, has_observers, serve_kafka).await {
         Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
         Err(reason) => {
             info!("serving standalone; broker-only nodes cannot join this node: {reason}");
@@ -104,8 +110,12 @@ pub(super) async fn wait_for_join_request(source: ConfigSource, has_observers: b
     }
 }
 
-async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<(), BrokerError> {
-    let config = resolve(&identify_local_node(source.into_member()).await?)?;
+async fn listen_for_joiner(
+    source: ConfigSource,
+    has_observers: bool,
+    serve_kafka: impl Fn(Arc<BrokerConfig>, &KafkaHandler),
+) -> Result<(), BrokerError> {
+    let config = Arc::new(resolve(&identify_local_node(source.into_member()).await?)?);
     if let Some(membership) = config.membership.as_deref().filter(|_| !has_observers) {
         if config.peer_check() == PeerAuthn::Address {
             return Err(BrokerError::Config(
@@ -116,7 +126,9 @@ async fn listen_for_joiner(source: ConfigSource, has_observers: bool) -> Result<
         }
         let membership = membership.with_loopback_listeners_if_local(&config.listeners);
         let multi_node = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
-        raft::wait_for_joiner(config.quorum(None), multi_node).await?;
+        let quorum = config.quorum(None);
+        serve_kafka(Arc::clone(&config), &quorum.kafka_handler);
+        raft::wait_for_joiner(quorum, multi_node).await?;
     }
     let path = config.data_dir().join(JOINED_FILE);
     let note = b"Other nodes have joined this node, so it starts as a cluster member.\n";

@@ -128,6 +128,8 @@ pub(crate) async fn alter(
 async fn connection_for(cluster: &Cluster, kind: ResourceType, name: &str) -> Result<Arc<Connection>, ClientError> {
     match (kind, name.parse()) {
         (ResourceType::Broker | ResourceType::BrokerLogger, Ok(id)) => match cluster.broker(id).await {
+            // Any controller can alter the configs of a broker that is not a controller.
+            Err(_) if cluster.is_controllers() && cluster.address(id).is_none() => cluster.any().await,
             Err(_) if cluster.is_one_broker() => cluster.any().await,
             found => found,
         },

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use client::{ClientError, Connection, Target};
+use client::{ClientError, Cluster, Connection, Target};
 use protocol::ErrorCode;
 use protocol::api::Request;
 use protocol::messages::DescribeClusterRequest;
-use protocol::messages::describe_cluster::DescribeClusterResponse;
+use protocol::messages::describe_cluster::{DescribeClusterBroker, DescribeClusterResponse};
 use security::ClientSecurity;
 
 /// The endpoint type codes of DescribeCluster.
-const BROKER_ENDPOINT_TYPE: i8 = 1;
-const CONTROLLER_ENDPOINT_TYPE: i8 = 2;
+pub(super) const BROKER_ENDPOINT_TYPE: i8 = 1;
+pub(super) const CONTROLLER_ENDPOINT_TYPE: i8 = 2;
 
 /// A connection to a node that accepts cluster-level requests.
 pub(crate) struct Endpoint {
@@ -43,7 +43,7 @@ impl Endpoint {
         let connection = connect_to_first(target, client_id).await?;
         let cluster = describe(&connection, CONTROLLER_ENDPOINT_TYPE, false).await?;
         let active = cluster.brokers.iter().find(|controller| controller.broker_id == cluster.controller_id);
-        let connection = match active.map(|controller| format!("{}:{}", controller.host, controller.port)) {
+        let connection = match active.map(address) {
             Some(address) if address != connection.address() => {
                 Connection::connect_as(&address, client_id, security).await?
             }
@@ -63,10 +63,7 @@ impl Endpoint {
     /// `BROKER_ID_NOT_REGISTERED` if there is no such node.
     pub(crate) async fn node(&self, id: i32) -> Result<Connection, ClientError> {
         match self.cluster.brokers.iter().find(|node| node.broker_id == id) {
-            Some(node) => {
-                let address = format!("{}:{}", node.host, node.port);
-                Connection::connect_as(&address, &self.client_id, &self.security).await
-            }
+            Some(node) => Connection::connect_as(&address(node), &self.client_id, &self.security).await,
             None => Err(ClientError::Kafka {
                 what: format!("node {id}"),
                 code: ErrorCode::BROKER_ID_NOT_REGISTERED,
@@ -75,12 +72,25 @@ impl Endpoint {
         }
     }
 
+    /// Returns a handle to the nodes of a controller endpoint.
+    pub(crate) fn controllers(&self) -> Cluster {
+        let addresses = self.cluster.brokers.iter().map(|node| (node.broker_id, address(node))).collect();
+        Cluster::of_controllers(addresses, &self.client_id, Arc::clone(&self.security))
+    }
+
     pub(crate) fn connection(&self) -> &Connection {
         &self.connection
     }
 
     pub(crate) async fn send<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
         self.connection.send(request).await
+    }
+}
+
+fn address(node: &DescribeClusterBroker) -> String {
+    match node.host.contains(':') {
+        true => format!("[{}]:{}", node.host, node.port),
+        false => format!("{}:{}", node.host, node.port),
     }
 }
 

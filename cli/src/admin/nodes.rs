@@ -8,11 +8,13 @@ use protocol::messages::describe_cluster::{DescribeClusterRequest, DescribeClust
 use protocol::messages::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest, DescribeLogDirsResult};
 use protocol::messages::{ApiVersionsRequest, UnregisterBrokerRequest};
 
-use super::endpoint::Endpoint;
+use super::endpoint::{BROKER_ENDPOINT_TYPE, CONTROLLER_ENDPOINT_TYPE, Endpoint};
 
-/// Describes the cluster, with its brokers sorted by ID.
+/// Describes the cluster, with its brokers, or its controllers for a handle to those, sorted by ID.
 pub(crate) async fn describe(cluster: &Cluster) -> Result<DescribeClusterResponse, ClientError> {
-    let mut response = cluster.any().await?.send(&DescribeClusterRequest::default()).await?;
+    let endpoint_type = if cluster.is_controllers() { CONTROLLER_ENDPOINT_TYPE } else { BROKER_ENDPOINT_TYPE };
+    let request = DescribeClusterRequest { endpoint_type, ..Default::default() };
+    let mut response = cluster.any().await?.send(&request).await?;
     ClientError::check("the cluster", response.error_code, response.error_message.take())?;
     response.brokers.sort_by_key(|broker| broker.broker_id);
     Ok(response)

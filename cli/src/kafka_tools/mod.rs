@@ -104,7 +104,7 @@ const VERSION: Flag = switch("version", "Print the Apache Kafka version that thi
 const BOOTSTRAP_SERVER: Flag = value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to")
     .with_aliases(&["broker-list"]);
 const BOOTSTRAP_CONTROLLER: Flag =
-    value("bootstrap-controller", "host:port", "Controllers to connect to; for Ottla, use --bootstrap-server");
+    value("bootstrap-controller", "host:port", "Controllers to connect to, instead of brokers");
 const COMMAND_CONFIG: Flag = value("command-config", "file", "Client properties file");
 
 /// The tools that, as in Kafka, print their help and succeed when run without arguments.
@@ -224,6 +224,14 @@ async fn connect(parsed: &ParsedArgs) -> Result<Cluster, Failure> {
     connect_with(parsed.required("bootstrap-server")?, &mut properties).await
 }
 
+/// Like `connect`, but connects to the controllers if `--bootstrap-controller` is given.
+async fn connect_to_brokers_or_controllers(parsed: &ParsedArgs) -> Result<Cluster, Failure> {
+    match parsed.has("bootstrap-controller") {
+        true => Ok(cluster_endpoint(parsed).await?.controllers()),
+        false => connect(parsed).await,
+    }
+}
+
 /// Connects to a broker for `--bootstrap-server`, or to the active controller for `--bootstrap-controller`.
 async fn cluster_endpoint(parsed: &ParsedArgs) -> Result<Endpoint, Failure> {
     let mut properties = Properties::load_client(parsed.value("command-config")?)?;
@@ -258,7 +266,7 @@ fn to_java_failure(error: ClientError) -> Failure {
     match error.code() {
         None => Failure::Client(error),
         Some(ErrorCode::MISMATCHED_ENDPOINT_TYPE) => Failure::Input(format!(
-            "{}\n  every Ottla node is both broker and controller; use --bootstrap-server",
+            "{}\n  use --bootstrap-server for a client listener, and --bootstrap-controller for a controller listener",
             errors::exception(&error)
         )),
         Some(_) => Failure::Exception(error),

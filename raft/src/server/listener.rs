@@ -1,16 +1,18 @@
-//! The controller listener, which accepts and serves connections from other nodes.
+//! The controller listener, which accepts and serves connections from other nodes, and passes those from Kafka clients
+//! to the broker.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 
 use super::address_authn::{self, AddressChecks};
 use super::dispatch;
 use crate::disk_frame::MAX_RECORD_BYTES;
 use crate::failure_detector;
+use crate::kafka_clients::KafkaHandler;
 use crate::node::Node;
 use crate::runtime::{TcpListener, TcpStream};
 use crate::transport::framed_stream::{FramedStream, REPLY, REQUEST};
@@ -25,6 +27,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 /// The connection limit when peers are not authenticated.
 const UNAUTHENTICATED_CONNECTIONS_MAX: usize = 2048;
+/// The connection limit for Kafka clients. It is separate, so that they cannot crowd out nodes.
+const KAFKA_CONNECTIONS_MAX: usize = 256;
 
 /// The state that all sockets and connections of the listener share.
 struct Listener {
@@ -33,6 +37,18 @@ struct Listener {
     address_checks: AddressChecks,
     /// `None` if peers are authenticated.
     unauthenticated_limits: Option<UnauthenticatedLimits>,
+    kafka_handler: KafkaHandler,
+    kafka_connections: Semaphore,
+}
+
+/// The peer of an inbound connection.
+enum Caller {
+    /// A node that has passed the handshake.
+    Node(Box<Hello>, FramedStream),
+    /// A node that only had a nonce confirmed.
+    Confirmed,
+    /// A Kafka client, which has not authenticated yet.
+    KafkaClient(FramedStream),
 }
 
 /// Bounds the memory used for peers that are served without authentication.
@@ -52,12 +68,19 @@ impl Default for UnauthenticatedLimits {
 }
 
 /// Accepts connections until `stop` changes or is dropped, then releases the ports.
-pub(super) fn listen(node: &Arc<Node>, sockets: Vec<TcpListener>, stop: &watch::Receiver<bool>) {
+pub(super) fn listen(
+    node: &Arc<Node>,
+    sockets: Vec<TcpListener>,
+    kafka_handler: KafkaHandler,
+    stop: &watch::Receiver<bool>,
+) {
     let listener = Arc::new(Listener {
         node: Arc::clone(node),
         handshakes: Arc::default(),
         address_checks: AddressChecks::default(),
         unauthenticated_limits: node.me.admits_any_host().then(UnauthenticatedLimits::default),
+        kafka_handler,
+        kafka_connections: Semaphore::new(KAFKA_CONNECTIONS_MAX),
     });
     for socket in sockets {
         tokio::spawn(accept(Arc::clone(&listener), socket, stop.clone()));
@@ -100,24 +123,30 @@ async fn handle_connection(
         () = slot.evicted() => return,
         _ = stop.changed() => return,
     };
-    drop(slot);
     let warnings = &node.connections.warnings;
     match outcome {
-        Ok(Some((peer, framed))) => {
+        Ok(Caller::Node(peer, framed)) => {
+            drop(slot);
             let limits = listener.unauthenticated_limits.as_ref();
             let Ok(_permit) = limits.map(|limits| limits.connections.try_acquire()).transpose() else {
                 let reason = "too many connections from unauthenticated nodes: set ottla.cluster.secret on every node";
                 return warnings.warn_rejected(origin, address, reason);
             };
-            serve(&listener, peer, member_identity, framed, stop).await;
+            serve(&listener, *peer, member_identity, framed, stop).await;
         }
-        Ok(None) => {}
+        Ok(Caller::Confirmed) => {}
+        Ok(Caller::KafkaClient(framed)) => tokio::select! {
+            served = serve_kafka_client(&listener, framed, address, slot) => if let Err(reason) = served {
+                warnings.warn_rejected(origin, address, &format!("cannot serve a Kafka client: {reason}"));
+            },
+            _ = stop.changed() => {}
+        },
         Err(CallError::HandshakeRejected(reason)) => warnings.warn_rejected(origin, address, &reason.to_string()),
         Err(error) => match error.tls_failure() {
             Some(reason) => warnings.warn_rejected(origin, address, &format!("TLS handshake failed: {reason}")),
             None if matches!(&error, CallError::Unreachable(error) if error.kind() == ErrorKind::InvalidData) => {
-                let reason = "the peer does not speak the Ottla controller protocol: Kafka clients must connect \
-                              to a broker's listener, and all nodes need the same security protocol on this one";
+                let reason = "the peer speaks neither the Ottla controller protocol nor Kafka's: all nodes and Kafka \
+                              clients need the same security protocol on this listener";
                 warnings.warn_rejected(origin, address, reason);
             }
             None => tracing::debug!(%address, %error, "controller connection closed before the handshake"),
@@ -130,7 +159,7 @@ async fn accept_handshake(
     stream: TcpStream,
     ip: IpAddr,
     origin: Origin,
-) -> Result<Option<(Hello, FramedStream)>, CallError> {
+) -> Result<Caller, CallError> {
     let node = &*listener.node;
     let authorize = |caller: Hello| async move {
         if node.me.must_check_address(&caller) {
@@ -141,15 +170,42 @@ async fn accept_handshake(
     let outcome = async {
         let stream = Stream::accept(stream, node.me.tls.as_ref(), origin).await.map_err(CallError::Unreachable)?;
         let mut framed = FramedStream::new(stream).map_err(CallError::Unreachable)?;
-        let Some(peer) = node.me.handshake_inbound(&mut framed, authorize).await? else { return Ok(None) };
+        if framed.starts_with_kafka_request().await.map_err(CallError::Unreachable)? {
+            return Ok(Caller::KafkaClient(framed));
+        }
+        let Some(peer) = node.me.handshake_inbound(&mut framed, authorize).await? else { return Ok(Caller::Confirmed) };
         if let Some(warning) = node.me.clock_skew_warning(&peer) {
             node.connections.warnings.warn(WarningSubject::Inbound(origin), &warning);
         }
         node.connections.record_inbound(&peer, ip);
-        Ok(Some((peer, framed)))
+        Ok(Caller::Node(Box::new(peer), framed))
     };
     let timed = tokio::time::timeout(HANDSHAKE_TIMEOUT, outcome).await;
     timed.unwrap_or_else(|_| Err(CallError::Unreachable(ErrorKind::TimedOut.into())))
+}
+
+/// Runs a Kafka client's session, which keeps its handshake slot until the client has authenticated. Fails with the
+/// reason if the client is refused.
+async fn serve_kafka_client(
+    listener: &Listener,
+    framed: FramedStream,
+    address: SocketAddr,
+    mut slot: HandshakeSlot,
+) -> Result<(), String> {
+    let (unauthenticated, authenticated) = oneshot::channel();
+    let connection = framed.into_kafka_connection(address, unauthenticated).map_err(|error| error.to_string())?;
+    let mut session = listener.kafka_handler.accept(connection)?;
+    tokio::select! {
+        biased;
+        _ = authenticated => drop(slot),
+        () = slot.evicted() => return Ok(()),
+        () = &mut session => return Ok(()),
+    }
+    let Ok(_permit) = listener.kafka_connections.try_acquire() else {
+        return Err(format!("{KAFKA_CONNECTIONS_MAX} are already connected: use --bootstrap-server instead"));
+    };
+    session.await;
+    Ok(())
 }
 
 /// Serves requests one at a time.

@@ -34,7 +34,7 @@ pub(crate) async fn listen(
         .await
         .map_err(|error| RaftError::NotStarted(format!("cannot listen for other nodes: {error}")))?;
     let node = Arc::new(Node::new(config, multi_node, identity)?);
-    listener::listen(&node, sockets, stop);
+    listener::listen(&node, sockets, config.kafka_handler.clone(), stop);
     Ok(node)
 }
 

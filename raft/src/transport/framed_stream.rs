@@ -1,16 +1,18 @@
 //! Message framing between nodes, in the same record format as files (`disk_frame.rs`).
 
 use std::io::{Error, ErrorKind, Result};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 use super::stream::Stream;
 use crate::disk_frame::{self, HEADER_BYTES};
+use crate::kafka_clients::KafkaConnection;
 use crate::runtime;
 
 /// A handshake message that identifies the sender.
@@ -106,6 +108,24 @@ impl FramedStream {
             return Err(Error::new(ErrorKind::InvalidData, "message checksum mismatch"));
         }
         Ok(Some(ReceivedFrame { body }))
+    }
+
+    /// Waits for the first bytes of an inbound connection, and returns whether they start a Kafka request. Both protocols
+    /// begin with the length of a short message. Kafka's is big-endian, so its first two bytes are zero, and a node's is
+    /// little-endian, so they are not.
+    pub(crate) async fn starts_with_kafka_request(&mut self) -> Result<bool> {
+        Ok(matches!(self.stream.fill_buf().await?, [0] | [0, 0, ..]))
+    }
+
+    /// Gives up the framing, for a connection from a Kafka client.
+    pub(crate) fn into_kafka_connection(
+        mut self,
+        peer: SocketAddr,
+        unauthenticated: oneshot::Sender<()>,
+    ) -> Result<KafkaConnection> {
+        let local = self.stream.get_mut().tcp().local_addr()?;
+        let (server_name, certificate) = self.stream.get_ref().client_identity();
+        Ok(KafkaConnection { stream: Box::new(self.stream), peer, local, server_name, certificate, unauthenticated })
     }
 
     /// Whether the connection can be reused: it is open and has no unread data.

@@ -51,6 +51,15 @@ impl Stream {
         Ok(Stream::Tls(Box::new(stream.into())))
     }
 
+    /// Returns the SNI name and the client certificate of an inbound TLS connection.
+    pub(super) fn client_identity(&self) -> (Option<String>, Option<Vec<u8>>) {
+        let Stream::Tls(stream) = self else { return (None, None) };
+        let TlsStream::Server(stream) = &**stream else { return (None, None) };
+        let (_, session) = stream.get_ref();
+        let certificate = session.peer_certificates().and_then(<[_]>::first);
+        (session.server_name().map(str::to_owned), certificate.map(|certificate| certificate.to_vec()))
+    }
+
     pub(super) fn tcp(&mut self) -> &mut TcpStream {
         match self {
             Stream::Plain(stream) => stream,

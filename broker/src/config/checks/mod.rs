@@ -1,6 +1,7 @@
 //! Checks that span several settings and therefore run on the resolved configuration.
 
 mod conflicts;
+pub(super) mod controller_access;
 mod ineffective_security;
 mod node_security;
 mod warnings;

@@ -17,7 +17,7 @@ const TLS_POLICY_KEYS: [&str; 3] = [CLIENT_AUTH_KEY, "ssl.enabled.protocols", "s
 impl BrokerConfig {
     /// Whether clients are subject to ACLs, SASL or TLS. If so, a host that joined the cluster as an unauthenticated
     /// node would bypass those protections.
-    fn restricts_clients(&self) -> bool {
+    pub(super) fn restricts_clients(&self) -> bool {
         if self.roles() == Roles::Controller {
             // A controller-only node has no client listeners, but often shares the brokers' settings, so judge by the
             // broker-wide settings.

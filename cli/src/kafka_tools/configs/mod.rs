@@ -10,7 +10,10 @@ use client::Cluster;
 use security::escape;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
-use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
+use super::{
+    BOOTSTRAP_CONTROLLER, BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, connect_to_brokers_or_controllers,
+    require_one_action,
+};
 use crate::admin::configs::{self, Change, ResourceType, source};
 use crate::admin::{groups, nodes, topics};
 use crate::error::{Failure, Outcome};
@@ -32,7 +35,7 @@ const ENTITY_TYPES: [(&str, &str, &str, Option<ResourceType>); 8] = [
 
 pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
-    value("bootstrap-controller", "host:port", "Not supported: use --bootstrap-server"),
+    BOOTSTRAP_CONTROLLER,
     COMMAND_CONFIG,
     switch("alter", "Alter the configuration"),
     switch("describe", "Describe the configuration"),
@@ -79,11 +82,8 @@ struct ConfigEntity<'a> {
 
 pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     let action = require_one_action(parsed, &["alter", "describe"], "--describe, --alter")?;
-    if parsed.has("bootstrap-controller") {
-        return Err(Failure::Input(match parsed.has("bootstrap-server") {
-            true => "Only one of --bootstrap-server or --bootstrap-controller can be specified".into(),
-            false => "--bootstrap-controller is not supported by this tool; use --bootstrap-server instead".into(),
-        }));
+    if parsed.has("bootstrap-controller") && parsed.has("bootstrap-server") {
+        return Err(Failure::Input("Only one of --bootstrap-server or --bootstrap-controller can be specified".into()));
     }
     let selected_entities = selected_entities(parsed)?;
     if quotas::has_quota_entity(&selected_entities) {
@@ -104,7 +104,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
                 entity.entity_type
             )));
         }
-        let cluster = connect(parsed).await?;
+        let cluster = connect_to_brokers_or_controllers(parsed).await?;
         return print_args_on_broker_error(describe(&cluster, &entity, parsed.has("all")).await);
     }
     let Some(name) = entity.name.filter(|name| !name.is_empty() || entity.resource_type == ResourceType::Broker) else {
@@ -117,12 +117,16 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
         }));
     };
     let changes = changes(parsed)?;
-    let cluster = connect(parsed).await?;
+    let cluster = connect_to_brokers_or_controllers(parsed).await?;
     print_args_on_broker_error(alter(&cluster, &entity, name, changes).await)
 }
 
 async fn run_for_quotas(parsed: &ParsedArgs, selected_entities: &[SelectedEntity<'_>], is_alter: bool) -> Outcome {
     quotas::validate_entities(selected_entities, is_alter)?;
+    if parsed.has("bootstrap-controller") {
+        let text = "Controllers do not describe users, clients or ips; use --bootstrap-server for these entity types";
+        return Err(Failure::Input(text.into()));
+    }
     if is_alter {
         let changes = changes(parsed)?;
         return quotas::alter(&connect(parsed).await?, selected_entities, changes).await;
@@ -197,7 +201,7 @@ fn selected_entities(parsed: &ParsedArgs) -> Result<Vec<SelectedEntity<'_>>, Fai
     if selected_entities.len() > 1 && !quotas::has_quota_entity(&selected_entities) {
         return Err(input("Only 'users' and 'clients' entity types may be specified together"));
     }
-    if !parsed.has("bootstrap-server") {
+    if !parsed.has("bootstrap-server") && !parsed.has("bootstrap-controller") {
         return Err(input("Either --bootstrap-server or --bootstrap-controller must be specified."));
     }
     Ok(selected_entities)
@@ -292,6 +296,11 @@ fn direct_config_source(resource_type: ResourceType, name: &str) -> i8 {
 async fn describe(cluster: &Cluster, entity: &ConfigEntity<'_>, all: bool) -> Outcome {
     let names: Vec<String> = match (entity.name, entity.resource_type) {
         (Some(name), _) => vec![name.into()],
+        (None, ResourceType::Topic | ResourceType::Group | ResourceType::ClientMetrics) if cluster.is_controllers() => {
+            let text =
+                format!("Controllers cannot list {}; add --entity-name, or use --bootstrap-server", entity.entity_type);
+            return Err(Failure::Input(text));
+        }
         (None, ResourceType::Topic) => topics::list(cluster).await?.into_iter().map(|topic| topic.name).collect(),
         (None, ResourceType::Broker | ResourceType::BrokerLogger) => {
             let brokers = nodes::describe(cluster).await?.brokers;
@@ -340,8 +349,16 @@ async fn describe(cluster: &Cluster, entity: &ConfigEntity<'_>, all: bool) -> Ou
 /// Returns whether the entity exists or has dynamic configs.
 async fn exists(cluster: &Cluster, resource_type: ResourceType, name: &str) -> Result<bool, Failure> {
     Ok(match resource_type {
+        // Controllers cannot list these entities, so let DescribeConfigs report a missing one.
+        ResourceType::Topic | ResourceType::Group | ResourceType::ClientMetrics if cluster.is_controllers() => true,
         ResourceType::Topic => topics::list(cluster).await?.iter().any(|topic| topic.name == name),
         ResourceType::Broker if name.is_empty() => true,
+        ResourceType::Broker | ResourceType::BrokerLogger if cluster.is_controllers() => {
+            if !cluster.broker_ids().iter().any(|id| id.to_string() == name) {
+                return Err(Failure::Input(format!("Node {name} is not a controller; use --bootstrap-server for it")));
+            }
+            true
+        }
         ResourceType::Broker | ResourceType::BrokerLogger => {
             nodes::describe(cluster).await?.brokers.iter().any(|broker| broker.broker_id.to_string() == name)
         }

@@ -137,6 +137,7 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
     print_text("None of the specified partition moves are active.")?;
     match parsed.has("preserve-throttles") {
         true => Ok(()),
+        false if endpoint.is_controller() => clear_throttles(&endpoint.controllers(), &planned).await,
         false => clear_throttles(&connect(parsed).await?, &planned).await,
     }
 }

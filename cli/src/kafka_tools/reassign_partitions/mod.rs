@@ -68,7 +68,11 @@ const FLAGS_BY_ACTION: [(&str, &[&str], &[&str]); 5] = [
         ],
     ),
     ("verify", &["reassignment-json-file"], &["bootstrap-server", "preserve-throttles"]),
-    ("cancel", &["reassignment-json-file"], &["bootstrap-server", "preserve-throttles", "timeout"]),
+    (
+        "cancel",
+        &["reassignment-json-file"],
+        &["bootstrap-server", "bootstrap-controller", "preserve-throttles", "timeout"],
+    ),
     ("list", &[], &["bootstrap-server", "bootstrap-controller"]),
 ];
 const LEADER_RATE_KEY: &str = "leader.replication.throttled.rate";
@@ -206,7 +210,8 @@ async fn clear_throttles(cluster: &Cluster, assignments: &[plan::PartitionAssign
     print_text(&format!("Clearing broker-level throttles on broker{} {broker_list}\n", plural(brokers.len())))?;
     let deletions = |keys: &[&str]| keys.iter().map(|key| (key.to_string(), None)).collect::<Vec<configs::Change>>();
     // A broker that is down keeps its rates. They have no effect once the topics list no throttled replicas.
-    for broker in &running {
+    // Controllers cannot tell which brokers are down, but can alter any broker's configs.
+    for broker in if cluster.is_controllers() { &brokers } else { &running } {
         let changes = deletions(&BROKER_THROTTLES);
         configs::alter(cluster, ResourceType::Broker, &broker.to_string(), changes, false)
             .await
