@@ -36,7 +36,7 @@ fn main() -> ExitCode {
         Invocation::Healthcheck { address, config } => {
             broker::healthcheck(address.as_deref(), &ConfigInput::from_process(Vec::new(), config))
         }
-        Invocation::Native(tool) => cli::run(tool, broker_settings),
+        Invocation::Native(tool) => cli::run(tool, broker_settings, broker::config::check_setting),
         Invocation::KafkaTool(call) => cli::run_kafka_tool(&call, broker_settings),
         Invocation::Completion(shell) => cli::print_completion(shell),
         Invocation::KafkaToolNames(names) => cli::print_lines(&names),

@@ -13,6 +13,7 @@ use crate::config::ConfigCommand;
 use crate::connection_settings::CONFIG_VARIABLE;
 use crate::connector::ConnectorArgs;
 use crate::consume::ConsumeArgs;
+use crate::convert::ConvertCommand;
 use crate::doctor::DoctorArgs;
 use crate::group::GroupCommand;
 use crate::inspect_log::LogCommand;
@@ -83,6 +84,7 @@ pub(crate) enum NativeCommand {
     Acl(AclCommand),
     Quota(QuotaCommand),
     Cert(CertCommand),
+    Convert(ConvertCommand),
     Cluster(OutputArgs),
     Balance(BalanceArgs),
     Recover(RecoverArgs),
@@ -212,6 +214,9 @@ enum Command {
     /// Inspect the log segments of a partition (works offline)
     #[command(subcommand)]
     Log(LogCommand),
+    /// Convert Strimzi resources into values for the Helm chart (works offline)
+    #[command(subcommand)]
+    Convert(ConvertCommand),
     /// Print a shell completion script
     ///
     /// To enable completion in the current shell, run `source <(ottla completion bash)`.
@@ -287,6 +292,7 @@ impl CommandLine {
             Command::Snippet(args) => NativeCommand::Snippet(args),
             Command::Connector(args) => NativeCommand::Connector(args),
             Command::Schema(args) => NativeCommand::Schema(args),
+            Command::Convert(subcommand) => NativeCommand::Convert(subcommand),
             Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
             Command::Cluster(ClusterArgs { output, command: None })
             | Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Describe(output)), .. }) => {

@@ -1,6 +1,6 @@
-//! Reads the input files of `ottla topic apply` and `ottla user apply`.
+//! Reads the input files of `ottla topic apply`, `ottla user apply` and `ottla convert`.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use declared::Source;
 
@@ -12,10 +12,24 @@ const BYTES_MAX: u64 = 8 << 20;
 
 /// Reads a file, the files in a directory, or standard input for `-`.
 pub(crate) fn read(path: &Path) -> Result<Vec<Source>, Failure> {
+    read_within(path, BYTES_MAX)
+}
+
+/// Like [`read`], for several paths that share the size limit.
+pub(crate) fn read_all(paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
+    let mut sources: Vec<Source> = Vec::new();
+    for path in paths {
+        let read_bytes: u64 = sources.iter().map(|source| source.text.len() as u64).sum();
+        sources.extend(read_within(path, BYTES_MAX.saturating_sub(read_bytes))?);
+    }
+    Ok(sources)
+}
+
+fn read_within(path: &Path, bytes_max: u64) -> Result<Vec<Source>, Failure> {
     let sources = if path == Path::new("-") {
-        declared::read_stream("stdin", std::io::stdin().lock(), BYTES_MAX).map(|source| vec![source])
+        declared::read_stream("stdin", std::io::stdin().lock(), bytes_max).map(|source| vec![source])
     } else {
-        declared::read_path(path, BYTES_MAX)
+        declared::read_path(path, bytes_max)
     };
     sources.map_err(|error| Failure::Input(error.to_string()))
 }

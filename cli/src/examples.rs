@@ -22,6 +22,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla broker --set node.id=1 --cluster node1,node2,node3",
         ],
     ),
+    ("ottla convert strimzi", &["ottla convert strimzi kafka.yaml node-pools.yaml > values.yaml"]),
     ("ottla healthcheck", &["ottla healthcheck", "ottla healthcheck -b kafka:9092"]),
     ("ottla completion", &["ottla completion bash > ~/.local/share/bash-completion/completions/ottla"]),
     (

@@ -30,6 +30,7 @@ mod config;
 mod connection_settings;
 mod connector;
 mod consume;
+mod convert;
 mod declaration_files;
 mod doctor;
 mod error;
@@ -68,6 +69,7 @@ use std::process::ExitCode;
 
 use clap_complete::Shell;
 use client::{Cluster, Target};
+use declared::strimzi::SettingCheck;
 
 use crate::acl::AclCommand;
 use crate::arguments::NativeCommand;
@@ -88,11 +90,12 @@ use crate::user::UserCommand;
 const CLIENT_ID: &str = "ottla-cli";
 
 /// Runs a native subcommand. Returns exit code 0 on success and 1 on failure.
-pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader) -> ExitCode {
+pub fn run(tool: NativeInvocation, settings: BrokerSettingsLoader, check_setting: SettingCheck) -> ExitCode {
     let (outcome, bootstrap) = match &tool.subcommand {
         NativeCommand::Log(LogCommand::Dump(args)) => (inspect_log::dump(args), String::new()),
         NativeCommand::Recover(args) => (recover::run(args), String::new()),
         NativeCommand::Cert(subcommand) => (cert::run(subcommand, settings), String::new()),
+        NativeCommand::Convert(subcommand) => (convert::run(subcommand, check_setting), String::new()),
         subcommand => match connection_settings::resolve(tool.bootstrap.as_deref(), tool.config.as_deref()) {
             Ok((target, properties)) => {
                 let outcome = match subcommand {
@@ -194,6 +197,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         | NativeCommand::Perf(_)
         | NativeCommand::Log(_)
         | NativeCommand::Cert(_)
+        | NativeCommand::Convert(_)
         | NativeCommand::Recover(_) => Ok(()),
         NativeCommand::Schema(_) | NativeCommand::Snippet(_) | NativeCommand::Connector(_) => Ok(()),
     }

@@ -57,8 +57,8 @@ pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRo
 pub use data_dir::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use initial_users::{InitialUser, write_initial_users};
-pub use membership::first_contact::{ClusterContact, ContactError, contact_cluster};
 pub use kafka_clients::{KafkaConnection, KafkaHandler, KafkaSession, KafkaStream};
+pub use membership::first_contact::{ClusterContact, ContactError, contact_cluster};
 pub use membership::stored_members::{StoredMembers, stored_members};
 pub use metrics::QuorumMetrics;
 pub use quorum::Quorum;

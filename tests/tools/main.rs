@@ -4,6 +4,7 @@
 mod client;
 mod connector;
 mod consume;
+mod convert;
 mod doctor;
 mod every_tool;
 mod group;

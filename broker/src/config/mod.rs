@@ -28,6 +28,7 @@ pub(crate) use dynamic::validate::{
     BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
 };
 pub(crate) use keys::reference::reference;
+pub use keys::support::check_setting;
 pub(crate) use keys::unsupported::harmless_keys as harmless_key_names;
 pub use load::{ConfigError, ConfigInput};
 pub(crate) use memory_limits::Limits;

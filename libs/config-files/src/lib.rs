@@ -5,12 +5,13 @@
 //! identically. `sources.rs` finds the files, `text_encoding.rs` handles encodings and line endings, `yaml.rs` parses them,
 //! `topics.rs` and `users.rs` extract the declarations, `unknown_keys.rs` and `kubernetes.rs` reject misspelt and misplaced
 //! keys, `topic_config_values.rs` normalizes topic settings, and `topic_plan.rs` compares a topic with the existing one. `providers.rs`
-//! resolves Kafka's config provider references. Nothing here connects to a cluster.
+//! resolves Kafka's config provider references, and `strimzi/` converts Strimzi's clusters into Helm values. Nothing here connects to a cluster.
 
 mod kubernetes;
 pub mod properties;
 pub mod providers;
 mod sources;
+pub mod strimzi;
 mod text_encoding;
 mod topic_config_values;
 mod topic_plan;

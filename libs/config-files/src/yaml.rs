@@ -27,12 +27,14 @@ pub(crate) struct Node {
     /// Whether the node has a YAML anchor (`&name`). Such a node may be in the file only so that aliases can refer to
     /// it.
     pub(crate) is_anchored: bool,
+    /// Whether a scalar is a string even if it looks like a number or a boolean.
+    pub(crate) is_quoted: bool,
     pub(crate) value: Value,
 }
 
 impl Node {
     pub(crate) fn new(line: usize, value: Value) -> Node {
-        Node { line, key_line: line, is_anchored: false, value }
+        Node { line, key_line: line, is_anchored: false, is_quoted: false, value }
     }
 }
 
@@ -175,7 +177,7 @@ impl Builder {
                 let is_plain = style == ScalarStyle::Plain && tag.is_none();
                 let is_null = is_plain && matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
                 let value = if is_null { Value::Null } else { Value::Text(text.into_owned()) };
-                self.add(Node::new(line, value), anchor)
+                self.add(Node { is_quoted: !is_plain, ..Node::new(line, value) }, anchor)
             }
             Event::SequenceStart(anchor, _) => self.open_node(Node::new(line, Value::List(Vec::new())), anchor),
             Event::MappingStart(anchor, _) => self.open_node(Node::new(line, Value::Map(Vec::new())), anchor),
@@ -192,7 +194,7 @@ impl Builder {
                 }
                 Some(node) => {
                     self.count_nodes(expanded_node_count(&node), line)?;
-                    self.add(Node::new(line, node.value), 0)
+                    self.add(Node { is_quoted: node.is_quoted, ..Node::new(line, node.value) }, 0)
                 }
                 None => Err(yaml_error(line, "an alias refers to an anchor that contains it")),
             },

@@ -107,7 +107,7 @@ mod tests {
             (format!("{LISTED} {MAP}:SSL {STORES} {SECRET} ssl.client.auth=requested"), unauthenticated),
             (format!("{LISTED} {MAP}:SSL {STORES} {SECRET} ssl.client.auth=required"), Ok(Certificate)),
             (format!("{LISTED} {MAP}:SASL_PLAINTEXT {SCRAM} {SECRET}"), Ok(Sasl)),
-            (format!("{MAP}:SASL_PLAINTEXT {SCRAM} {SECRET}"), unauthenticated),
+            (format!("{MAP}:SASL_PLAINTEXT {SECRET}"), unauthenticated),
             (format!("{CONTROLLER_ONLY} {MAP}:SASL_PLAINTEXT {SCRAM} {SECRET}"), no_authorizer),
             (format!("{CONTROLLER_ONLY} {MAP}:SASL_PLAINTEXT {SCRAM} {SECRET} {ACLS}"), Ok(Sasl)),
         ] {

@@ -17,6 +17,7 @@ pub(super) mod reference;
 pub(super) mod sasl;
 mod schema_registry;
 pub(super) mod ssl;
+pub(super) mod support;
 pub(super) mod topic;
 mod transaction;
 pub(super) mod unknown;

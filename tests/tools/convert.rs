@@ -1,0 +1,40 @@
+//! `ottla convert strimzi`. The chart's checks render the expected values.
+
+use std::process::Output;
+
+use test_support::binary_under_test::{ottla, run_to_completion};
+
+const RESOURCES: &str = include_str!("strimzi/secured.yaml");
+const VALUES: &str = include_str!("strimzi/secured-values.yaml");
+
+fn convert(args: &[&str], input: &[u8]) -> Output {
+    let mut command = ottla();
+    command.args(["convert", "strimzi"]).args(args);
+    run_to_completion(command, input)
+}
+
+#[test]
+fn values_go_to_standard_output_and_omissions_to_both() {
+    let output = convert(&["-"], RESOURCES.as_bytes());
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(String::from_utf8(output.stdout).unwrap(), VALUES);
+    let warnings = String::from_utf8(output.stderr).unwrap().replace("ottla: warning: ", "# - ");
+    assert!(warnings.contains("SECURITY: ") && VALUES.contains(&warnings), "{warnings}");
+}
+
+#[test]
+fn a_field_name_cannot_end_its_comment() {
+    let input = RESOURCES.replace("  entityOperator:", "  \"a\\nb: 1\\Lc: 1\\Nd: 1\": 1\n  entityOperator:");
+    let values = String::from_utf8(convert(&["-"], input.as_bytes()).stdout).unwrap();
+    assert_eq!(values.split(['\n', '\u{85}', '\u{2028}']).count(), VALUES.split('\n').count() + 1, "{values}");
+}
+
+#[test]
+fn the_size_limit_applies_to_all_files_together() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), "#".repeat(5 << 20)).unwrap();
+    let path = file.path().to_str().unwrap();
+    let output = convert(&[path, path], b"");
+    assert!(!output.status.success() && output.stdout.is_empty());
+    assert!(String::from_utf8(output.stderr).unwrap().contains("size limit"));
+}
