@@ -107,16 +107,13 @@ impl Health {
         if !broker.partitions().has_lease() {
             return Err(fenced_reason(&broker));
         }
-        let log_dir = broker.partitions().log_dir();
-        match log_dir.state().offline() {
+        // A broker stays ready while any directory is online, because clients need the partitions of that directory.
+        let dirs = broker.partitions().dir_set().dirs();
+        match dirs.iter().map(|dir| dir.offline_reason()).collect::<Option<Vec<_>>>() {
             None => self.check_caught_up(&broker),
-            Some(reason) => Err(format!(
-                "log directory offline: {} rejects writes because flushing {} failed: {}; check the disk and restart \
-                 the broker",
-                log_dir.path().display(),
-                reason.path.display(),
-                reason.error,
-            )),
+            Some(reasons) => {
+                Err(format!("log directory offline: {}; check the disk and restart the broker", reasons.join("; ")))
+            }
         }
     }
 
@@ -128,10 +125,13 @@ impl Health {
             return Ok(());
         }
         let (image, node_id) = (broker.image(), broker.node_id());
-        let partitions = image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |at| (&topic.name, at)));
-        let mut lagging = partitions.filter(|(_, (_, partition))| is_out_of_sync(partition, node_id));
+        let partitions = image.topics().flat_map(|topic| (0..).zip(&topic.partitions).map(move |at| (topic, at)));
+        // A replica in an offline directory cannot catch up.
+        let mut lagging = partitions.filter(|(topic, (index, partition))| {
+            is_out_of_sync(partition, node_id) && !broker.partitions().is_dir_offline((topic.id, *index))
+        });
         if let Some((topic, (index, _))) = lagging.next() {
-            let count = 1 + lagging.count();
+            let (topic, count) = (&topic.name, 1 + lagging.count());
             return Err(format!(
                 "catching up: replicas on this broker that are not in the ISR yet: {count}, such as {topic}-{index}"
             ));

@@ -1,5 +1,6 @@
 //! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
+mod log_dirs;
 mod ports;
 mod registration;
 mod standalone_or_cluster;
@@ -9,16 +10,14 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use raft::{KafkaHandler, METADATA_DIR, MultiNodeConfig, Quorum, QuorumConfig};
 use security::Secret;
-use storage::{LogDir, OsDisk};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tracing::field::display;
-use tracing::{error, info, warn};
+use tracing::{error, info};
 
 use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
@@ -32,7 +31,8 @@ use crate::health::{Health, Phase};
 use crate::http::{self, HttpServer, MainRoutes, RegistryRoutes, Routes};
 use crate::metrics;
 use crate::partition::{
-    Cleaner, Flusher, Partitions, run_checkpointer, run_disk_watchdog, run_housekeeping, run_journal, run_scrubber,
+    Cleaner, Partitions, run_checkpointer, run_dir_moves, run_disk_watchdog, run_housekeeping, run_journal,
+    run_scrubber,
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
@@ -110,8 +110,6 @@ pub struct RunningBroker {
     stop: watch::Sender<bool>,
     /// This broker's heartbeat session with the controller; `None` on a standalone or controller-only node.
     session: Option<ControllerSession>,
-    flusher: Flusher,
-    flusher_thread: JoinHandle<()>,
     cleaner: Cleaner,
     health: Arc<Health>,
     http: Option<HttpServer>,
@@ -138,7 +136,7 @@ pub(crate) async fn start_cancellable(
     let StartupMode { source, config, is_joinable } = standalone_or_cluster::choose(source).await?;
     // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
-    reject_foreign_data_dir(&config)?;
+    log_dirs::check(&config)?;
     let certificates = prepare_certificates(&config).await?;
     let membership = config.membership.clone();
     let bind_controllers = |membership| bind_controllers(&config, membership, &certificates);
@@ -150,7 +148,7 @@ pub(crate) async fn start_cancellable(
     let registry =
         serve_http(config.registry.as_ref(), |_| RegistryRoutes::new(&health), &health, &certificates, memory_bytes)?;
     let joining = join_cluster(source, &config, certificates, multi_node, &listeners, &health);
-    let JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler } = match membership {
+    let JoinedBroker { broker, session, stop, kafka_handler } = match membership {
         None => joining.await?,
         Some(nodes) => {
             health.set_blocked_on(format!(
@@ -190,19 +188,7 @@ pub(crate) async fn start_cancellable(
     if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
-    Ok(RunningBroker {
-        broker,
-        addresses,
-        is_joinable,
-        stop,
-        session,
-        flusher,
-        flusher_thread,
-        cleaner,
-        health,
-        http,
-        registry,
-    })
+    Ok(RunningBroker { broker, addresses, is_joinable, stop, session, cleaner, health, http, registry })
 }
 
 /// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.
@@ -231,9 +217,14 @@ async fn serve_kafka_listeners(
 fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
     let partitions = broker.partitions();
     tokio::spawn(metrics::rotate_windows(stopped.clone()));
-    tokio::spawn(run_housekeeping(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(run_checkpointer(Arc::clone(partitions), stopped.clone()));
-    tokio::spawn(run_journal(Arc::clone(partitions), stopped.clone()));
+    for dir in partitions.dirs() {
+        tokio::spawn(run_housekeeping(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
+        tokio::spawn(run_checkpointer(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
+        tokio::spawn(run_journal(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
+    }
+    if partitions.dirs().len() > 1 {
+        tokio::spawn(run_dir_moves(Arc::clone(partitions), stopped.clone()));
+    }
     tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(run_disk_watchdog(Arc::clone(partitions), stopped.clone()));
     tokio::spawn(expire_idle_clients(Arc::clone(broker), stopped.clone()));
@@ -245,8 +236,6 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
 struct JoinedBroker {
     broker: Arc<Broker>,
     session: Option<ControllerSession>,
-    flusher: Flusher,
-    flusher_thread: JoinHandle<()>,
     stop: watch::Sender<bool>,
     kafka_handler: KafkaHandler,
 }
@@ -274,15 +263,14 @@ async fn join_cluster(
     let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
     let peer_credentials = PeerCredentials::load(&config.inter_broker_security, secret.map(Secret::reveal))
         .map_err(BrokerError::Config)?;
-    let (flusher, flusher_thread) = Flusher::start()?;
-    let log_dir = Arc::new(LogDir::open(Arc::new(OsDisk), config.data_dir(), config.shared_limits())?);
+    let dir_set = log_dirs::open(&config, &quorum)?;
     let is_new = quorum.image().broker(node_id).is_none();
     let broker_epoch =
-        if is_broker { register(&quorum, &config, listeners, &log_dir).await? } else { UNREGISTERED_EPOCH };
+        if is_broker { register(&quorum, &config, listeners, &dir_set).await? } else { UNREGISTERED_EPOCH };
     if needs_session {
-        log_dir.record_boot_id()?;
+        log_dirs::write_to_each(&dir_set, |log_dir| log_dir.record_boot_id())?;
     }
-    let partitions = Arc::new(Partitions::new(node_id, log_dir, quorum.image(), config, flusher.clone()));
+    let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);
     if needs_session {
         // Start with an expired leadership lease, so that this broker does not act as a partition leader until the
@@ -302,7 +290,7 @@ async fn join_cluster(
     if !is_broker {
         tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(metrics::count_elections(cluster, stopped));
-        return Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler });
+        return Ok(JoinedBroker { broker, session, stop, kafka_handler });
     }
     broker.groups().start_existing();
     broker.transactions().start_existing();
@@ -322,7 +310,7 @@ async fn join_cluster(
             cluster.wait_for_brokers().await;
         }
     }
-    Ok(JoinedBroker { broker, session, flusher, flusher_thread, stop, kafka_handler })
+    Ok(JoinedBroker { broker, session, stop, kafka_handler })
 }
 
 /// Starts the metadata quorum. Meanwhile `/readyz` reports what the quorum is waiting for.
@@ -390,23 +378,6 @@ async fn expire_idle_clients(broker: Arc<Broker>, mut stop: watch::Receiver<bool
     }
 }
 
-/// Rejects a data directory with partitions but no metadata log. The broker would otherwise move every partition aside
-/// as belonging to no known topic, and the program that wrote the directory could no longer find its partitions.
-fn reject_foreign_data_dir(config: &BrokerConfig) -> Result<(), BrokerError> {
-    let path = config.data_dir();
-    // Accept a directory that has the metadata log. A cluster member can fetch that log from its peers, so for a member
-    // it is enough that the directory has Ottla's format version file, which Apache Kafka does not write.
-    if path.join(METADATA_DIR).exists()
-        || config.membership.is_some() && path.join(storage::format_version::FILE_NAME).exists()
-    {
-        return Ok(());
-    }
-    match LogDir::any_partition(&OsDisk, path)? {
-        Some(partition) => Err(BrokerError::ForeignDataDir { path: path.to_owned(), partition: partition.to_string() }),
-        None => Ok(()),
-    }
-}
-
 impl RunningBroker {
     /// The broker state that handlers use.
     #[cfg(test)]
@@ -471,14 +442,11 @@ impl RunningBroker {
         }
         // Sending fails only if every task has already exited.
         let _ = self.stop.send(true);
-        let (broker, flusher, thread, cleaner) = (self.broker, self.flusher, self.flusher_thread, self.cleaner);
+        let (broker, cleaner) = (self.broker, self.cleaner);
         let closing = Arc::clone(&broker);
         let closed = tokio::task::spawn_blocking(move || {
             cleaner.stop();
-            flusher.stop();
-            if thread.join().is_err() {
-                warn!("the flusher thread panicked");
-            }
+            closing.partitions().stop_flushing();
             closing.partitions().close()
         });
         let result = closed.await.map_err(io::Error::other)?;

@@ -13,7 +13,7 @@ use crate::terminal_output::{OutputArgs, commas, print_as};
 
 #[derive(Debug, Args)]
 pub(crate) struct RecoverArgs {
-    /// The data directory (log.dirs) of a stopped node
+    /// The data directory (log.dirs) of a stopped node; of several, the one that has ottla-metadata
     #[arg(value_name = "DATA_DIR")]
     dir: PathBuf,
     /// Perform the recovery; without this flag, the command only prints the plan

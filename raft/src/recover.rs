@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use openraft::{CommittedLeaderId, EntryPayload};
 use state::cluster::{Image, RecoveryOutcome};
 use storage::salvage::{self, PartitionPlan};
-use storage::{Disk, file_io};
+use storage::{Disk, StorageError, dir_set, file_io};
 
 use crate::config::METADATA_DIR;
 use crate::data_dir::{self, DirectoryLock};
@@ -72,7 +72,7 @@ pub struct RecoveredPartition {
 /// If the directory is in use, is not a data directory, or has no readable metadata.
 pub fn plan_recovery(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftError> {
     let metadata = SalvagedMetadata::read(disk, data_dir)?;
-    Ok(metadata.plan(salvage::plan(disk, data_dir)?))
+    Ok(metadata.plan(in_each_log_dir(disk, data_dir, salvage::plan)?))
 }
 
 /// Makes this directory's node the only voter of its cluster.
@@ -84,8 +84,23 @@ pub fn recover(disk: &dyn Disk, data_dir: &Path) -> Result<RecoveryPlan, RaftErr
     if format_version::check(disk, data_dir)? == Some(format_version::V1) {
         release_marker::discard_outdated_files(disk, data_dir)?;
     }
-    let plan = metadata.plan(salvage::apply(disk, data_dir)?);
+    let plan = metadata.plan(in_each_log_dir(disk, data_dir, salvage::apply)?);
     Ok(RecoveryPlan { old_metadata: Some(metadata.rewrite(disk, data_dir)?), ..plan })
+}
+
+/// Runs a salvage step in each log directory of the node whose metadata is in `data_dir`.
+fn in_each_log_dir(
+    disk: &dyn Disk,
+    data_dir: &Path,
+    step: fn(&dyn Disk, &Path) -> Result<Vec<PartitionPlan>, StorageError>,
+) -> Result<Vec<PartitionPlan>, StorageError> {
+    let mut logs = Vec::new();
+    for dir in dir_set::recorded_dirs(disk, data_dir)? {
+        logs.extend(step(disk, &dir)?);
+    }
+    // A directory can still list a partition that has moved. Put the longest log last, so that the plan shows it.
+    logs.sort_by_key(|log| log.end_offset);
+    Ok(logs)
 }
 
 /// Everything that is readable in `ottla-metadata`.
@@ -104,7 +119,7 @@ impl SalvagedMetadata {
         let dir = data_dir.join(METADATA_DIR);
         let mismatch = |reason: &str| RaftError::Mismatch { path: data_dir.to_owned(), reason: reason.to_owned() };
         if disk.list(&dir).is_err() {
-            return Err(mismatch(&format!("{METADATA_DIR} not found: specify the directory that log.dirs points to")));
+            return Err(mismatch(&format!("{METADATA_DIR} not found: specify the directory of log.dirs that has it")));
         }
         let lock = data_dir::lock(disk, &dir)?;
         format_version::check(disk, data_dir)?;

@@ -58,6 +58,14 @@ pub enum StorageError {
         /// The directory.
         path: PathBuf,
     },
+    /// A directory of `log.dirs` is not what this node expects.
+    #[error("cannot use the log directory {}: {reason}", path.display())]
+    UnusableDir {
+        /// The directory.
+        path: PathBuf,
+        /// The cause and the remedy.
+        reason: String,
+    },
     /// The log was closed or deleted.
     #[error("the log is closed")]
     Closed,

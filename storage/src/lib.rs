@@ -7,6 +7,7 @@
 //! The layers, each of which imports only those after it:
 //!
 //! - `salvage/`: offline repair of a data directory.
+//! - `dir_set/`: the log directories of a node, and the placement of replicas in them.
 //! - `log_dir/`: a log directory, which opens, checkpoints and deletes logs.
 //! - `log/`: the log of one partition. Start here. `log/recovery/` describes crash recovery.
 //! - `journal/`: the write-ahead journal that the logs of a directory share.
@@ -18,6 +19,7 @@
 mod batch_validation;
 mod clock;
 mod config;
+pub mod dir_set;
 mod disk;
 mod error;
 pub mod file_io;
@@ -45,6 +47,7 @@ pub use error::{AppendError, ReadError, RecordError, StorageError};
 pub use journal::{CheckpointScope, Journal};
 pub use log::cleaner::{CompactionBacklog, CompactionStats, Throttler};
 pub use log::follower_append::FollowerAppendInfo;
+pub use log::future_log::FutureLog;
 pub use log::retention::ClosedSegment;
 pub use log::shutdown::LogCloser;
 pub use log::transactions::AbortedTransaction;

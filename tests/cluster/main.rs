@@ -24,6 +24,7 @@ mod full_disk;
 mod hung_disk;
 mod idle_partition;
 mod load;
+mod log_dirs;
 mod network_partition;
 mod no_quorum;
 mod node_authentication;

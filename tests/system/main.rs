@@ -21,6 +21,7 @@ mod journal;
 mod kafka_metric_names;
 mod large_fetches;
 mod listeners;
+mod log_dirs;
 mod logging;
 mod metric_coverage;
 mod metrics;

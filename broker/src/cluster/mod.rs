@@ -96,7 +96,7 @@ impl Cluster {
         peer_credentials: Arc<PeerCredentials>,
     ) -> Arc<Cluster> {
         let (image, config) = (partitions.image(), Arc::clone(&partitions.config()));
-        let memory = Memory::new(budget_sizes(&config.limits), partitions.log_dir().path());
+        let memory = Memory::new(budget_sizes(&config.limits), config.data_dir());
         Arc::new(Cluster {
             incarnation: BrokerIncarnation { broker_id: config.node_id, broker_epoch },
             config_source,

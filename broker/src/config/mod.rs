@@ -35,6 +35,7 @@ pub(crate) use memory_limits::Limits;
 pub(crate) use node_identity::ClusterLayout;
 pub(crate) use resolved::broker_config::BrokerConfig;
 pub(crate) use resolved::connect_clusters::ConnectClusters;
+pub(crate) use resolved::log_dirs::absolute as absolute_dir;
 pub(crate) use resolved::membership::Membership;
 pub(crate) use resolved::quota_windows::{QuotaWindows, SampleWindows};
 pub(crate) use resolved::topic_config::{SchemaValidation, SubjectNameStrategy, TopicConfig};

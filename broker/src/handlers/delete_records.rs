@@ -1,5 +1,6 @@
 //! DeleteRecords: advances log start offsets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tracing::error;
 use crate::context::Context;
 use crate::disk_pool::{self, WriterClass};
 use crate::error::storage_error_code;
-use crate::partition::Partition;
+use crate::partition::{LocalDir, Partition};
 
 /// The request offset that means the high watermark.
 const TO_HIGH_WATERMARK: i64 = -1;
@@ -44,7 +45,8 @@ pub(crate) async fn handle(context: Context, request: DeleteRecordsRequest) -> D
         }
         topics.push(DeleteRecordsTopicResult { name: topic.name, partitions });
     }
-    if !advanced.is_empty() && !checkpoint_start_offsets(&context).await {
+    let dirs = advanced.iter().map(|(_, partition, _)| (partition.dir().position, Arc::clone(partition.dir())));
+    if !advanced.is_empty() && !checkpoint_start_offsets(&context, dirs.collect()).await {
         for partition in topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             (partition.error_code, partition.low_watermark) = (ErrorCode::KAFKA_STORAGE_ERROR, -1);
         }
@@ -70,9 +72,10 @@ fn live_followers(context: &Context, partition: &Partition) -> Vec<i32> {
 }
 
 /// Checkpoints the new start offsets before responding, so that deleted records do not reappear after a crash.
-async fn checkpoint_start_offsets(context: &Context) -> bool {
+async fn checkpoint_start_offsets(context: &Context, dirs: BTreeMap<usize, Arc<LocalDir>>) -> bool {
     let broker = Arc::clone(&context.broker);
-    let written = disk_pool::run(WriterClass::Administrators, move || broker.partitions().checkpoint()).await;
+    let write = move || dirs.values().try_for_each(|dir| broker.partitions().checkpoint(dir));
+    let written = disk_pool::run(WriterClass::Administrators, write).await;
     match written {
         Ok(Ok(())) => true,
         Ok(Err(error)) => {

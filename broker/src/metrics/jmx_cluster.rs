@@ -22,9 +22,9 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let name = "kafka_log_logflushstats_logflushrateandtimems";
     out.family(name, Summary, "Log flush time, in milliseconds.");
     out.summary_ms(name, &[], &FLUSH_STATS.latency);
-    let failed = view.broker.partitions().log_dir().state().offline().is_some();
-    let help = "1 if the disk has failed and logs reject writes.";
-    out.single("kafka_log_logmanager_offlinelogdirectorycount", Gauge, help, u8::from(failed));
+    let failed = view.broker.partitions().dir_set().dirs().iter().filter(|dir| !dir.is_online()).count();
+    let help = "Log directories that have failed and reject writes.";
+    out.single("kafka_log_logmanager_offlinelogdirectorycount", Gauge, help, failed);
     write_sessions(view, out);
 }
 

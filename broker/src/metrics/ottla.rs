@@ -137,40 +137,46 @@ fn write_certificates(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
 
 fn write_disk(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let partitions = view.broker.partitions();
-    let dir = partitions.log_dir().path().display().to_string();
-    let mut gauge = |name: &str, help: &str, value: u64| {
+    let dirs = partitions.dir_set().dirs();
+    let mut gauge = |name: &str, help: &str, value_at: &dyn Fn(usize) -> Option<u64>| {
         out.family(name, MetricType::Gauge, help);
-        out.sample(name, &[("dir", Text(&dir))], value);
+        for (position, dir) in dirs.iter().enumerate() {
+            if let Some(value) = value_at(position) {
+                out.sample(name, &[("dir", Text(&dir.path().display().to_string()))], value);
+            }
+        }
     };
-    if let Ok((free, total)) = partitions.volume_space() {
-        gauge("ottla_log_dir_total_bytes", "Size of the data volume, in bytes.", total);
-        gauge("ottla_log_dir_free_bytes", "Space available to the broker on the data volume, in bytes.", free);
-        gauge("ottla_log_dir_used_bytes", "Used space on the data volume, in bytes.", total.saturating_sub(free));
-    }
-    gauge("ottla_log_dir_logs_bytes", "Total size of the log segments on this broker, in bytes.", view.logs_bytes);
-    let (reserve, is_low) = partitions.disk_reserve();
-    gauge("ottla_log_dir_reserve_bytes", "Free space below which produce requests are rejected, in bytes.", reserve);
-    gauge(
-        "ottla_log_dir_nearly_full",
-        "1 while produce requests are rejected because the disk is full.",
-        u64::from(is_low),
-    );
-    let failed = partitions.log_dir().state().offline().is_some();
-    gauge("ottla_log_dir_offline", "1 if the disk has failed and the broker must be restarted.", u64::from(failed));
-    let is_stalled = partitions.disk_stall().is_some();
-    gauge(
-        "ottla_log_dir_stalled",
-        "1 while a write or flush exceeds ottla.disk.stall.timeout.ms.",
-        u64::from(is_stalled),
-    );
-    let offline = partitions.offline_count() as u64;
-    gauge("ottla_partitions_offline", "Partitions whose log is corrupt and cannot be opened.", offline);
+    let volumes: Vec<_> = (0..dirs.len()).map(|at| partitions.dir_at(at)?.volume_space().ok()).collect();
+    gauge("ottla_log_dir_total_bytes", "Size of the data volume, in bytes.", &|at| Some(volumes[at]?.1));
+    let help = "Space available to the broker on the data volume, in bytes.";
+    gauge("ottla_log_dir_free_bytes", help, &|at| Some(volumes[at]?.0));
+    let used_bytes = |at: usize| volumes[at].map(|(free, total)| total.saturating_sub(free));
+    gauge("ottla_log_dir_used_bytes", "Used space on the data volume, in bytes.", &used_bytes);
+    let logs_bytes = |at| match dirs {
+        [_] => Some(view.logs_bytes),
+        _ => Some(partitions.all_in(partitions.dir_at(at)?).iter().map(|partition| partition.log().size_bytes()).sum()),
+    };
+    gauge("ottla_log_dir_logs_bytes", "Total size of the log segments in the directory, in bytes.", &logs_bytes);
+    let reserve = |at| partitions.dir_at(at).map(|dir| dir.space.reserve());
+    let help = "Free space below which produce requests are rejected, in bytes.";
+    gauge("ottla_log_dir_reserve_bytes", help, &|at| Some(reserve(at)?.0));
+    let help = "1 while produce requests are rejected because the disk is full.";
+    gauge("ottla_log_dir_nearly_full", help, &|at| Some(reserve(at)?.1.into()));
+    let help = "1 if the disk has failed and the broker must be restarted.";
+    gauge("ottla_log_dir_offline", help, &|at| Some((!dirs[at].is_online()).into()));
+    let help = "1 while a write or flush exceeds ottla.disk.stall.timeout.ms.";
+    gauge("ottla_log_dir_stalled", help, &|at| Some(partitions.is_stalled_in(dirs[at].path()).into()));
+    let offline = partitions.offline_replicas();
+    let offline_count =
+        |at| Some(offline.keys().filter(|key| partitions.dir_set().dir_of(**key) == Some(at)).count() as u64);
+    gauge("ottla_partitions_offline", "Partitions whose log is corrupt and cannot be opened.", &offline_count);
     let help = "Corrupt or lost replicas that were re-replicated and have rejoined the ISR.";
     out.single("ottla_replicas_repaired_total", Counter, help, crate::instruments::REPAIRED_REPLICAS.get());
 }
 
 fn write_flushes(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
-    let written_bytes = view.broker.partitions().log_dir().journal().written_bytes();
+    let written_bytes: u64 =
+        view.broker.partitions().dirs().iter().map(|dir| dir.log_dir.journal().written_bytes()).sum();
     out.single("ottla_journal_written_bytes_total", Counter, "Bytes written to the journal.", written_bytes);
     let name = "ottla_flush_seconds";
     out.family(name, Histogram, "Time to flush one log or the journal, in seconds.");

@@ -39,10 +39,12 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family("redpanda_rpc_active_connections", Gauge, "Open client connections.");
     out.sample("redpanda_rpc_active_connections", &[SERVER], connections);
     write_memory_and_cpu(view, out);
-    if let Ok((free, total)) = view.broker.partitions().volume_space() {
+    // These metrics describe one disk, so report the one with the least free space.
+    let dirs = view.broker.partitions().dirs();
+    if let Some((free, total)) = dirs.iter().filter_map(|dir| dir.volume_space().ok()).min() {
         out.single("redpanda_storage_disk_total_bytes", Gauge, "Size of the data volume, in bytes.", total);
         out.single("redpanda_storage_disk_free_bytes", Gauge, "Free space on the data volume, in bytes.", free);
-        let (_, is_low) = view.broker.partitions().disk_reserve();
+        let is_low = dirs.iter().any(|dir| dir.space.reserve().1);
         let help = "Disk space alert: 0 if there is enough free space, 2 if produce requests are rejected.";
         out.single("redpanda_storage_disk_free_space_alert", Gauge, help, if is_low { 2 } else { 0 });
     }

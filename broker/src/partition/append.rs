@@ -103,7 +103,7 @@ pub(crate) async fn append_batches(mut jobs: Vec<AppendJob>, acks_all: bool) -> 
 
 fn can_append_inline(jobs: &[AppendJob]) -> bool {
     let bytes: usize = jobs.iter().map(|job| append_cost(&job.batch)).sum();
-    let is_nonblocking = |job: &AppendJob| job.partition.log.can_append_without_blocking(job.batch.len());
+    let is_nonblocking = |job: &AppendJob| job.partition.log().can_append_without_blocking(job.batch.len());
     bytes <= INLINE_MAX_BYTES && jobs.iter().all(is_nonblocking)
 }
 
@@ -140,14 +140,14 @@ fn append_from_client(
     acks_all: bool,
 ) -> AppendResult {
     let size_bytes = batch.len();
-    let appended = if partition.disk.space.admit(size_bytes) {
+    let appended = if partition.dir().space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
         append(partition, size_bytes, leader_epoch, AckCondition { acks_all, needs_flush: false }, |log| {
             log.append(batch, leader_epoch, origin, check, wall_ms())
         })
     } else {
         // Wake the housekeeping task, which frees disk space by removing files that are pending deletion.
-        partition.disk.total_retention.request_check();
+        partition.dir().total_retention.request_check();
         Err(AppendRejection::DiskNearlyFull)
     };
     if matches!(appended, Err(AppendRejection::Log(AppendError::NeedsBlockingThread(_)))) {
@@ -172,15 +172,18 @@ fn append(
     if partition.is_replicated() {
         if condition.acks_all {
             partition.check_acks_all().map_err(|_| AppendRejection::NotEnoughReplicas)?;
-        } else if partition.is_in_leadership_transfer() || partition.disk.is_image_stale.load(Ordering::Acquire) {
+        } else if partition.is_in_leadership_transfer() || partition.shared.is_image_stale.load(Ordering::Acquire) {
             // Reject the write, because leadership is moving or may have moved. The next leader might lack these
             // records, and without acks=all the producer would already have its acknowledgement and not resend them.
             return Err(AppendRejection::Log(AppendError::NotLeader));
         }
     }
-    let appended = write(&partition.log).map_err(AppendRejection::Log)?;
+    let appended = {
+        let _pinned = partition.locations.pin();
+        write(partition.log()).map_err(AppendRejection::Log)?
+    };
     if !appended.duplicate {
-        partition.disk.total_retention.record_append(size_bytes);
+        partition.dir().total_retention.record_append(size_bytes);
         partition.traffic.count(TrafficMetric::BytesIn, size_bytes as u64);
         partition
             .traffic

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use state::cluster::{Change, Image, Topic, changes};
 use tokio::time::Instant;
-use tracing::error;
+use tracing::{error, warn};
 
 use super::registry::ANY_BROKER_EPOCH;
 use super::{Partition, Partitions};
@@ -20,7 +20,7 @@ impl Partitions {
     /// Returns whether any log was deleted; [`Partitions::remove_deleted`] then removes the files.
     pub(crate) fn apply_image(&self, image: Arc<Image>, config: Arc<BrokerConfig>) -> bool {
         let mut last_applied = lock(&self.last_applied);
-        self.disk.replication_queues.set_lag_max_ms(config.replica_lag_time_max_ms);
+        self.shared.replication_queues.set_lag_max_ms(config.replica_lag_time_max_ms);
         self.image.store(Arc::clone(&image));
         self.config.store(config);
         let any_deleted = self.assign_roles(&image, &mut last_applied);
@@ -28,7 +28,7 @@ impl Partitions {
             let state = image.topic_by_id(*id).and_then(|topic| topic.partition(*index));
             state.is_some_and(|state| state.replicas.contains(&self.node_id))
         });
-        self.disk.total_retention.request_check();
+        self.dirs().iter().for_each(|dir| dir.total_retention.request_check());
         any_deleted
     }
 
@@ -49,7 +49,16 @@ impl Partitions {
         }
         let before = last_applied.replace(Arc::clone(image)).unwrap_or_default();
         let (mut configs_changed, mut brokers_changed) = (false, false);
-        for change in changes(&before, image) {
+        let changes = changes(&before, image);
+        let is_topic_change =
+            |change: &Change| !matches!(change, Change::ConfigsChanged { .. } | Change::BrokerChanged(_));
+        // A replica that cannot be placed now is placed when its log is opened, which also reports the error.
+        if changes.iter().any(is_topic_change)
+            && let Err(error) = self.place_replicas(image)
+        {
+            warn!(%error, "failed to record the log directories of new replicas; check the disk");
+        }
+        for change in changes {
             match change {
                 Change::TopicDeleted(topic) => {
                     for partition in (0..topic.partition_count()).filter_map(|index| self.get_open(topic.id, index)) {
@@ -76,7 +85,7 @@ impl Partitions {
                 }
             }
         }
-        self.disk.replication_queues.notify_leaders_changed();
+        self.shared.replication_queues.notify_leaders_changed();
         any_deleted
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::error;
 
-use super::Partitions;
+use super::{LocalDir, Partitions};
 
 /// The number of flushed bytes that triggers an immediate checkpoint.
 pub(super) const CHECKPOINT_BYTES: u64 = 64 << 20;
@@ -20,37 +20,38 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 /// A flushed log closes its files after this long without an append. Its next append then runs on a blocking thread.
 const IDLE_LOG_MS: u64 = 30_000;
 
-/// Writes checkpoints and checks the files of open logs, until `stop` changes.
-pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+/// Writes checkpoints and checks the files of the open logs in `dir`, until `stop` changes.
+pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
     let mut last_check = Instant::now();
     loop {
         tokio::select! {
-            () = partitions.checkpoint_due() => {}
+            () = dir.checkpoint_due.notified() => {}
             () = sleep(CHECKPOINT_INTERVAL) => {}
             _ = stop.changed() => return,
         }
-        if partitions.log_dir().state().offline().is_some() {
+        if !dir.is_online() {
             continue;
         }
         let (worker, is_check_due) = (Arc::clone(&partitions), last_check.elapsed() >= CHECKPOINT_INTERVAL);
         if is_check_due {
             last_check = Instant::now();
         }
+        let own_dir = Arc::clone(&dir);
         let work = move || {
             if is_check_due {
-                worker.check_files();
-                worker.reclaim_damaged_copies();
+                worker.check_files(&own_dir);
+                worker.reclaim_damaged_copies(&own_dir);
             }
-            let written = if worker.log_dir().needs_checkpoint() { worker.checkpoint() } else { Ok(()) };
+            let written = if own_dir.log_dir.needs_checkpoint() { worker.checkpoint(&own_dir) } else { Ok(()) };
             if is_check_due {
-                close_idle_files(&worker);
+                close_idle_files(&worker, &own_dir);
             }
             written
         };
         let written = tokio::task::spawn_blocking(work).await;
         // Ignore a join error: it means that the task panicked, which the panic hook has already logged.
         if let Ok(Err(error)) = written
-            && partitions.log_dir().state().offline().is_none()
+            && dir.is_online()
         {
             error!(
                 %error,
@@ -61,7 +62,7 @@ pub(crate) async fn run_checkpointer(partitions: Arc<Partitions>, mut stop: watc
 }
 
 /// Closes the files of idle logs. Blocks on the disk.
-fn close_idle_files(partitions: &Partitions) {
+fn close_idle_files(partitions: &Partitions, dir: &LocalDir) {
     let now_ms = partitions.clock().monotonic_ms();
-    partitions.all().iter().for_each(|partition| partition.log().close_idle_files(now_ms, IDLE_LOG_MS));
+    partitions.all_in(dir).iter().for_each(|partition| partition.log().close_idle_files(now_ms, IDLE_LOG_MS));
 }

@@ -8,6 +8,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustix::io::Errno;
+use storage::dir_set::IDENTITY_FILE;
 use storage::{Disk, OsDisk, PendingOperation, slowest_disk_operation};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
@@ -15,11 +17,13 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, error, info, warn};
 
-use super::Partitions;
+use super::{LocalDir, Partitions};
 use crate::mutex::lock;
 
 /// The file that a member of a cluster flushes regularly, so that a stall is found before a client writes.
 const PROBE_FILE: &str = ".disk-probe";
+/// The errors of a probe that show a lack of resources and not a failed disk.
+const RESOURCE_ERRORS: [Errno; 5] = [Errno::NOSPC, Errno::DQUOT, Errno::MFILE, Errno::NFILE, Errno::NOMEM];
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The check interval while an operation is overdue or the disk is stalled.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -29,18 +33,31 @@ const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
 const WAKE_INTERVAL: Duration = Duration::from_millis(500);
 const WAKER_STACK_BYTES: usize = 128 << 10;
 
+/// A disk operation that has not returned.
+pub(super) struct Stall {
+    path: Arc<Path>,
+    description: String,
+}
+
 impl Partitions {
-    /// Returns a description of the hung disk operation, or `None` if the disk is not stalled.
+    /// Returns a description of the hung disk operation, or `None` if no disk is stalled.
     pub(crate) fn disk_stall(&self) -> Option<String> {
-        lock(&self.disk.stall).clone()
+        lock(&self.shared.stall).as_ref().map(|stall| stall.description.clone())
+    }
+
+    /// Whether the hung disk operation is in the directory `dir`.
+    pub(crate) fn is_stalled_in(&self, dir: &Path) -> bool {
+        let is_only_dir = self.dir_set.dirs().len() == 1;
+        lock(&self.shared.stall).as_ref().is_some_and(|stall| is_only_dir || stall.path.starts_with(dir))
     }
 }
 
 /// Watches for the disk to stall and to recover, until `stop` changes.
 pub(crate) async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
     let timeout = partitions.config().disk.stall_timeout;
-    let probe_path = partitions.config().membership.as_ref().map(|_| partitions.log_dir().path().join(PROBE_FILE));
-    let mut watchdog = Watchdog { timeout, probe_path: probe_path.map(Arc::from), probe: None };
+    // A single node with one directory has nothing to fail over to, and so does not probe an idle disk.
+    let is_probed = partitions.config().membership.is_some() || partitions.dir_set.tracks_replicas();
+    let mut watchdog = Watchdog { timeout, probed: is_probed.then(|| Arc::clone(&partitions)), probe: None };
     let (runtime, stopped) = (Handle::current(), stop.clone());
     let thread = std::thread::Builder::new().name("disk-watchdog".into()).stack_size(WAKER_STACK_BYTES);
     if let Err(error) = thread.spawn(move || keep_runtime_awake(&runtime, &stopped)) {
@@ -54,10 +71,10 @@ pub(crate) async fn run_disk_watchdog(partitions: Arc<Partitions>, mut stop: wat
                 cause = stall,
                 "disk stalled: this broker is not ready, and in a cluster gives up leadership and leaves all ISRs until the disk responds; check the disk (dmesg)"
             );
-            *lock(&partitions.disk.stall) = Some(stall);
+            *lock(&partitions.shared.stall) = Some(Stall { path, description: stall });
             let since = Instant::now();
             watchdog.until_responsive().await;
-            *lock(&partitions.disk.stall) = None;
+            *lock(&partitions.shared.stall) = None;
             info!(stalled_ms = since.elapsed().as_millis() as u64, "disk recovered from a stall; this broker resumes");
         }
     };
@@ -83,9 +100,8 @@ fn keep_runtime_awake(runtime: &Handle, stop: &watch::Receiver<bool>) {
 
 struct Watchdog {
     timeout: Duration,
-    /// The file to flush as a probe. `None` on a single node, which has no peer to fail over to and so does not probe
-    /// an idle disk.
-    probe_path: Option<Arc<Path>>,
+    /// The partitions whose directories are probed, if any.
+    probed: Option<Arc<Partitions>>,
     /// The task of the latest probe flush, and when it started.
     probe: Option<(JoinHandle<()>, Instant)>,
 }
@@ -96,7 +112,7 @@ impl Watchdog {
         loop {
             let delay = slowest_disk_operation().map_or(Duration::ZERO, |operation| operation.delay());
             if delay < self.timeout {
-                let max_sleep = if self.probe_path.is_some() { PROBE_INTERVAL } else { self.timeout };
+                let max_sleep = if self.probed.is_some() { PROBE_INTERVAL } else { self.timeout };
                 sleep((self.timeout - delay).min(max_sleep)).await;
                 let is_due = |(probe, started): &(JoinHandle<()>, Instant)| {
                     probe.is_finished() && started.elapsed() >= PROBE_INTERVAL
@@ -139,18 +155,39 @@ impl Watchdog {
     }
 
     fn start_probe(&self) -> Option<JoinHandle<()>> {
-        let path = Arc::clone(self.probe_path.as_ref()?);
+        let partitions = Arc::clone(self.probed.as_ref()?);
         Some(spawn_blocking(move || {
-            // A disk that returns an error is not stalled. Failed writes of real data are handled elsewhere.
-            if let Err(error) = probe(&path) {
-                debug!(path = %path.display(), %error, "the disk probe failed");
+            for dir in partitions.dirs() {
+                if partitions.dir_set.tracks_replicas() {
+                    dir.probe();
+                } else if let Err(error) = write_probe(dir.log_dir.path()) {
+                    // A disk that returns an error is not stalled. Failed writes of real data are handled elsewhere.
+                    debug!(dir = %dir.log_dir.path().display(), %error, "the disk probe failed");
+                }
             }
         }))
     }
 }
 
-fn probe(path: &Path) -> io::Result<()> {
-    let file = OsDisk.open(path, true)?;
+impl LocalDir {
+    /// Takes the directory offline if it has vanished or cannot be written, although no flush of records has failed.
+    /// Returns whether it is online. Blocks on the disk.
+    pub(super) fn probe(&self) -> bool {
+        let path = self.log_dir.path();
+        // Look for the identity first, so that nothing is written to the mount point of a disk that was unmounted.
+        let write = || OsDisk.open(&path.join(IDENTITY_FILE), false).and_then(|_| write_probe(path));
+        if self.is_online()
+            && let Err(error) = write()
+            && !Errno::from_io_error(&error).is_some_and(|errno| RESOURCE_ERRORS.contains(&errno))
+        {
+            self.log_dir.state().set_offline(path, &error);
+        }
+        self.is_online()
+    }
+}
+
+fn write_probe(dir: &Path) -> io::Result<()> {
+    let file = OsDisk.open(&dir.join(PROBE_FILE), true)?;
     file.write_at(b"\n", 0)?;
     file.sync()
 }

@@ -31,13 +31,13 @@ impl Partitions {
     /// is valid. While that is so, replicated partitions accept only acks=all, which a deposed leader cannot complete
     /// on its own.
     pub(crate) fn set_image_stale(&self, is_stale: bool) {
-        self.disk.is_image_stale.store(is_stale, Ordering::Release);
+        self.shared.is_image_stale.store(is_stale, Ordering::Release);
     }
 
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. See
     /// [`Partitions::set_image_stale`].
     pub(crate) fn is_image_stale(&self) -> bool {
-        self.disk.is_image_stale.load(Ordering::Acquire)
+        self.shared.is_image_stale.load(Ordering::Acquire)
     }
 
     /// Whether a completed write may be acknowledged: this broker must still be the leader and hold its leadership

@@ -11,7 +11,7 @@ use protocol::records::BatchBuilder;
 use state::cluster::{Command, Image, RegisterBroker};
 use storage::{Disk, DiskFile, LogConfig, LogDir, OsDisk, SharedLimits, TopicPartition};
 
-use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk};
+use super::{LocalDir, Partition, ReplicationQueues, SharedState};
 
 /// A generous timeout for every wait in these tests.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
@@ -145,8 +145,6 @@ impl DiskFile for GatedFile {
 pub(crate) struct Fixture {
     pub(crate) disk: GatedDisk,
     pub(crate) partition: Arc<Partition>,
-    flusher: Flusher,
-    log_dir: LogDir,
     path: tempfile::TempDir,
 }
 
@@ -160,23 +158,20 @@ impl Fixture {
     pub(crate) fn with_limits(reserve_bytes: u64, limits: SharedLimits) -> Fixture {
         let (disk, path) = (GatedDisk::default(), tempfile::tempdir().unwrap());
         let log_dir = LogDir::open(Arc::new(disk.clone()), path.path(), limits).unwrap();
-        // The thread exits when the fixture is dropped.
-        let (flusher, _thread) = Flusher::start().unwrap();
-        let space = DiskSpace::new(path.path().to_owned(), Some(reserve_bytes));
-        let shared = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0), 0));
-        let partition = open(&log_dir, 0, shared);
-        Fixture { disk, partition, flusher, log_dir, path }
+        let dir = LocalDir::start(0, Arc::new(log_dir), Some(reserve_bytes), 0).unwrap();
+        let partition = open(&dir, 0, Arc::new(SharedState::new(ReplicationQueues::new(0, 0))));
+        Fixture { disk, partition, path }
     }
 
     /// Opens another partition on the same disk.
     pub(crate) fn open_partition(&self, index: i32) -> Arc<Partition> {
-        open(&self.log_dir, index, Arc::clone(&self.partition.disk))
+        open(self.partition.dir(), index, Arc::clone(&self.partition.shared))
     }
 
     /// Simulates deleting the topic.
     pub(crate) fn delete(&self) {
         self.partition.on_removed();
-        self.log_dir.delete_log(&self.partition.log).unwrap();
+        self.partition.dir().log_dir.delete_log(self.partition.log()).unwrap();
     }
 
     /// The path of the first segment.
@@ -185,11 +180,10 @@ impl Fixture {
     }
 }
 
-fn open(log_dir: &LogDir, index: i32, disk: Arc<SharedDisk>) -> Arc<Partition> {
-    let topic: Arc<str> = Arc::from("orders");
-    let (name, id) = (TopicPartition { topic: Arc::clone(&topic), index }, Uuid::from_random([7; 16]).unwrap());
-    let log = log_dir.open_log(&name, id, LogConfig::default()).unwrap();
-    let partition = Arc::new(Partition::new(topic, index, id, log, disk));
+fn open(dir: &Arc<LocalDir>, index: i32, shared: Arc<SharedState>) -> Arc<Partition> {
+    let (name, id) = (TopicPartition { topic: Arc::from("orders"), index }, Uuid::from_random([7; 16]).unwrap());
+    let log = dir.log_dir.open_log(&name, id, LogConfig::default()).unwrap();
+    let partition = Arc::new(Partition::new(log, Arc::clone(dir), shared));
     partition.become_sole_leader(0).unwrap();
     partition
 }
@@ -197,7 +191,7 @@ fn open(log_dir: &LogDir, index: i32, disk: Arc<SharedDisk>) -> Arc<Partition> {
 impl Drop for Fixture {
     fn drop(&mut self) {
         self.disk.set_flush_mode(FlushMode::Succeed);
-        self.flusher.stop();
+        self.partition.dir().flusher.stop();
     }
 }
 

@@ -252,7 +252,7 @@ impl LanePools {
         // Only one partition at a time writes a large amount of unflushed data, to keep the disk queue short.
         let backlog_lock = Mutex::new(());
         let small = FlushPool::new(move |task: Task| {
-            let log = &task.0.log;
+            let log = task.0.log();
             if let Some(priority_lane) = &priority_lane
                 && log.unflushed_bytes() > INCREMENTAL_WRITE_BYTES
             {
@@ -298,7 +298,7 @@ fn run_task((partition, reason): Task) {
 }
 
 fn is_large_and_awaited((partition, reason): &Task) -> bool {
-    let log = &partition.log;
+    let log = partition.log();
     *reason == FlushReason::Awaited
         && (log.last_batch_bytes() > SMALL_BATCH_MAX_BYTES || log.undurable_bytes() > Journal::ENTRY_MAX_BYTES)
 }
@@ -309,9 +309,9 @@ fn route_to_journal((partition, reason): &Task) -> bool {
     if *reason != FlushReason::Awaited {
         return false;
     }
-    let is_active = partition.log.journal().is_active();
+    let is_active = partition.log().journal().is_active();
     if !is_active {
-        partition.disk.journal_signals.record_small_flush();
+        partition.dir().journal_signals.record_small_flush();
     }
     is_active
 }
@@ -321,11 +321,11 @@ fn commit_to_journal(mut tasks: Vec<Task>) -> Vec<Task> {
     // Clear the flags before the commit, so that later appends request another one.
     tasks.iter().for_each(|(partition, reason)| partition.queued_flushes.clear(*reason));
     let started = Instant::now();
-    let logs: Vec<&PartitionLog> = tasks.iter().map(|(partition, _)| &partition.log).collect();
+    let logs: Vec<&PartitionLog> = tasks.iter().map(|(partition, _)| partition.log()).collect();
     let mut durable_offsets = PartitionLog::commit_to_journal(&logs).into_iter();
     FLUSH_STATS.latency.record_time(started.elapsed());
     if let Some((partition, _)) = tasks.first() {
-        partition.disk.journal_signals.record_commit(partition.log.journal());
+        partition.dir().journal_signals.record_commit(partition.dir().log_dir.journal());
     }
     tasks.retain(|(partition, _)| {
         let Some(durable_offset) = durable_offsets.next().flatten() else { return true };

@@ -43,7 +43,8 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
     let can_apply_inline = |fetched: &FetchedPartition| {
         let is_append = matches!(fetched.response, LeaderResponse::Records { .. });
         is_append
-            && (fetched.batches.is_empty() || fetched.partition.log.can_append_without_blocking(fetched.batches.len()))
+            && (fetched.batches.is_empty()
+                || fetched.partition.log().can_append_without_blocking(fetched.batches.len()))
     };
     {
         let permit = InlineWritePermit::try_acquire();
@@ -60,15 +61,17 @@ pub(crate) async fn apply_responses(mut responses: Vec<FetchedPartition>) -> Vec
     applied.await.unwrap_or_default()
 }
 
-/// Flushes the logs in one group commit and returns each result.
+/// Flushes the logs in one group commit for each directory, and returns each result.
 pub(crate) async fn flush_all(partitions: &[Arc<Partition>]) -> Vec<DurabilityResult> {
     let mut waits = Vec::with_capacity(partitions.len());
     for partition in partitions {
         waits.push(partition.durability_waiters.register(partition.log_end_offset()));
     }
-    if let Some(first) = partitions.first() {
-        let unqueued = partitions.iter().filter(|partition| partition.queued_flushes.mark(FlushReason::Awaited));
-        first.disk.flusher.enqueue(FlushReason::Awaited, unqueued);
+    let mut unqueued: Vec<_> =
+        partitions.iter().filter(|partition| partition.queued_flushes.mark(FlushReason::Awaited)).collect();
+    while let Some(dir) = unqueued.first().map(|first| first.dir()) {
+        let in_dir: Vec<_> = unqueued.extract_if(.., |partition| Arc::ptr_eq(partition.dir(), dir)).collect();
+        dir.flusher.enqueue(FlushReason::Awaited, in_dir);
     }
     let mut flushed = Vec::with_capacity(waits.len());
     for wait in waits {
@@ -93,14 +96,14 @@ impl Partition {
         if *followed != leader || self.is_offline() {
             return None;
         }
-        let log = self.log_range(self.log.last_epoch());
+        let log = self.log_range(self.log().last_epoch());
         Some(FetchPosition { fetch: follower.fetch(replica, log), log_start: log.start })
     }
 
     /// Whether the leader may count all local records as replicated: either the topic does not require fsync, or they
     /// have been flushed.
     pub(crate) fn meets_durability(&self) -> bool {
-        !self.fsync.load(Ordering::Acquire) || self.log.durable_offset() >= self.log_end_offset()
+        !self.fsync.load(Ordering::Acquire) || self.log().durable_offset() >= self.log_end_offset()
     }
 
     /// The number of offsets between the log end and the leader's last reported high watermark.
@@ -115,26 +118,27 @@ impl Partition {
         response: LeaderResponse,
         batches: Bytes,
     ) -> Result<(), AppendError> {
+        let _pinned = self.locations.pin();
         // Hold the lock throughout, so that becoming leader waits until this response is fully applied.
         let mut role = lock(&self.role);
         let Role::Follower { follower, .. } = &mut *role else { return Ok(()) };
         if let LeaderResponse::Records { high_watermark, .. } = response {
             self.leader_high_watermark.store(high_watermark, Ordering::Relaxed);
         }
-        let (log, size_bytes) = (self.log_range(self.log.last_epoch()), batches.len());
+        let (log, size_bytes) = (self.log_range(self.log().last_epoch()), batches.len());
         match follower.on_response(&position.fetch, response, log, |epoch| self.end_of_epoch(epoch)) {
             FollowerStep::Nothing => return Ok(()),
             FollowerStep::Append { .. } if batches.is_empty() => {}
             // Reject replicated records when the disk is nearly full, as for producers. The remaining space is reserved
             // for internal topics and metadata.
-            FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.disk.space.admit(size_bytes) => {
-                self.disk.total_retention.request_check();
+            FollowerStep::Append { .. } if !is_internal(self.topic()) && !self.dir().space.admit(size_bytes) => {
+                self.dir().total_retention.request_check();
                 let (path, source) = (PathBuf::from(self.to_string()), ErrorKind::StorageFull.into());
                 return Err(StorageError::Io { operation: "write", path, source }.into());
             }
             FollowerStep::Append { max_epoch } => {
-                self.log.append_as_follower(batches, max_epoch, wall_ms())?;
-                self.disk.total_retention.record_append(size_bytes);
+                self.log().append_as_follower(batches, max_epoch, wall_ms())?;
+                self.dir().total_retention.record_append(size_bytes);
                 if !self.fsync.load(Ordering::Acquire) {
                     self.request_background_flush();
                 }
@@ -142,30 +146,30 @@ impl Partition {
             FollowerStep::Dispute(offset) => {
                 let (leader_epoch, high_watermark) = (follower.leader_epoch(), self.high_watermark());
                 warn!(partition = %self, offset, high_watermark, end = log.end, "not truncating: the leader lacks records that may be committed; asking the controller to compare the logs");
-                self.disk.replication_queues.report_dispute(self.key(), leader_epoch);
+                self.shared.replication_queues.report_dispute(self.key(), leader_epoch);
                 return Ok(());
             }
             FollowerStep::TruncateTo(offset) if offset < self.high_watermark() => {
                 self.save_committed_tail(offset);
-                self.log.truncate_to(offset)?;
+                self.log().truncate_to(offset)?;
             }
             FollowerStep::ResetTo(offset) if offset < log.start => {
                 self.save_committed_tail(offset);
-                self.log.reset_to(offset)?;
+                self.log().reset_to(offset)?;
             }
             FollowerStep::TruncateTo(offset) => {
                 info!(
                     partition = %self, offset, end = log.end,
                     "log truncated: uncommitted records diverged from the leader's log"
                 );
-                self.log.truncate_to(offset)?;
+                self.log().truncate_to(offset)?;
             }
             FollowerStep::ResetTo(offset) => {
                 info!(
                     partition = %self, offset, end = log.end,
                     "log truncated fully: it ends before the leader's log start offset"
                 );
-                self.log.reset_to(offset)?;
+                self.log().reset_to(offset)?;
             }
         }
         self.advance_offsets(follower)
@@ -175,7 +179,7 @@ impl Partition {
     /// unclean election. A failure is only logged, because a full disk must not keep the replica out of the ISR.
     fn save_committed_tail(&self, offset: i64) {
         let high_watermark = self.high_watermark();
-        match self.log.copy_tail(offset) {
+        match self.log().copy_tail(offset) {
             Ok(copy) => {
                 error!(partition = %self, offset, high_watermark, copy = %copy.display(), "truncating committed records after an unclean leader election; a copy of them is kept")
             }
@@ -192,10 +196,10 @@ impl Partition {
         let role = lock(&self.role);
         let has_stopped_writing =
             matches!(&*role, Role::Follower { follower, .. } if follower.leader_epoch() == leader_epoch);
-        let mut log = self.log_range(self.log.last_epoch());
+        let mut log = self.log_range(self.log().last_epoch());
         if let Some(offset) = implausible_from {
             log.end = offset.clamp(log.start, log.end);
-            log.last_epoch = self.log.epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
+            log.last_epoch = self.log().epoch_for_offset(log.end - 1).filter(|_| log.end > log.start).unwrap_or(-1);
         }
         has_stopped_writing.then(|| log.summary(self.high_watermark(), |epoch| self.end_of_epoch(epoch)))
     }
@@ -204,22 +208,22 @@ impl Partition {
     /// which was moved aside during repair. The leader checks their epoch and offset with the next fetch. Returns
     /// whether there were any batches. Blocks on the disk.
     pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
-        let batches = self.log.salvage_next_batches()?;
+        let batches = self.log().salvage_next_batches()?;
         let mut role = lock(&self.role);
         let Role::Follower { follower, .. } = &mut *role else { return Ok(false) };
-        let log = self.log_range(self.log.last_epoch());
+        let log = self.log_range(self.log().last_epoch());
         if batches.is_empty() || follower.fetch(position.fetch.replica, log) != position.fetch {
             return Ok(false);
         }
         follower.limit_high_watermark(log.end);
-        let appended = self.log.append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
+        let appended = self.log().append_as_follower(batches, follower.leader_epoch(), wall_ms())?;
         info!(partition = %self, offset = log.end, records = appended.records, "the leader cannot provide this offset; copied it from the damaged log that was set aside");
         Ok(appended.bytes > 0)
     }
 
     /// Advances the high watermark and log start offset to follow the leader.
     fn advance_offsets(&self, follower: &PartitionFollower) -> Result<(), AppendError> {
-        let log = self.log_range(self.log.last_epoch());
+        let log = self.log_range(self.log().last_epoch());
         let (before, high_watermark) = (self.high_watermark(), follower.high_watermark(log));
         self.set_high_watermark(high_watermark);
         if high_watermark > before {
@@ -228,7 +232,7 @@ impl Partition {
         }
         let log_start = follower.log_start(log);
         if log_start > log.start {
-            self.log.advance_log_start_offset(log_start, wall_ms())?;
+            self.log().advance_log_start_offset(log_start, wall_ms())?;
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tracing::{error, warn};
 
-use super::Partitions;
+use super::{LocalDir, Partitions};
 use crate::clock::ExpiryClock;
 
 /// How often the checkpoints are written even if nothing was flushed, so that changed log start offsets are saved.
@@ -16,8 +16,8 @@ const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum interval between checks of `ottla.log.retention.total.bytes`, however often appends request one.
 const TOTAL_RETENTION_MIN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs periodic log maintenance until `stop` changes.
-pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
+/// Runs periodic log maintenance in `dir` until `stop` changes.
+pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
     let start = Instant::now();
     let (mut next_checkpoint, mut next_retention) =
         (start + CHECKPOINT_INTERVAL, start + partitions.config().log_retention_check_interval);
@@ -25,10 +25,10 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
     let mut expiry_clock = ExpiryClock::new(partitions.clock());
     loop {
         let next = next_checkpoint.min(next_retention);
-        let next = next_removal(&partitions).map_or(next, |removal| next.min(removal));
+        let next = next_removal(&dir).map_or(next, |removal| next.min(removal));
         tokio::select! {
             () = sleep_until(next) => {}
-            () = total_retention_due(&partitions, earliest) => {}
+            () = total_retention_due(&dir, earliest) => {}
             _ = stop.changed() => return,
         }
         let now = Instant::now();
@@ -41,20 +41,22 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
                  it is wrong"
             );
         }
+        let own_dir = Arc::clone(&dir);
         let work = tokio::task::spawn_blocking(move || {
             // An offline directory must not be modified.
-            if worker.log_dir().state().offline().is_some() {
+            if !own_dir.is_online() {
                 return;
             }
             if is_retention_due {
-                apply_retention(&worker, now_ms);
+                apply_retention(&worker, &own_dir, now_ms);
             }
-            apply_total_retention(&worker);
-            if worker.log_dir().next_removal().is_some() {
-                worker.remove_deleted();
+            let limit_bytes = own_dir.logs_limit_bytes(&worker.config());
+            own_dir.total_retention.apply(&worker.all_in(&own_dir), limit_bytes);
+            if own_dir.log_dir.next_removal().is_some() {
+                own_dir.remove_deleted();
             }
             if (is_retention_due || is_checkpoint_due)
-                && let Err(error) = worker.checkpoint()
+                && let Err(error) = worker.checkpoint(&own_dir)
             {
                 error!(%error, "failed to write checkpoints; crash recovery will take longer");
             }
@@ -73,28 +75,23 @@ pub(crate) async fn run_housekeeping(partitions: Arc<Partitions>, mut stop: watc
 
 /// When the files of deleted logs or segments are next due to be removed from disk. `None` if there are none, or the
 /// log directory is offline.
-fn next_removal(partitions: &Partitions) -> Option<Instant> {
-    let dir = partitions.log_dir();
-    dir.next_removal().filter(|_| dir.state().offline().is_none()).map(Instant::from_std)
+fn next_removal(dir: &LocalDir) -> Option<Instant> {
+    dir.log_dir.next_removal().filter(|_| dir.is_online()).map(Instant::from_std)
 }
 
 /// Waits until a check of `ottla.log.retention.total.bytes` is requested and `earliest` has passed. Cancelling this
 /// future can drop the request, which is harmless because every housekeeping run checks that limit.
-async fn total_retention_due(partitions: &Partitions, earliest: Instant) {
-    partitions.total_retention().check_requested().await;
+async fn total_retention_due(dir: &LocalDir, earliest: Instant) {
+    dir.total_retention.check_requested().await;
     sleep_until(earliest).await;
 }
 
-fn apply_retention(partitions: &Partitions, now_ms: i64) {
-    for partition in partitions.all() {
+fn apply_retention(partitions: &Partitions, dir: &LocalDir, now_ms: i64) {
+    for partition in partitions.all_in(dir) {
         match partition.log().apply_retention(now_ms) {
-            // `Closed` means that the topic was deleted in the meantime.
+            // `Closed` means that the log was deleted or moved in the meantime.
             Ok(_) | Err(StorageError::Closed) => {}
             Err(error) => error!(%partition, %error, "retention failed to delete old segments"),
         }
     }
-}
-
-fn apply_total_retention(partitions: &Partitions) {
-    partitions.total_retention().apply(&partitions.all(), partitions.logs_limit_bytes());
 }

@@ -15,8 +15,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::sleep;
 use tracing::{error, info, warn};
 
-use super::Partitions;
 use super::flusher::BACKGROUND_INTERVAL;
+use super::{LocalDir, Partitions};
 
 /// One flush costs about as much as writing this many bytes.
 const BYTES_PER_FLUSH: u64 = 32 << 10;
@@ -66,10 +66,10 @@ fn is_half_full(journal: &Journal) -> bool {
 }
 
 /// Creates the journal on demand and runs its checkpoints, until `stop` changes.
-pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Receiver<bool>) {
-    let (journal, signals) = (partitions.log_dir().journal(), &partitions.disk.journal_signals);
+pub(crate) async fn run_journal(partitions: Arc<Partitions>, dir: Arc<LocalDir>, mut stop: watch::Receiver<bool>) {
+    let (journal, signals) = (dir.log_dir.journal(), &dir.journal_signals);
     let mut window_start = Instant::now();
-    while partitions.log_dir().state().offline().is_none() {
+    while dir.is_online() {
         let is_woken = tokio::select! {
             () = signals.wake.notified() => true,
             // Also checkpoint on a timer. Within this interval the background flush syncs the logs, so the journal
@@ -77,18 +77,19 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
             () = sleep(BACKGROUND_INTERVAL), if journal.is_active() => false,
             _ = stop.changed() => return,
         };
-        let worker = Arc::clone(&partitions);
+        let (worker, own_dir) = (Arc::clone(&partitions), Arc::clone(&dir));
         if journal.is_active() {
             // Checkpoint when the timer fires. After a wake-up, do so only if the journal is still half full, because
             // the wake-up may date from before the last checkpoint.
             if !is_woken || is_half_full(journal) {
                 // Ignore the result: a failure has already been logged and has taken the log directory offline.
-                drop(tokio::task::spawn_blocking(move || worker.maintain_journal()).await);
+                drop(tokio::task::spawn_blocking(move || own_dir.maintain_journal()).await);
             }
         } else if window_start.elapsed() <= DEMAND_WINDOW
             && partitions.image().metadata_version() >= MetadataVersion::V3
         {
-            let is_created = tokio::task::spawn_blocking(move || worker.create_journal()).await.unwrap_or(false);
+            let is_created =
+                tokio::task::spawn_blocking(move || worker.create_journal(&own_dir)).await.unwrap_or(false);
             tokio::select! {
                 () = sleep(CREATE_BACKOFF), if !is_created => {}
                 () = std::future::ready(()), if is_created => {}
@@ -103,11 +104,11 @@ pub(crate) async fn run_journal(partitions: Arc<Partitions>, mut stop: watch::Re
 impl Partitions {
     /// Creates the journal if the volume supports it and has enough free space. Returns whether it was created. Blocks
     /// on the disk.
-    fn create_journal(&self) -> bool {
-        let journal = self.log_dir().journal();
-        let limit_bytes = self.volume_space().map_or(0, |(free_bytes, _)| free_bytes / FREE_SPACE_DIVISOR);
+    fn create_journal(&self, dir: &LocalDir) -> bool {
+        let journal = dir.log_dir.journal();
+        let limit_bytes = dir.volume_space().map_or(0, |(free_bytes, _)| free_bytes / FREE_SPACE_DIVISOR);
         let size_bytes = self.config().disk.journal_bytes.max(SIZE_MIN_BYTES).min(limit_bytes);
-        if size_bytes < SIZE_MIN_BYTES || self.disk.space.is_scarce() || !journal.is_supported() {
+        if size_bytes < SIZE_MIN_BYTES || dir.space.is_scarce() || !journal.is_supported() {
             return false;
         }
         let created = journal.create(size_bytes);
@@ -122,10 +123,38 @@ impl Partitions {
         created.is_ok()
     }
 
+    /// Discards a damaged journal if the other replicas have its records, or the operator has accepted their loss.
+    ///
+    /// # Errors
+    /// The damage, if the directory holds the only replica of any partition.
+    pub(super) fn resolve_journal_damage(&self, dir: &LocalDir) -> Result<(), StorageError> {
+        let Err(damage) = dir.log_dir.check_journal() else { return Ok(()) };
+        let StorageError::JournalDamaged { path, reason } = &damage else { return Err(damage) };
+        let image = self.image();
+        let is_here = |key| self.dir_set.dir_of(key).is_none_or(|position| position == dir.position);
+        let has_sole_replica = image.topics().any(|topic| {
+            let mut partitions = (0..).zip(&topic.partitions);
+            partitions.any(|(index, state)| state.replicas[..] == [self.node_id] && is_here((topic.id, index)))
+        });
+        if !has_sole_replica {
+            error!(
+                journal = %path.display(), reason,
+                "the journal is damaged; fetching any missing records from the other replicas; check the disk"
+            );
+        } else if dir.log_dir.is_journal_loss_accepted() {
+            warn!(journal = %path.display(), reason, "discarding a damaged journal: the operator accepted the loss");
+        } else {
+            return Err(damage);
+        }
+        dir.log_dir.discard_damaged_journal()
+    }
+}
+
+impl LocalDir {
     /// Runs a checkpoint, or removes a journal that should no longer be used. Blocks on the disk.
     fn maintain_journal(&self) -> Result<(), StorageError> {
-        let journal = self.log_dir().journal();
-        if self.disk.space.is_near_reserve(journal.capacity_bytes()) {
+        let journal = self.log_dir.journal();
+        if self.space.is_near_reserve(journal.capacity_bytes()) {
             info!("removing the journal to free disk space; partitions are flushed separately");
             return journal.remove();
         }
@@ -135,29 +164,5 @@ impl Partitions {
             return journal.remove();
         }
         journal.checkpoint(if is_half_full(journal) { CheckpointScope::All } else { CheckpointScope::Older })
-    }
-
-    /// Discards a damaged journal if the other replicas have its records, or the operator has accepted their loss.
-    ///
-    /// # Errors
-    /// The damage, if this broker holds the only replica of any partition.
-    pub(super) fn resolve_journal_damage(&self) -> Result<(), StorageError> {
-        let Err(damage) = self.log_dir().check_journal() else { return Ok(()) };
-        let StorageError::JournalDamaged { path, reason } = &damage else { return Err(damage) };
-        let image = self.image();
-        let has_sole_replica = image
-            .topics()
-            .any(|topic| topic.partitions.iter().any(|partition| partition.replicas[..] == [self.node_id]));
-        if !has_sole_replica {
-            error!(
-                journal = %path.display(), reason,
-                "the journal is damaged; fetching any missing records from the other replicas; check the disk"
-            );
-        } else if self.log_dir().is_journal_loss_accepted() {
-            warn!(journal = %path.display(), reason, "discarding a damaged journal: the operator accepted the loss");
-        } else {
-            return Err(damage);
-        }
-        self.log_dir().discard_damaged_journal()
     }
 }

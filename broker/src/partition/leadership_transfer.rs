@@ -36,7 +36,7 @@ impl Partitions {
     /// Prepares all led partitions for a controlled shutdown. Returns when the followers have caught up, or on
     /// timeout.
     pub(crate) async fn prepare_controlled_shutdown(&self) {
-        self.disk.replication_queues.start_controlled_shutdown();
+        self.shared.replication_queues.start_controlled_shutdown();
         let is_replicated_leader = |partition: &Arc<Partition>| partition.is_leader() && partition.is_replicated();
         let led: Vec<_> = self.all().into_iter().filter(is_replicated_leader).collect();
         if !wait_for_followers(&led).await {
@@ -51,7 +51,7 @@ impl Partitions {
 impl Partition {
     /// Whether leadership is about to move to another broker. Meanwhile, the partition accepts only acks=all writes.
     pub(super) fn is_in_leadership_transfer(&self) -> bool {
-        self.is_transferring_leadership.load(Ordering::Acquire) || self.disk.replication_queues.is_shutting_down()
+        self.is_transferring_leadership.load(Ordering::Acquire) || self.shared.replication_queues.is_shutting_down()
     }
 }
 

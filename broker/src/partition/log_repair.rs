@@ -12,10 +12,10 @@ use std::sync::Arc;
 use protocol::{ErrorCode, Uuid};
 use rustix::io::Errno;
 use state::cluster::{Loss, NO_LEADER, PartitionState, Topic};
-use storage::{StorageError, TopicPartition};
+use storage::{LogDir, StorageError, TopicPartition};
 use tracing::{error, info, warn};
 
-use super::{PartitionKey, Partitions, RepairStage};
+use super::{LocalDir, PartitionKey, Partitions, RepairStage};
 use crate::disk_pool::{self, WriterClass};
 use crate::instruments::REPAIRED_REPLICAS;
 use crate::mutex::lock;
@@ -91,7 +91,7 @@ impl Partitions {
         self.open.remove(&key);
         partition.fail_waiters(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         partition.on_removed();
-        self.log_dir().release_log(&partition.log);
+        partition.dir().log_dir.release_log(partition.log());
         self.replication_queues().notify_leaders_changed();
         self.replication_queues().request_repair();
     }
@@ -104,14 +104,16 @@ impl Partitions {
                 %partition, %error,
                 "partition offline: failed to open its log; it will be repaired from another replica"
             );
-        } else {
-            let accept_loss_file = self.log_dir().accept_loss_file(&partition);
+        } else if let Some(dir) = self.dir_of((topic.id, index)) {
+            let accept_loss_file = dir.log_dir.accept_loss_file(&partition);
             let accept_loss_file = accept_loss_file.display();
             error!(
                 %partition, %error,
                 "partition offline: failed to open its log; restore the file from a backup, or accept the loss by \
                  creating the file {accept_loss_file}, then restart"
             );
+        } else {
+            error!(%partition, %error, "partition offline: it has no log directory; check the disks, then restart");
         }
         self.offline.insert((topic.id, index), RepairStage::Unreported);
         self.replication_queues().request_repair();
@@ -120,20 +122,23 @@ impl Partitions {
     /// Determines how much an offline replica has lost. Blocks on the disk.
     pub(crate) fn assess_loss(&self, topic: &Topic, index: i32) -> Loss {
         let name = topic_partition(topic, index);
-        let is_lost = self.log_dir().is_missing(&name, topic.id) || self.log_dir().readable_end(&name) == 0;
+        let is_lost = self
+            .dir_of((topic.id, index))
+            .is_none_or(|dir| dir.log_dir.is_missing(&name, topic.id) || dir.log_dir.readable_end(&name) == 0);
         if is_lost { Loss::Everything } else { Loss::Partial }
     }
 
     /// Takes the next repair step for an offline replica whose data loss is known to the controller. Blocks on the
     /// disk.
     pub(crate) fn repair(&self, key: PartitionKey) {
-        let (image, log_dir) = (self.image(), self.log_dir());
+        let Some(dir) = self.dir_of(key) else { return };
+        let (image, log_dir) = (self.image(), &dir.log_dir);
         let Some(stage) = self.offline.get(&key).map(|stage| *stage) else { return };
         let Some(name) = image.topic_by_id(key.0).map(|topic| topic_partition(topic, key.1)) else { return };
         // If the log only lost its tail, prepare it to open with its remaining records. That reads the last segment,
         // which is slow, so do it before `reopen` takes the lock that leadership changes need.
         let trimmed = if stage == RepairStage::Unreported { log_dir.trim_to_intact(&name) } else { Ok(()) };
-        match self.reopen(key, stage) {
+        match self.reopen(log_dir, key, stage) {
             Ok(true) => {
                 lock(&self.repairs.refetching).insert(key);
                 self.replication_queues().notify_leaders_changed();
@@ -143,7 +148,7 @@ impl Partitions {
                 let is_damaged = is_damage(&error);
                 let end_offset = match stage {
                     RepairStage::Unreadable { end_offset, .. } => end_offset,
-                    RepairStage::Unreported => {
+                    RepairStage::Unreported | RepairStage::DirOffline => {
                         let error = trimmed.err().unwrap_or(error);
                         warn!(partition = %name, %error, "replica stays offline until it can be repaired; its files are kept");
                         log_dir.readable_end(&name)
@@ -156,7 +161,7 @@ impl Partitions {
 
     /// Reopens an offline log, or replaces it with an empty log. Returns false if the repair must wait until another
     /// replica leads the partition.
-    fn reopen(&self, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
+    fn reopen(&self, log_dir: &LogDir, key: PartitionKey, stage: RepairStage) -> Result<bool, StorageError> {
         let _image_lock = lock(&self.last_applied);
         let image = self.image();
         let Some(topic) = image.topic_by_id(key.0).filter(|_| self.offline.contains_key(&key)) else {
@@ -172,12 +177,12 @@ impl Partitions {
         let has_source = leader != NO_LEADER && leader != self.node_id && is_leader_alive;
         let is_damaged = matches!(stage, RepairStage::Unreadable { is_damaged: true, .. });
         if has_source && (is_damaged || is_corrupt) {
-            self.replace_log(topic, key.1)?;
-        } else if is_damaged && !self.log_dir().is_loss_accepted(&topic_partition(topic, key.1)) {
+            self.replace_log(log_dir, topic, key.1)?;
+        } else if is_damaged && !log_dir.is_loss_accepted(&topic_partition(topic, key.1)) {
             return Ok(false);
         } else {
             match self.try_open_log(topic, key.1) {
-                Err(error) if has_source && is_damage(&error) => self.replace_log(topic, key.1)?,
+                Err(error) if has_source && is_damage(&error) => self.replace_log(log_dir, topic, key.1)?,
                 opened => drop(opened?),
             }
         }
@@ -186,9 +191,9 @@ impl Partitions {
     }
 
     /// Sets a damaged log aside and opens an empty one.
-    fn replace_log(&self, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
+    fn replace_log(&self, log_dir: &LogDir, topic: &Arc<Topic>, index: i32) -> Result<(), StorageError> {
         let partition = topic_partition(topic, index);
-        if let Some(copy) = self.log_dir().set_aside_damaged(&partition)? {
+        if let Some(copy) = log_dir.set_aside_damaged(&partition)? {
             warn!(%partition, copy = %copy.display(), "damaged log set aside; fetching the partition again from its leader");
         }
         lock(&self.repairs.corrupt).remove(&(topic.id, index));
@@ -218,16 +223,20 @@ impl Partitions {
 
     /// Checks the next `FILE_CHECKS_MAX` open logs, continuing from the previous call, and takes offline any whose
     /// files were removed or truncated. Blocks on the disk.
-    pub(super) fn check_files(&self) {
-        let all = self.all();
+    pub(super) fn check_files(&self, dir: &LocalDir) {
+        let all = self.all_in(dir);
         let first = {
-            let mut next = lock(&self.repairs.next_file_check);
+            let mut next = lock(&dir.next_file_check);
             let first = if *next < all.len() { *next } else { 0 };
             *next = first + FILE_CHECKS_MAX;
             first
         };
         for partition in all.iter().skip(first).take(FILE_CHECKS_MAX) {
-            let Err(error @ StorageError::Corrupt { .. }) = partition.log.check_files() else { continue };
+            let Err(error @ StorageError::Corrupt { .. }) = partition.log().check_files() else { continue };
+            // If the whole directory is gone, its replicas must not be repaired in its place.
+            if self.dir_set.tracks_replicas() && !dir.probe() {
+                return;
+            }
             let (image, key) = (self.image(), partition.key());
             let Some(topic) = image.topic_by_id(key.0) else { continue };
             self.take_offline(key);
@@ -237,8 +246,8 @@ impl Partitions {
 
     /// When disk space is low, removes damaged logs that were moved aside during repair, if enough other replicas are
     /// in sync. Blocks on the disk.
-    pub(super) fn reclaim_damaged_copies(&self) {
-        if !self.disk.space.is_scarce() {
+    pub(super) fn reclaim_damaged_copies(&self, dir: &LocalDir) {
+        if !dir.space.is_scarce() {
             return;
         }
         let image = self.image();
@@ -246,11 +255,12 @@ impl Partitions {
             let others = state.isr.iter().filter(|id| **id != self.node_id).count();
             others >= (state.replicas.len() - 1).clamp(1, 2)
         };
-        for copy in self.log_dir().damaged_copies().unwrap_or_default() {
+        for copy in dir.log_dir.damaged_copies().unwrap_or_default() {
             let state = image.topic(&copy.partition.topic).and_then(|topic| topic.partition(copy.partition.index));
             if state.is_some_and(has_enough_other_replicas) {
+                let removed = dir.log_dir.remove_damaged_copy(&copy);
                 let dir = copy.path.display();
-                match self.log_dir().remove_damaged_copy(&copy) {
+                match removed {
                     Ok(()) => {
                         warn!(%dir, "removed a damaged copy: the disk is nearly full, and other replicas are in sync")
                     }

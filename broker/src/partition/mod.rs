@@ -5,6 +5,7 @@ mod apply_metadata;
 mod change_feed;
 mod checkpoints;
 mod cleaner;
+mod dir_moves;
 mod disk_space;
 mod disk_stall;
 mod expired_lease;
@@ -19,7 +20,10 @@ mod housekeeping;
 mod journal;
 mod leader_state;
 mod leadership_transfer;
+mod local_dir;
+mod log_location;
 mod log_repair;
+mod placement;
 mod read;
 mod registry;
 mod repair_state;
@@ -41,7 +45,7 @@ use std::sync::{Arc, Mutex};
 
 use protocol::{ErrorCode, Uuid};
 use storage::{PartitionLog, StorageError};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::oneshot;
 
 use crate::config::{SchemaValidation, TopicConfig};
 
@@ -49,6 +53,7 @@ pub(crate) use append::{AppendJob, ResponseIndex, append_batches, try_append_inl
 pub(crate) use change_feed::{ChangeFeed, PartitionKey};
 pub(crate) use checkpoints::run_checkpointer;
 pub(crate) use cleaner::{CLEANER_STATS, Cleaner};
+pub(crate) use dir_moves::run_dir_moves;
 pub(crate) use disk_space::DiskSpace;
 pub(crate) use disk_stall::run_disk_watchdog;
 pub(crate) use flusher::{FLUSH_STATS, Flusher};
@@ -56,6 +61,7 @@ pub(crate) use follower::{FetchPosition, FetchedPartition, apply_responses, flus
 pub(crate) use housekeeping::run_housekeeping;
 pub(crate) use journal::run_journal;
 pub(crate) use leadership_transfer::LeadershipTransfer;
+pub(crate) use local_dir::LocalDir;
 pub(crate) use read::{
     FetchTarget, LogSlice, PartitionRead, ReadLimits, TopicKey, charge_until_sent, read_all_partitions, try_read_cached,
 };
@@ -70,46 +76,24 @@ pub(crate) use waiters::{DurabilityResult, DurabilityWaiters, FetchWaiter, Fetch
 
 use change_feed::ChangeFeeds;
 use flusher::FlushReason;
-use journal::JournalSignals;
+use log_location::LogLocations;
 use role::Role;
 
-/// State shared by the partitions of one log directory.
-pub(crate) struct SharedDisk {
-    pub(crate) flusher: Flusher,
-    pub(crate) space: DiskSpace,
-    pub(crate) total_retention: TotalRetention,
-    /// Notified when a log has flushed `CHECKPOINT_BYTES` since the last checkpoint, so that another is due.
-    pub(crate) checkpoint_due: Notify,
-    journal_signals: JournalSignals,
+/// State shared by all partitions of this broker.
+pub(crate) struct SharedState {
     pub(crate) replication_queues: ReplicationQueues,
-    /// Describes the stalled disk operation, while there is one.
-    stall: Mutex<Option<String>>,
+    /// The stalled disk operation, while there is one.
+    stall: Mutex<Option<disk_stall::Stall>>,
     /// Whether this broker's metadata image may still show it as leader of a partition that it has lost. While set,
     /// replicated partitions accept only acks=all writes.
     is_image_stale: AtomicBool,
     suspects: scrubber::SuspectOffsets,
 }
 
-impl SharedDisk {
-    pub(crate) fn new(
-        flusher: Flusher,
-        space: DiskSpace,
-        replication_queues: ReplicationQueues,
-        journal_bytes: u64,
-    ) -> SharedDisk {
-        let (total_retention, checkpoint_due) = (TotalRetention::default(), Notify::new());
+impl SharedState {
+    pub(crate) fn new(replication_queues: ReplicationQueues) -> SharedState {
         let (stall, is_image_stale) = (Mutex::default(), AtomicBool::new(false));
-        SharedDisk {
-            flusher,
-            space,
-            total_retention,
-            checkpoint_due,
-            journal_signals: JournalSignals::new(journal_bytes),
-            replication_queues,
-            stall,
-            is_image_stale,
-            suspects: Default::default(),
-        }
+        SharedState { replication_queues, stall, is_image_stale, suspects: Default::default() }
     }
 }
 
@@ -128,8 +112,8 @@ pub(crate) struct Partition {
     /// The high watermark that the leader last reported to this follower.
     leader_high_watermark: AtomicI64,
     role: Mutex<Role>,
-    log: PartitionLog,
-    disk: Arc<SharedDisk>,
+    locations: LogLocations,
+    shared: Arc<SharedState>,
     /// `ottla.durability`: whether acks=all waits for the disk.
     fsync: AtomicBool,
     /// `flush.messages`; `i64::MAX` means that no number of messages triggers a flush.
@@ -158,19 +142,19 @@ impl fmt::Display for Partition {
 
 impl Partition {
     /// Creates a partition. It serves no requests until it is assigned a role.
-    fn new(topic: Arc<str>, index: i32, topic_id: Uuid, log: PartitionLog, disk: Arc<SharedDisk>) -> Self {
+    fn new(log: PartitionLog, dir: Arc<LocalDir>, shared: Arc<SharedState>) -> Self {
         Partition {
-            topic,
-            index,
-            topic_id,
+            topic: Arc::clone(&log.partition().topic),
+            index: log.partition().index,
+            topic_id: log.topic_id(),
             leader_epoch: AtomicI32::new(-1),
             is_leader: AtomicBool::new(false),
             is_replicated: AtomicBool::new(true),
             high_watermark: AtomicI64::new(log.checkpointed_high_watermark()),
             leader_high_watermark: AtomicI64::new(0),
             role: Mutex::new(Role::Unassigned),
-            log,
-            disk,
+            locations: LogLocations::new(log, dir),
+            shared,
             fsync: AtomicBool::new(true),
             flush_messages: AtomicI64::new(i64::MAX),
             flush_immediately: AtomicBool::new(false),
@@ -185,8 +169,14 @@ impl Partition {
         }
     }
 
+    /// The current log. A move to another directory closes it and replaces it with an identical one.
     pub(crate) fn log(&self) -> &PartitionLog {
-        &self.log
+        &self.locations.current().log
+    }
+
+    /// The directory of the current log.
+    pub(crate) fn dir(&self) -> &Arc<LocalDir> {
+        &self.locations.current().dir
     }
 
     /// The partition's traffic counters.
@@ -212,16 +202,16 @@ impl Partition {
     }
 
     pub(crate) fn log_start_offset(&self) -> i64 {
-        self.log.log_start_offset()
+        self.log().log_start_offset()
     }
 
     pub(crate) fn log_end_offset(&self) -> i64 {
-        self.log.log_end_offset()
+        self.log().log_end_offset()
     }
 
     /// Consumers read below this offset. With a single replica it is the log end offset.
     pub(crate) fn high_watermark(&self) -> i64 {
-        if self.is_replicated() { self.high_watermark.load(Ordering::Acquire) } else { self.log.log_end_offset() }
+        if self.is_replicated() { self.high_watermark.load(Ordering::Acquire) } else { self.log().log_end_offset() }
     }
 
     pub(crate) fn fetch_waiters(&self) -> &FetchWaiters {
@@ -246,7 +236,7 @@ impl Partition {
         if offset >= self.log_end_offset() {
             return self.leader_epoch();
         }
-        self.log.epoch_for_offset(offset).unwrap_or(-1)
+        self.log().epoch_for_offset(offset).unwrap_or(-1)
     }
 
     /// The current leader epoch, which the next appended batch will carry.
@@ -263,7 +253,7 @@ impl Partition {
             std::cmp::Ordering::Less => {
                 // An empty log has no entry for an older epoch. The current epoch is then the first one and starts at
                 // the log end offset, so the older epoch ends there.
-                self.log.end_offset_for_epoch(epoch).or_else(|| Some((epoch, self.log_end_offset())))
+                self.log().end_offset_for_epoch(epoch).or_else(|| Some((epoch, self.log_end_offset())))
             }
             std::cmp::Ordering::Equal => Some((epoch, self.log_end_offset())),
             std::cmp::Ordering::Greater => None,
@@ -275,14 +265,17 @@ impl Partition {
     /// # Errors
     /// The log's error; all waiters get `KAFKA_STORAGE_ERROR`.
     pub(crate) fn flush(self: &Arc<Self>) -> Result<(), StorageError> {
-        match self.log.flush() {
+        let log = self.log();
+        match log.flush() {
             Ok(durable_offset) => {
                 self.on_durable(durable_offset);
-                if self.log.uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
-                    self.disk.checkpoint_due.notify_one();
+                if self.log().uncheckpointed_bytes() >= checkpoints::CHECKPOINT_BYTES {
+                    self.dir().checkpoint_due.notify_one();
                 }
                 Ok(())
             }
+            // The log has moved to another directory.
+            Err(StorageError::Closed) if !std::ptr::eq(log, self.log()) => self.flush(),
             // The partition was deleted. Fail the requests that appended before the deletion but only began waiting for
             // the flush after it.
             Err(StorageError::Closed) => {
@@ -313,7 +306,7 @@ impl Partition {
 
     fn request_flush(self: &Arc<Self>, reason: FlushReason) {
         if self.queued_flushes.mark(reason) {
-            self.disk.flusher.enqueue(reason, [self]);
+            self.dir().flusher.enqueue(reason, [self]);
         }
     }
 
@@ -326,7 +319,7 @@ impl Partition {
         self.flush_immediately.store(immediately, Ordering::Release);
         let is_validated = config.schema_validation != SchemaValidation::default();
         self.needs_schema_check.store(is_validated || self.topic() == state::cluster::SCHEMAS_TOPIC, Ordering::Release);
-        self.log.set_config(config.log_config());
+        self.log().set_config(config.log_config());
     }
 
     /// Whether the Schema Registry must check produced batches: the topic validates schemas, or it is `_schemas` itself.
@@ -336,7 +329,7 @@ impl Partition {
 
     /// Whether `flush.messages` requires a flush before the latest append is acknowledged.
     fn is_flush_due(&self) -> bool {
-        let unflushed = self.log.log_end_offset() - self.log.durable_offset();
+        let unflushed = self.log().log_end_offset() - self.log().durable_offset();
         unflushed >= self.flush_messages.load(Ordering::Acquire)
     }
 
@@ -344,14 +337,14 @@ impl Partition {
     fn request_background_flush(self: &Arc<Self>) {
         // Flush without waiting for the periodic flush if much data is unflushed. Writing a large backlog at once would
         // occupy the disk and delay the flushes that requests are waiting for.
-        let is_backlog_large = self.log.unflushed_bytes() >= flusher::BACKGROUND_MAX_BYTES;
+        let is_backlog_large = self.log().unflushed_bytes() >= flusher::BACKGROUND_MAX_BYTES;
         let immediately = is_backlog_large || self.flush_immediately.load(Ordering::Acquire);
         self.request_flush(if immediately { FlushReason::Backlog } else { FlushReason::Periodic });
     }
 
     /// Whether the log directory is offline and rejects writes.
     pub(crate) fn is_offline(&self) -> bool {
-        self.log.dir_state().offline().is_some()
+        self.log().dir_state().offline().is_some()
     }
 
     /// Requests a flush within the background flush interval.

@@ -114,7 +114,7 @@ impl PartitionRead {
 /// Whether every partition can be read from memory or has failed its lookup.
 fn is_all_in_memory(targets: &[FetchTarget], found: &[PartitionRead]) -> bool {
     targets.iter().zip(found).all(|(targets, found)| {
-        found.partition.as_ref().is_none_or(|partition| partition.log.is_in_memory(targets.fetch_offset))
+        found.partition.as_ref().is_none_or(|partition| partition.log().is_in_memory(targets.fetch_offset))
     })
 }
 
@@ -226,7 +226,7 @@ fn read_partition(
     let high_watermark = partition.high_watermark();
     let mut slice = LogSlice {
         high_watermark,
-        last_stable_offset: partition.log.last_stable_offset(high_watermark),
+        last_stable_offset: partition.log().last_stable_offset(high_watermark),
         log_start_offset: partition.log_start_offset(),
         ..Default::default()
     };
@@ -240,7 +240,7 @@ fn read_partition(
         ReadLimits { read_committed: true, .. } => slice.last_stable_offset,
         _ => slice.high_watermark,
     };
-    let (log, offset) = (&partition.log, target.fetch_offset);
+    let (log, offset) = (partition.log(), target.fetch_offset);
     // As in Kafka, only the topic's `compression.type` decides whether the records count as zstd. Inspecting the
     // batches would rule out zero-copy sends.
     if !limits.allow_zstd && matches!(log.config().compression, Some((Codec::Zstd, _))) {
@@ -285,7 +285,7 @@ impl Partition {
     ) -> Result<Records, ReadError> {
         let partition = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
-            partition.log.read(offset, max_bytes, partition.log_end_offset(), true)
+            partition.log().read(offset, max_bytes, partition.log_end_offset(), true)
         });
         let read = read.await.unwrap_or(Err(ReadError::Closed));
         if matches!(read, Err(ReadError::Storage(StorageError::Corrupt { .. }))) {
@@ -299,7 +299,7 @@ impl Partition {
     /// for the log start offset.
     pub(crate) fn segment_offsets_before(&self, timestamp: i64, max_count: i32) -> Vec<i64> {
         let (start, end) = (self.log_start_offset(), self.high_watermark());
-        let starts = self.log.segment_base_offsets().into_iter().map(|(offset, ms)| (offset.max(start), ms));
+        let starts = self.log().segment_base_offsets().into_iter().map(|(offset, ms)| (offset.max(start), ms));
         let starts = starts.skip_while(|(offset, _)| *offset > end);
         let mut offsets: Vec<(i64, i64)> = std::iter::once((end, wall_ms())).chain(starts).collect();
         offsets.dedup_by_key(|(offset, _)| *offset);
@@ -329,8 +329,8 @@ impl Partition {
         let looked_up = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             match timestamp {
-                Some(timestamp) => self.log.offset_for_timestamp(timestamp),
-                None => self.log.offset_of_max_timestamp(),
+                Some(timestamp) => self.log().offset_for_timestamp(timestamp),
+                None => self.log().offset_of_max_timestamp(),
             }
         });
         looked_up.await.unwrap_or(Err(ReadError::Closed))

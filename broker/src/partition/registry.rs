@@ -4,7 +4,6 @@
 //! startup, so that recovery finishes before clients arrive. An empty log needs only a few bytes and no file, so it
 //! can be opened during a request.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
@@ -15,11 +14,13 @@ use arc_swap::{ArcSwap, Guard};
 use dashmap::DashMap;
 use protocol::{ErrorCode, Uuid};
 use state::cluster::{Image, Topic};
+use storage::dir_set::DirSet;
 use storage::{LogDir, StorageError, TopicPartition};
-use tracing::{debug, error, info, warn};
+use tracing::{debug, error, warn};
 
+use super::dir_moves::MoveState;
 use super::repair_state::{RepairStage, Repairs};
-use super::{DiskSpace, Flusher, Partition, ReplicationQueues, SharedDisk, TotalRetention};
+use super::{LocalDir, Partition, PartitionKey, ReplicationQueues, SharedState};
 use crate::clock::Clock;
 use crate::config::{BrokerConfig, TopicConfig};
 use crate::mutex::lock;
@@ -35,14 +36,17 @@ const FSYNCED_LOGS_MAX: usize = 128;
 /// The open partitions, and the state needed to open more.
 pub(crate) struct Partitions {
     pub(super) node_id: i32,
-    log_dir: Arc<LogDir>,
+    pub(super) dir_set: DirSet,
+    /// The directories that were opened at startup.
+    dirs: Vec<Arc<LocalDir>>,
+    pub(super) moves: MoveState,
     pub(super) open: DashMap<(Uuid, i32), Arc<Partition>>,
     /// Partitions whose log is damaged; they return KAFKA_STORAGE_ERROR until they are repaired.
     pub(super) offline: DashMap<(Uuid, i32), RepairStage>,
     pub(super) repairs: Repairs,
     pub(super) image: ArcSwap<Image>,
     pub(super) config: ArcSwap<BrokerConfig>,
-    pub(super) disk: Arc<SharedDisk>,
+    pub(super) shared: Arc<SharedState>,
     /// The epoch of this broker's registration; [`ANY_BROKER_EPOCH`] until it is known.
     pub(super) broker_epoch: AtomicI64,
     /// When this broker's right to act as a partition leader expires, on [`Partitions::clock`].
@@ -57,82 +61,46 @@ pub(crate) struct Partitions {
 pub(super) const ANY_BROKER_EPOCH: i64 = -1;
 
 impl Partitions {
+    /// Starts the flush threads of each directory.
+    ///
+    /// # Errors
+    /// Fails if a thread cannot be spawned.
     pub(crate) fn new(
         node_id: i32,
-        log_dir: Arc<LogDir>,
+        dir_set: DirSet,
         image: Arc<Image>,
         config: Arc<BrokerConfig>,
-        flusher: Flusher,
-    ) -> Partitions {
-        let space = DiskSpace::new(log_dir.path().to_owned(), config.disk.reserve_bytes);
-        let replication_queues = ReplicationQueues::new(node_id, config.replica_lag_time_max_ms);
-        let disk = Arc::new(SharedDisk::new(flusher, space, replication_queues, config.disk.journal_bytes));
-        Partitions {
+    ) -> io::Result<Partitions> {
+        let start = |(position, log_dir): (usize, &Arc<LogDir>)| {
+            LocalDir::start(position, Arc::clone(log_dir), config.disk.reserve_bytes, config.disk.journal_bytes)
+        };
+        let dirs = dir_set.opened().map(start).collect::<io::Result<_>>()?;
+        let shared = Arc::new(SharedState::new(ReplicationQueues::new(node_id, config.replica_lag_time_max_ms)));
+        Ok(Partitions {
             node_id,
-            log_dir,
+            dir_set,
+            dirs,
+            moves: MoveState::default(),
             open: DashMap::with_shard_amount(8),
             offline: DashMap::with_shard_amount(2),
             repairs: Repairs::default(),
             image: ArcSwap::new(image),
             config: ArcSwap::new(config),
-            disk,
+            shared,
             broker_epoch: AtomicI64::new(ANY_BROKER_EPOCH),
             lease_until_ms: AtomicU64::new(u64::MAX),
             last_applied: Mutex::default(),
-        }
-    }
-
-    fn set_aside(&self, partition: &TopicPartition) -> Result<(), StorageError> {
-        match self.log_dir.set_aside(partition)? {
-            Some(dir) => {
-                let dir = dir.display();
-                warn!(
-                    %partition, %dir,
-                    "stray partition directory set aside: it belongs to no topic; remove it if you do not need its \
-                     records"
-                );
-            }
-            None => info!(%partition, "deleting an empty stray partition directory: it belongs to no topic"),
-        }
-        Ok(())
+        })
     }
 
     /// Opens every log that has data, and sets aside those of deleted topics. Blocks on the disk.
     ///
     /// # Errors
-    /// Fails if the directory cannot be read, or its journal is damaged. A damaged log only takes its own partition offline.
+    /// Fails if a directory cannot be read, or its journal is damaged. A damaged log only takes its own partition offline.
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
         let mut applied = lock(&self.last_applied);
-        self.resolve_journal_damage()?;
         let image = self.image.load_full();
-        let (mut existing, mut present) = (Vec::new(), BTreeSet::new());
-        for found in self.log_dir.partitions()? {
-            let topic = found.topic_id.and_then(|id| image.topic_by_id(id));
-            let wanted = topic.filter(|topic| {
-                *topic.name == *found.partition.topic
-                    && usize::try_from(found.partition.index).is_ok_and(|index| index < topic.partitions.len())
-            });
-            match wanted {
-                Some(topic) => {
-                    existing.push((topic, found.partition.index));
-                    present.insert(found.partition);
-                }
-                None => self.set_aside(&found.partition)?,
-            }
-        }
-        for missing in self.log_dir.missing_partitions(&present) {
-            let index = missing.partition.index;
-            let is_local_replica = |topic: &&Arc<Topic>| {
-                missing.topic_id.is_none_or(|id| id == topic.id)
-                    && topic.partition(index).is_some_and(|state| state.replicas.contains(&self.node_id))
-            };
-            match image.topic(&missing.partition.topic).filter(is_local_replica) {
-                // This broker should have the log, but it is missing from the disk. Add it to the logs to open anyway,
-                // because the failure to open it reports the loss.
-                Some(topic) => existing.push((topic, index)),
-                None => self.log_dir.remove_missing_entries(&missing.partition),
-            }
-        }
+        let existing = self.find_existing_logs(&image)?;
         let next = AtomicUsize::new(0);
         let open_all = || {
             while let Some((topic, index)) = existing.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -196,7 +164,7 @@ impl Partitions {
         self.open.get(&(id, index)).map(|partition| Arc::clone(&partition))
     }
 
-    /// The number of partitions with a damaged log.
+    /// The number of partitions whose log is damaged, or is in a directory that was offline at startup.
     pub(crate) fn offline_count(&self) -> usize {
         self.offline.len()
     }
@@ -204,17 +172,6 @@ impl Partitions {
     /// Whether the partition is offline because its log is damaged.
     pub(crate) fn is_damaged(&self, id: Uuid, index: i32) -> bool {
         self.offline.contains_key(&(id, index))
-    }
-
-    /// Returns how many bytes of disk space are reserved (producers may not fill them), and whether producers are
-    /// currently rejected for lack of space.
-    pub(crate) fn disk_reserve(&self) -> (u64, bool) {
-        self.disk.space.reserve()
-    }
-
-    /// Whether producers are being rejected for lack of disk space.
-    pub(crate) fn is_disk_full(&self) -> bool {
-        self.disk.space.is_rejecting_writes()
     }
 
     fn leader(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
@@ -246,7 +203,7 @@ impl Partitions {
         tokio::task::block_in_place(|| self.open_one(topic.id, index))
     }
 
-    fn open_one(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
+    pub(super) fn open_one(&self, id: Uuid, index: i32) -> Result<Arc<Partition>, ErrorCode> {
         let _guard = lock(&self.last_applied);
         let key = (id, index);
         if let Some(partition) = self.open.get(&key) {
@@ -278,9 +235,11 @@ impl Partitions {
     pub(super) fn try_open_log(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, StorageError> {
         let name = TopicPartition { topic: Arc::clone(&topic.name), index };
         let config = self.topic_config(&topic.name);
-        let open = || self.log_dir.open_log(&name, topic.id, config.log_config());
-        let opened = if self.log_dir.is_missing(&name, topic.id) {
-            let (path, reason) = (self.log_dir.path().join(name.to_string()), "the directory is missing".to_owned());
+        let dir = self.dir_for_opening(topic, index)?;
+        let log_dir = &dir.log_dir;
+        let open = || log_dir.open_log(&name, topic.id, config.log_config());
+        let opened = if log_dir.is_missing(&name, topic.id) {
+            let (path, reason) = (log_dir.path().join(name.to_string()), "the directory is missing".to_owned());
             Err(StorageError::Corrupt { path, position: 0, reason })
         } else {
             open()
@@ -292,16 +251,16 @@ impl Partitions {
             self.is_damaged(topic.id, index) || topic.partition(index).is_some_and(|state| state.replicas.len() == 1)
         };
         let log = match opened {
-            Err(error @ StorageError::Corrupt { .. }) if may_accept() && self.log_dir.is_loss_accepted(&name) => {
+            Err(error @ StorageError::Corrupt { .. }) if may_accept() && log_dir.is_loss_accepted(&name) => {
                 warn!(
                     partition = %name, %error,
                     "opening a damaged log without its lost records: the operator accepted the loss"
                 );
-                self.log_dir.accept_loss(&name, open)?
+                log_dir.accept_loss(&name, open)?
             }
             opened => opened?,
         };
-        let partition = Arc::new(Partition::new(Arc::clone(&topic.name), index, topic.id, log, Arc::clone(&self.disk)));
+        let partition = Arc::new(Partition::new(log, Arc::clone(dir), Arc::clone(&self.shared)));
         partition.configure(&config);
         self.assign_role(&self.image.load(), topic, &partition);
         self.open.insert((topic.id, index), Arc::clone(&partition));
@@ -316,18 +275,18 @@ impl Partitions {
 
     /// The clock for leases and all other partition timing.
     pub(crate) fn clock(&self) -> &Clock {
-        &self.disk.replication_queues.clock
+        &self.shared.replication_queues.clock
     }
 
     /// The queues between partitions and the replication tasks.
     pub(crate) fn replication_queues(&self) -> &ReplicationQueues {
-        &self.disk.replication_queues
+        &self.shared.replication_queues
     }
 
     pub(super) fn delete(&self, partition: &Arc<Partition>) {
         self.open.remove(&(partition.topic_id, partition.index));
         partition.on_removed();
-        match self.log_dir.delete_log(&partition.log) {
+        match partition.dir().log_dir.delete_log(partition.log()) {
             // Log only at debug level, because the topic's deletion is already logged once for all its partitions.
             Ok(()) => debug!(%partition, "partition log deleted"),
             Err(error) => {
@@ -342,47 +301,39 @@ impl Partitions {
     /// Removes deleted files that have waited for `file.delete.delay.ms`, or all of them if space is low. Blocks on
     /// the disk.
     pub(crate) fn remove_deleted(&self) {
-        if let Err(error) = self.try_remove_deleted() {
-            error!(
-                %error,
-                "failed to remove deleted files; retrying within a minute for partitions, and at the next start for \
-                 segments"
-            );
-        }
+        self.dirs.iter().filter(|dir| dir.is_online()).for_each(|dir| dir.remove_deleted());
     }
 
-    fn try_remove_deleted(&self) -> Result<(), StorageError> {
-        if self.log_dir.next_removal().is_some() && self.disk.space.is_scarce() {
-            return self.log_dir.remove_all_deleted();
-        }
-        self.log_dir.remove_deleted()
-    }
-
-    /// Resolves when a log has flushed `CHECKPOINT_BYTES` since the last [`Partitions::checkpoint`], so that another
-    /// checkpoint is due. Cancel-safe.
-    pub(crate) async fn checkpoint_due(&self) {
-        self.disk.checkpoint_due.notified().await;
-    }
-
-    /// Writes the checkpoints and removes deleted files. Blocks on the disk.
-    pub(crate) fn checkpoint(&self) -> Result<(), StorageError> {
+    /// Writes the checkpoints of one directory and removes its deleted files. Blocks on the disk.
+    pub(crate) fn checkpoint(&self, dir: &LocalDir) -> Result<(), StorageError> {
         let open = self.all();
-        self.log_dir.checkpoint(open.iter().map(|partition| &partition.log))?;
-        self.try_remove_deleted()
+        dir.log_dir.checkpoint(open.iter().filter_map(|partition| partition.locations.log_in(dir)))?;
+        dir.try_remove_deleted()
     }
 
-    /// Closes every log and marks the directory as cleanly shut down. Blocks on the disk.
+    /// Flushes what is queued and ends the flush threads.
+    pub(crate) fn stop_flushing(&self) {
+        self.dirs.iter().for_each(|dir| dir.stop_flushing());
+    }
+
+    /// Closes every log and marks the directories as cleanly shut down. Blocks on the disk.
     ///
     /// # Errors
-    /// The first failure to close a log. The next start then runs recovery.
+    /// The first failure to close a log. The next start then runs recovery in that directory.
     pub(crate) fn close(&self) -> Result<(), StorageError> {
-        let open = self.all();
-        let closer = self.log_dir.log_closer(FSYNCED_LOGS_MAX);
+        // Wait for a move that is switching directories. Later ones fail, because their logs are closed.
+        let _no_moves = lock(&self.moves.switching);
+        self.dirs.iter().map(|dir| self.close_dir(dir)).fold(Ok(()), Result::and)
+    }
+
+    fn close_dir(&self, dir: &LocalDir) -> Result<(), StorageError> {
+        let open = self.all_in(dir);
+        let closer = dir.log_dir.log_closer(FSYNCED_LOGS_MAX);
         let next = AtomicUsize::new(0);
         let close_all = || -> Result<(), StorageError> {
             while let Some(partition) = open.get(next.fetch_add(1, Ordering::Relaxed)) {
                 partition.flush()?;
-                closer.close(&partition.log)?;
+                closer.close(partition.log())?;
             }
             Ok(())
         };
@@ -393,30 +344,42 @@ impl Partitions {
             others.into_iter().map(join).fold(own_result, Result::and)
         })?;
         closer.finish()?;
-        self.log_dir.close_clean(open.iter().map(|partition| &partition.log))
+        dir.log_dir.close_clean(open.iter().map(|partition| partition.log()))
     }
 
-    /// The state used to enforce `ottla.log.retention.total.bytes`, the limit on the combined size of all logs.
-    pub(super) fn total_retention(&self) -> &TotalRetention {
-        &self.disk.total_retention
-    }
-
-    /// `ottla.log.retention.total.bytes`, if it is set.
+    /// The sum of `ottla.log.retention.total.bytes` over the directories, if it is set.
     pub(crate) fn logs_limit_bytes(&self) -> Option<u64> {
-        self.config().log_retention_total.map(|limit| match self.volume_space() {
-            Ok((_, volume_bytes)) => limit.to_bytes(volume_bytes),
-            // If the volume size is unknown, a relative limit is effectively unlimited.
-            Err(_) => limit.to_bytes(u64::MAX),
-        })
+        let config = self.config();
+        self.dirs
+            .iter()
+            .map(|dir| dir.logs_limit_bytes(&config))
+            .try_fold(0, |sum: u64, limit| Some(sum.saturating_add(limit?)))
     }
 
-    /// Returns the volume's free and total bytes, for DescribeLogDirs.
-    pub(crate) fn volume_space(&self) -> io::Result<(u64, u64)> {
-        let stat = rustix::fs::statvfs(self.log_dir.path())?;
-        Ok((stat.f_bavail * stat.f_frsize, stat.f_blocks * stat.f_frsize))
+    /// All directories of `log.dirs`, and the placement of replicas in them.
+    pub(crate) fn dir_set(&self) -> &DirSet {
+        &self.dir_set
     }
 
-    pub(crate) fn log_dir(&self) -> &LogDir {
-        &self.log_dir
+    /// The directories that were opened at startup.
+    pub(crate) fn dirs(&self) -> &[Arc<LocalDir>] {
+        &self.dirs
+    }
+
+    /// The directory at `position` in `log.dirs`, unless it was offline at startup.
+    pub(crate) fn dir_at(&self, position: usize) -> Option<&Arc<LocalDir>> {
+        self.dirs.iter().find(|dir| dir.position == position)
+    }
+
+    /// The directory of a replica, unless it was offline at startup or the replica has not been placed.
+    pub(crate) fn dir_of(&self, key: PartitionKey) -> Option<&Arc<LocalDir>> {
+        self.dir_at(self.dir_set.dir_of(key)?)
+    }
+
+    /// The open partitions of one directory.
+    pub(crate) fn all_in(&self, dir: &LocalDir) -> Vec<Arc<Partition>> {
+        let mut all = self.all();
+        all.retain(|partition| partition.dir().position == dir.position);
+        all
     }
 }

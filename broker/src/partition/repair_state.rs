@@ -8,6 +8,8 @@ use super::PartitionKey;
 /// The repair stage of an offline replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RepairStage {
+    /// The replica's directory was offline at startup. Nothing is known to be lost, so nothing is repaired.
+    DirOffline,
     /// The controller does not know of the loss yet.
     Unreported,
     /// The controller knows of the loss, and the log cannot be opened.
@@ -26,6 +28,4 @@ pub(super) struct Repairs {
     pub(super) corrupt: Mutex<BTreeSet<PartitionKey>>,
     /// Reopened logs that have not rejoined the ISR yet.
     pub(super) refetching: Mutex<BTreeSet<PartitionKey>>,
-    /// The position in the list of open logs at which the next `check_files` call begins.
-    pub(super) next_file_check: Mutex<usize>,
 }

@@ -24,7 +24,6 @@ const BROKERS: i32 = 3;
 pub(super) struct Node {
     pub(super) incarnation: BrokerIncarnation,
     pub(super) partitions: Partitions,
-    flusher: Flusher,
     _dir: TempDir,
 }
 
@@ -49,15 +48,19 @@ impl TestCluster {
             let broker_epoch = register_broker(&mut image, broker_id);
             let dir = tempfile::tempdir().unwrap();
             let log_dir = LogDir::open(Arc::new(OsDisk), dir.path(), SharedLimits::default()).unwrap();
-            let (flusher, _thread) = Flusher::start().unwrap();
             let initial_image = Arc::new(image.clone());
-            let partitions =
-                Partitions::new(broker_id, Arc::new(log_dir), initial_image, Arc::clone(&config), flusher.clone());
+            let partitions = Partitions::new(
+                broker_id,
+                storage::dir_set::DirSet::single(log_dir),
+                initial_image,
+                Arc::clone(&config),
+            )
+            .unwrap();
             partitions.set_broker_epoch(broker_epoch);
             partitions.open_existing().unwrap();
             nodes.insert(
                 broker_id,
-                Node { incarnation: BrokerIncarnation { broker_id, broker_epoch }, partitions, flusher, _dir: dir },
+                Node { incarnation: BrokerIncarnation { broker_id, broker_epoch }, partitions, _dir: dir },
             );
         }
         let mut brokers = TestCluster { image, topic_id, nodes, config };
@@ -184,7 +187,7 @@ impl TestCluster {
 
 impl Drop for TestCluster {
     fn drop(&mut self) {
-        self.nodes.values().for_each(|node| node.flusher.stop());
+        self.nodes.values().for_each(|node| node.partitions.stop_flushing());
     }
 }
 

@@ -55,8 +55,8 @@ impl Partition {
         topic: &Topic,
         state: &PartitionState,
     ) -> Result<(), StorageError> {
-        if state.leader != self.disk.replication_queues.node_id {
-            let guard = TruncationGuard::new(image, state, self.disk.replication_queues.node_id);
+        if state.leader != self.shared.replication_queues.node_id {
+            let guard = TruncationGuard::new(image, state, self.shared.replication_queues.node_id);
             self.become_follower(state.leader, state.leader_epoch, guard);
             return Ok(());
         }
@@ -79,11 +79,11 @@ impl Partition {
         // Record where the new epoch starts only if the partition already had a role. A log that was never replicated
         // accepts appends of any epoch.
         if self.stop_fetching() {
-            self.log.become_leader(leader_epoch)?;
+            self.log().become_leader(leader_epoch)?;
         }
         self.change_role(leader_epoch, |_| {
             // With a single replica, every record is committed.
-            self.log.set_high_watermark(i64::MAX);
+            self.log().set_high_watermark(i64::MAX);
             Role::SoleReplica
         });
         Ok(())
@@ -94,8 +94,8 @@ impl Partition {
         // Stop fetching first. Otherwise records fetched from the previous leader could be appended after the offset at
         // which the new epoch starts.
         self.stop_fetching();
-        self.log.become_leader(leader_epoch)?;
-        let queues = &self.disk.replication_queues;
+        self.log().become_leader(leader_epoch)?;
+        let queues = &self.shared.replication_queues;
         let config = LeaderConfig { broker_id: queues.node_id, max_lag_ms: queues.lag_max_ms() };
         self.change_role(leader_epoch, |high_watermark| {
             let (now_ms, log) = (queues.clock.monotonic_ms(), self.log_range(leader_epoch));
@@ -117,7 +117,7 @@ impl Partition {
         }
         // Client writes are rejected from here on. A write that was already appended is acknowledged or failed under
         // either the old or the new role.
-        let log_end = self.log.become_follower();
+        let log_end = self.log().become_follower();
         self.change_role(leader_epoch, |high_watermark| {
             self.set_high_watermark(high_watermark.min(log_end));
             let mut follower = PartitionFollower::new(leader_epoch, high_watermark);
@@ -125,7 +125,7 @@ impl Partition {
             Role::Follower { leader, follower }
         });
         if leader != NO_LEADER {
-            self.disk.replication_queues.add_follower(leader, Arc::clone(self));
+            self.shared.replication_queues.add_follower(leader, Arc::clone(self));
         }
     }
 
@@ -184,7 +184,7 @@ impl Partition {
     /// Runs `update` on the leader state and then advances the high watermark, without releasing the role lock in
     /// between. Returns `None`, without calling `update`, unless this broker leads a replicated partition.
     fn update_leader_state<T>(self: &Arc<Self>, update: impl FnOnce(&mut LeaderState, u64) -> T) -> Option<T> {
-        let now_ms = self.disk.replication_queues.clock.monotonic_ms();
+        let now_ms = self.shared.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
         let result = update(self.refresh_leader_state(&mut role, now_ms)?, now_ms);
         self.advance_high_watermark_and_unlock(role, now_ms);
@@ -195,7 +195,7 @@ impl Partition {
     /// fetches that were waiting, and proposes any ISR change that is due. Does nothing unless this broker leads a
     /// replicated partition.
     pub(super) fn advance_high_watermark(self: &Arc<Self>) {
-        let now_ms = self.disk.replication_queues.clock.monotonic_ms();
+        let now_ms = self.shared.replication_queues.clock.monotonic_ms();
         let mut role = lock(&self.role);
         if self.refresh_leader_state(&mut role, now_ms).is_some() {
             self.advance_high_watermark_and_unlock(role, now_ms);
@@ -213,7 +213,7 @@ impl Partition {
     /// Does the work of `advance_high_watermark` with the role lock already held. Consumes the guard, so that it can
     /// release the lock before notifying waiters.
     fn advance_high_watermark_and_unlock(self: &Arc<Self>, mut role: MutexGuard<'_, Role>, now_ms: u64) {
-        let queues = &self.disk.replication_queues;
+        let queues = &self.shared.replication_queues;
         let Role::Leader(leader_state) = &mut *role else { return };
         let change = leader_state.next_isr_change(now_ms);
         let high_watermark = leader_state.leader.high_watermark();
@@ -222,7 +222,7 @@ impl Partition {
             self.set_high_watermark(high_watermark);
         }
         let readable = leader_state.newly_readable(before, high_watermark);
-        let completed = leader_state.take_completed(self.log.durable_offset());
+        let completed = leader_state.take_completed(self.log().durable_offset());
         let has_uncommitted_records = leader_state.has_uncommitted_records();
         drop(role);
         complete_waiters(completed);
@@ -242,14 +242,14 @@ impl Partition {
     /// Sets the high watermark of a replicated partition.
     pub(super) fn set_high_watermark(&self, high_watermark: i64) {
         self.high_watermark.store(high_watermark, Ordering::Release);
-        self.log.set_high_watermark(high_watermark);
+        self.log().set_high_watermark(high_watermark);
     }
 
     /// Returns the log's offset range for the replication protocol. If the partition requires fsync, only flushed
     /// records count toward `acked_end`.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
-        let (start, end) = (self.log.log_start_offset(), self.log.log_end_offset());
-        let durable_end = if self.fsync.load(Ordering::Acquire) { self.log.durable_offset().min(end) } else { end };
+        let (start, end) = (self.log().log_start_offset(), self.log().log_end_offset());
+        let durable_end = if self.fsync.load(Ordering::Acquire) { self.log().durable_offset().min(end) } else { end };
         LogRange { start, end, acked_end: durable_end, last_epoch }
     }
 
@@ -322,7 +322,7 @@ impl Partition {
     }
 
     pub(super) fn end_of_epoch(&self, epoch: i32) -> EpochEnd {
-        let known = self.log.end_offset_for_epoch(epoch);
+        let known = self.log().end_offset_for_epoch(epoch);
         // A log that has recorded no leader epochs is empty, so fall back to its end offset.
         let (epoch, end) = known.unwrap_or((epoch, self.log_end_offset()));
         EpochEnd { epoch, end }
@@ -345,7 +345,7 @@ impl Partition {
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
     /// the disk.
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
-        let start = self.log.advance_log_start_offset(offset, wall_ms())?;
+        let start = self.log().advance_log_start_offset(offset, wall_ms())?;
         if self.is_replicated() {
             self.advance_high_watermark();
             self.feeds.notify(self.key());

@@ -62,15 +62,15 @@ pub(super) struct SuspectOffsets {
 impl Partition {
     /// Requests that the scrubber verify the batch at `offset` soon.
     pub(super) fn request_verification(&self, offset: i64) {
-        lock(&self.disk.suspects.offsets).insert(self.key(), offset);
-        self.disk.suspects.added.notify_one();
+        lock(&self.shared.suspects.offsets).insert(self.key(), offset);
+        self.shared.suspects.added.notify_one();
     }
 
     /// Returns the error code for a failed read at `offset`. Known corruption is not logged again; other failures are
     /// queued for verification.
     pub(super) fn on_read_error(&self, offset: i64, error: &ReadError) -> ErrorCode {
         if matches!(error, ReadError::Storage(StorageError::Corrupt { .. } | StorageError::Io { .. })) {
-            if self.log.damage().iter().any(|damage| damage.offsets.contains(&offset)) {
+            if self.log().damage().iter().any(|damage| damage.offsets.contains(&offset)) {
                 return ErrorCode::KAFKA_STORAGE_ERROR;
             }
             self.request_verification(offset);
@@ -82,7 +82,7 @@ impl Partition {
 impl Partitions {
     /// How many open partitions have corrupt records that are not repaired yet.
     pub(crate) fn corrupt_count(&self) -> usize {
-        self.all().iter().filter(|partition| !partition.log.damage().is_empty()).count()
+        self.all().iter().filter(|partition| !partition.log().damage().is_empty()).count()
     }
 
     fn report_damage(&self, partition: &Partition, damage: &Damage) {
@@ -132,7 +132,7 @@ fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
     // The iteration order differs in each process, so frequent restarts do not leave the same partitions unverified.
     for partition in partitions.all() {
         let mut on_damage = |damage| partitions.report_damage(&partition, &damage);
-        if let Err(error) = partition.log.scrub(throttle, &mut on_damage) {
+        if let Err(error) = partition.log().scrub(throttle, &mut on_damage) {
             warn!(%partition, %error, "the scrubber cannot read a log; it retries in the next pass");
             is_complete = false;
         }
@@ -146,9 +146,9 @@ fn run_pass(partitions: &Partitions, throttle: &ScrubThrottle) -> bool {
 async fn verify_suspects(partitions: &Arc<Partitions>) {
     let mut verified: HashMap<PartitionKey, (i64, Instant)> = HashMap::new();
     loop {
-        partitions.disk.suspects.added.notified().await;
+        partitions.shared.suspects.added.notified().await;
         verified.retain(|_, (_, at)| at.elapsed() < SUSPECT_INTERVAL);
-        let suspects = std::mem::take(&mut *lock(&partitions.disk.suspects.offsets));
+        let suspects = std::mem::take(&mut *lock(&partitions.shared.suspects.offsets));
         for (key, offset) in suspects {
             let is_recent = verified.get(&key).is_some_and(|(last, _)| *last == offset);
             let Some(partition) = partitions.get_open(key.0, key.1).filter(|_| !is_recent) else { continue };
@@ -156,7 +156,7 @@ async fn verify_suspects(partitions: &Arc<Partitions>) {
             let worker = Arc::clone(partitions);
             let verify = move || {
                 let mut on_damage = |damage| worker.report_damage(&partition, &damage);
-                if let Err(error) = partition.log.verify_around(offset, &mut on_damage) {
+                if let Err(error) = partition.log().verify_around(offset, &mut on_damage) {
                     warn!(%partition, offset, %error, "the scrubber cannot read a log; it retries in the next pass");
                 }
             };

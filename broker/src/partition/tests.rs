@@ -99,7 +99,7 @@ async fn acks_all_waits_for_the_flush_and_acks_1_does_not() {
     assert_eq!((appended.base_offset, fixture.partition.log_end_offset()), (1, 2));
     fixture.disk.set_flush_mode(FlushMode::Succeed);
     assert_eq!(timeout(DEADLINE, durable_rx).await.unwrap(), Ok(Ok(())));
-    assert_eq!(fixture.partition.log.flushed_offset(), 2);
+    assert_eq!(fixture.partition.log().flushed_offset(), 2);
 }
 
 /// Blocks a background flush, and checks that the flush for an acks=all append still starts. Otherwise offset commits

@@ -1,4 +1,4 @@
-//! `ottla.log.retention.total.bytes`: a size limit for all logs of a node. The oldest segments are deleted first,
+//! `ottla.log.retention.total.bytes`: a size limit for all logs of a directory. The oldest segments are deleted first,
 //! regardless of their partition.
 //!
 //! Each append decrements a counter of the bytes left under the limit, so segment sizes need to be summed only when
@@ -191,15 +191,13 @@ mod tests {
     use protocol::records::BatchBuilder;
     use storage::{AppendOrigin, LogConfig, LogDir, OsDisk, SharedLimits, TopicPartition};
 
-    use super::super::{DiskSpace, Flusher, ReplicationQueues, SharedDisk};
+    use super::super::{LocalDir, ReplicationQueues, SharedState};
     use super::*;
 
     /// Partitions of several topics in one directory, with one batch per segment.
     struct Fixture {
         path: tempfile::TempDir,
-        dir: LogDir,
-        flusher: Flusher,
-        disk: Arc<SharedDisk>,
+        dir: Arc<LocalDir>,
         partitions: Vec<Arc<Partition>>,
     }
 
@@ -213,10 +211,7 @@ mod tests {
         fn new() -> Fixture {
             let path = tempfile::tempdir().unwrap();
             let dir = LogDir::open(Arc::new(OsDisk), path.path(), SharedLimits::default()).unwrap();
-            let (flusher, _thread) = Flusher::start().unwrap();
-            let space = DiskSpace::new(path.path().to_owned(), Some(0));
-            let disk = Arc::new(SharedDisk::new(flusher.clone(), space, ReplicationQueues::new(0, 0), 0));
-            Fixture { path, dir, flusher, disk, partitions: Vec::new() }
+            Fixture { path, dir: LocalDir::start(0, Arc::new(dir), Some(0), 0).unwrap(), partitions: Vec::new() }
         }
 
         /// Adds a partition with one record per timestamp. `delete` selects `cleanup.policy=delete` instead of
@@ -224,25 +219,26 @@ mod tests {
         fn add(&mut self, topic: &str, delete: bool, timestamps: &[i64]) {
             let config = LogConfig { segment_bytes: 80, delete, compact: !delete, ..LogConfig::default() };
             let topic: Arc<str> = topic.into();
-            let (name, id) = (TopicPartition { topic: topic.clone(), index: 0 }, Uuid::from_random([7; 16]).unwrap());
-            let log = self.dir.open_log(&name, id, config).unwrap();
+            let (name, id) = (TopicPartition { topic, index: 0 }, Uuid::from_random([7; 16]).unwrap());
+            let log = self.dir.log_dir.open_log(&name, id, config).unwrap();
             for timestamp in timestamps {
                 log.append_as_leader(batch(*timestamp), 0, AppendOrigin::Client, 1_000).unwrap();
             }
-            self.partitions.push(Arc::new(Partition::new(topic, 0, id, log, Arc::clone(&self.disk))));
+            let shared = Arc::new(SharedState::new(ReplicationQueues::new(0, 0)));
+            self.partitions.push(Arc::new(Partition::new(log, Arc::clone(&self.dir), shared)));
         }
 
         /// Applies a total limit of `batches` batches and returns the log start offsets.
         fn apply_limit(&self, batches: u64) -> Vec<i64> {
             let limit_bytes = batches * batch(0).len() as u64;
-            self.disk.total_retention.apply(&self.partitions, Some(limit_bytes));
+            self.dir.total_retention.apply(&self.partitions, Some(limit_bytes));
             self.partitions.iter().map(|partition| partition.log_start_offset()).collect()
         }
     }
 
     impl Drop for Fixture {
         fn drop(&mut self) {
-            self.flusher.stop();
+            self.dir.flusher.stop();
         }
     }
 

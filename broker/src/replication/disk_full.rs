@@ -28,11 +28,13 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
             () = sleep(pause) => pause = interval,
             _ = stop.changed() => return,
         }
-        if !cluster.partitions().is_disk_full() {
+        let full_dirs = cluster.partitions().dirs().iter().filter(|dir| dir.space.is_rejecting_writes());
+        let full_dirs: Vec<usize> = full_dirs.map(|dir| dir.position).collect();
+        if full_dirs.is_empty() {
             next_backoff = INITIAL_BACKOFF;
             continue;
         }
-        let partitions_to_move = movable_leaderships(&cluster);
+        let partitions_to_move = movable_leaderships(&cluster, &full_dirs);
         if partitions_to_move.is_empty() {
             // Reset the backoff. It only keeps leadership from circulating among full brokers, and no leadership has
             // returned to this broker.
@@ -49,15 +51,16 @@ pub(super) async fn step_down_when_full(cluster: Arc<Cluster>, mut stop: watch::
     }
 }
 
-/// The partitions that this broker leads and another replica can take over. Internal topics are excluded, because they
-/// may still write to the reserved disk space.
-fn movable_leaderships(cluster: &Cluster) -> Vec<PartitionId> {
+/// The partitions in `full_dirs` that this broker leads and another replica can take over. Internal topics are excluded,
+/// because they may still write to the reserved disk space.
+fn movable_leaderships(cluster: &Cluster, full_dirs: &[usize]) -> Vec<PartitionId> {
     let image = cluster.image();
     let mut led = image.partitions_with_fallback(cluster.node_id());
     led.retain(|id| {
         let topic = image.topic_by_id(id.topic_id).filter(|topic| !is_internal(&topic.name));
         let leader = topic.and_then(|topic| Some(topic.partition(id.partition)?.leader));
-        leader == Some(cluster.node_id())
+        let dir = cluster.partitions().dir_set().dir_of((id.topic_id, id.partition));
+        leader == Some(cluster.node_id()) && dir.is_some_and(|dir| full_dirs.contains(&dir))
     });
     led
 }

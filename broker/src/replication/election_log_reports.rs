@@ -136,6 +136,8 @@ impl LogReporter {
             (Some(RepairStage::Unreadable { end_offset, .. }), _) => {
                 (LogSummary { end: end_offset, ..LogSummary::default() }, true)
             }
+            // The log may be the longest, so only a replica that is known to be complete may be elected instead.
+            (Some(RepairStage::DirOffline), _) => (LogSummary { end: i64::MAX, ..LogSummary::default() }, true),
             (Some(RepairStage::Unreported), _) if state.replicas.len() > 1 => return None,
             (Some(RepairStage::Unreported), _) => (LogSummary::default(), true),
             (None, Some(partition)) => {

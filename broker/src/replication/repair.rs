@@ -26,16 +26,14 @@ pub(super) async fn run_repairs(cluster: Arc<Cluster>, mut stop: watch::Receiver
     loop {
         images.mark_unchanged();
         partitions.finish_repairs();
-        // Skip repairs while the log directory is offline: after a failed flush, neither a rename nor a truncation is
-        // durable.
-        if partitions.log_dir().state().offline().is_none() {
-            enable_loss_reports(&cluster).await;
-            take_corrupt_replicas_offline(&cluster).await;
-            repair_offline_replicas(&cluster).await;
-        }
+        enable_loss_reports(&cluster).await;
+        take_corrupt_replicas_offline(&cluster).await;
+        repair_offline_replicas(&cluster).await;
         dispute_leaders(&cluster).await;
         let is_electing = reporter.report(&cluster).await;
-        let is_pending = is_electing || partitions.offline_count() > 0 || !partitions.corrupt_replicas().is_empty();
+        let is_pending = is_electing
+            || partitions.offline_replicas().values().any(|stage| *stage != RepairStage::DirOffline)
+            || !partitions.corrupt_replicas().is_empty();
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
             () = partitions.replication_queues().repair_requested() => {}
@@ -68,6 +66,9 @@ async fn enable_loss_reports(cluster: &Arc<Cluster>) {
 async fn take_corrupt_replicas_offline(cluster: &Arc<Cluster>) {
     let node_id = cluster.node_id();
     for key in cluster.partitions().corrupt_replicas() {
+        if cluster.partitions().is_dir_offline(key) {
+            continue;
+        }
         let image = cluster.image();
         let Some(state) = partition_state(&image, key).filter(|_| image.metadata_version() >= MetadataVersion::V2)
         else {
@@ -110,6 +111,9 @@ async fn repair_offline_replicas(cluster: &Arc<Cluster>) {
         let Some(state) = partition_state(&image, key).filter(|state| state.replicas.len() > 1) else { continue };
         let is_excluded = state.leader != NO_LEADER && !state.isr.contains(&node_id) && !state.elr.contains(&node_id);
         match stage {
+            RepairStage::DirOffline => {}
+            // After a failed flush, neither a rename nor a truncation is durable.
+            _ if cluster.partitions().is_dir_offline(key) => {}
             RepairStage::Unreported if image.metadata_version() >= MetadataVersion::V2 => unreported.push(key),
             // Metadata version 1 has no command to report a loss, so wait until the controller has removed the replica
             // from the ISR and the ELR for another reason.

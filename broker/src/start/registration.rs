@@ -8,10 +8,12 @@ use state::cluster::{
     BrokerIncarnation, BrokerRegistration, Command, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
     ReplicaFinding, ReplicaReport,
 };
-use storage::LogDir;
+use storage::dir_set::DirSet;
+use storage::{LogDir, StorageError};
 use tracing::warn;
 
 use super::BrokerError;
+use super::log_dirs::write_to_each;
 use crate::cluster::{new_id, raise_metadata_version};
 use crate::config::BrokerConfig;
 use crate::replication::REPORTS_PER_COMMAND;
@@ -34,20 +36,23 @@ pub(super) async fn register(
     quorum: &Quorum,
     config: &BrokerConfig,
     listeners: &[BoundListener],
-    log_dir: &LogDir,
+    dir_set: &DirSet,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
     // Each start stores its incarnation id in the data directory. If the last registered id is missing there, the
     // directory is out of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
-    let incarnations = if is_cluster_member { log_dir.incarnations()? } else { Vec::new() };
+    let mut incarnations = Vec::new();
     if is_cluster_member {
-        // Store the incarnation id before registering, because the process may die before it learns the outcome. The
-        // stored list starts with the last id known to have registered, followed by the later attempts, oldest first.
-        // If it is full, drop the oldest attempt, never its first entry.
-        let (registered, others) = incarnations.split_at(incarnations.len().min(1));
-        let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
-        log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
+        write_to_each(dir_set, |log_dir| {
+            let stored = log_dir.incarnations()?;
+            record_attempt(log_dir, &stored, incarnation_id)?;
+            // A directory that was added or replaced has no history to be out of date with.
+            if !stored.is_empty() || log_dir.path() == config.data_dir() {
+                incarnations.push((stored, log_dir));
+            }
+            Ok(())
+        })?;
     }
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
@@ -57,9 +62,10 @@ pub(super) async fn register(
         let is_stale = is_cluster_member
             && last.is_some_and(|last| {
                 last.directory_id == quorum.directory_id()
-                    && (quorum.was_restored() || is_stale_data_dir(last, &incarnations, log_dir))
+                    && (quorum.was_restored()
+                        || incarnations.iter().any(|(stored, log_dir)| is_stale_data_dir(last, stored, log_dir)))
             });
-        let lost_power = is_cluster_member && log_dir.lost_page_cache();
+        let lost_power = is_cluster_member && dir_set.opened().any(|(_, log_dir)| log_dir.lost_page_cache());
         let has_new_disk = last.is_some_and(|last| last.directory_id != quorum.directory_id());
         if lost_power || is_stale || has_new_disk {
             // Only version 2 elects by comparing logs, and data safety outranks a rollback. While a member runs an
@@ -95,7 +101,7 @@ pub(super) async fn register(
                     .await?;
                 }
                 if is_cluster_member {
-                    log_dir.record_incarnations(&[incarnation_id])?;
+                    write_to_each(dir_set, |log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
                 }
                 return Ok(epoch);
@@ -107,6 +113,16 @@ pub(super) async fn register(
         }
     }
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
+}
+
+/// Stores the incarnation id before registering, because the process may die before it learns the outcome.
+///
+/// The stored list starts with the last id known to have registered, followed by the later attempts, oldest first. If it
+/// is full, this drops the oldest attempt, never its first entry.
+fn record_attempt(log_dir: &LogDir, stored: &[Uuid], incarnation_id: Uuid) -> Result<(), StorageError> {
+    let (registered, others) = stored.split_at(stored.len().min(1));
+    let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
+    log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())
 }
 
 /// After a power loss, reports to the controller which of this broker's replicas may have lost records: the replicas of

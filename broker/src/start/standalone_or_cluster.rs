@@ -52,7 +52,7 @@ pub(super) async fn choose(source: ConfigSource) -> Result<StartupMode, BrokerEr
         config.warnings().iter().filter(|warning| !logged.contains(warning)).for_each(|warning| warn!("{warning}"));
     }
     if config.roles() == Roles::Controller {
-        reject_partitions_on_controller(config.data_dir())?;
+        config.log_dirs.paths.iter().try_for_each(|path| reject_partitions_on_controller(path))?;
     }
     let mut source = source;
     source.checks_node_addresses = config.peer_check() == PeerAuthn::Address;

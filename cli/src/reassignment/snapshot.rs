@@ -75,7 +75,7 @@ impl Snapshot {
             }
             for topic in dir.topics {
                 let name: Arc<str> = topic.name.into();
-                for partition in topic.partitions {
+                for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
                     let key = TopicPartition::new(Arc::clone(&name), partition.partition_index);
                     let size_bytes = u64::try_from(partition.partition_size).unwrap_or(0);
                     self.replica_bytes.entry(key).or_default().insert(broker_id, size_bytes);

@@ -66,7 +66,7 @@ impl LogDirState {
     }
 
     /// Takes the directory offline because `path` could not be made durable.
-    pub(crate) fn set_offline(&self, path: &Path, error: &dyn Display) {
+    pub fn set_offline(&self, path: &Path, error: &dyn Display) {
         let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
         // Only the first of several concurrent failures is logged.
         if self.offline.set(reason).is_ok() {

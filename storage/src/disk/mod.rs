@@ -18,8 +18,8 @@ use std::fs::{self, File, OpenOptions, Permissions};
 use std::io;
 use std::ops::Range;
 use std::os::fd::AsFd;
-use std::os::unix::fs::{FileExt, PermissionsExt};
-use std::path::Path;
+use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::UNIX_EPOCH;
@@ -77,6 +77,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Send + Sync>>;
     /// Removes all permissions for users other than the owner and the group.
     fn restrict_permissions(&self, _path: &Path) {}
+    /// Returns the directory at which the file system that holds `path` is mounted, if that is known.
+    fn mount_point(&self, _path: &Path) -> Option<PathBuf> {
+        None
+    }
     /// Returns an ID that changes with each boot of the machine, or `None` if it is unavailable.
     fn boot_id(&self) -> Option<String> {
         fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()
@@ -203,6 +207,12 @@ impl Disk for OsDisk {
 
     fn open_file_system(&self, path: &Path) -> Option<Box<dyn FileSystem>> {
         syncfs::open(path)
+    }
+
+    fn mount_point(&self, path: &Path) -> Option<PathBuf> {
+        let device = |path: &Path| fs::metadata(path).ok().map(|found| found.dev());
+        let path = fs::canonicalize(path).ok()?;
+        path.ancestors().take_while(|ancestor| device(ancestor) == device(&path)).last().map(Path::to_owned)
     }
 
     fn restrict_permissions(&self, path: &Path) {

@@ -1,8 +1,8 @@
 //! A log's use of the write-ahead journal: copying records that are not durable yet into the journal, and preventing
 //! journal replay from restoring truncated records.
 
-use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, MutexGuard};
 
 use super::PartitionLog;
 use crate::error::StorageError;
@@ -30,7 +30,7 @@ impl PartitionLog {
         self.segments().last().map_or(0, |active| active.last_batch_bytes())
     }
 
-    /// Makes the appended data of `logs`, which must share a log directory, durable with one flush of the journal.
+    /// Makes the appended data of `logs` durable with one flush of the first log's journal.
     /// Blocks on disk I/O.
     ///
     /// Returns each log's durable offset, or `None` if the caller must use [`PartitionLog::flush`] for that log
@@ -44,6 +44,8 @@ impl PartitionLog {
             // Hold this lock until the log's new durable offset is stored, so that the log cannot be truncated in
             // between.
             let locked = log.journal_entries_end.try_lock().ok();
+            // A log that was queued for this commit may have moved to another directory since.
+            let locked = locked.filter(|_| Arc::ptr_eq(&log.shared, &logs[0].shared));
             added.push(locked.and_then(|mut entries_end| {
                 // Read the end offset before the segment list. Every record below this offset is then in the active
                 // segment of that list, or in an earlier segment that is already flushed.

@@ -11,6 +11,7 @@ pub(crate) mod cleaner;
 pub(crate) mod deferred_sync;
 mod file_checks;
 pub(crate) mod follower_append;
+pub(crate) mod future_log;
 mod idle_files;
 mod journaling;
 pub(crate) mod pending_deletes;

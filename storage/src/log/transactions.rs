@@ -150,7 +150,7 @@ impl PartitionLog {
 }
 
 /// The transactions that hold back the last stable offset.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct UnstableTxns {
     /// The first offset of the oldest open transaction.
     first_open: Option<i64>,

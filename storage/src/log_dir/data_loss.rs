@@ -22,6 +22,9 @@ use crate::segment::file_name;
 use crate::segment::intact_batches::{segment_bases, visit_intact};
 use crate::topic_partition::TopicPartition;
 
+/// The file with which an operator accepts the loss of all partitions whose directories are missing.
+const ACCEPT_MISSING_FILE: &str = "missing-partitions.accept-loss";
+
 /// How much of a damaged log's last segment is still readable.
 #[derive(Clone, Copy, Debug, Default)]
 struct ReadableTail {
@@ -38,7 +41,7 @@ impl LogDir {
         self.path.join(partition.to_string())
     }
 
-    fn has_dir(&self, partition: &TopicPartition) -> bool {
+    pub(super) fn has_dir(&self, partition: &TopicPartition) -> bool {
         !self.shared.disk.list(&self.partition_dir(partition)).is_err_and(|error| error.kind() == ErrorKind::NotFound)
     }
 
@@ -164,6 +167,20 @@ impl LogDir {
     /// Whether [`LogDir::accept_loss_file`] exists.
     pub fn is_loss_accepted(&self, partition: &TopicPartition) -> bool {
         matches!(read_file(&*self.shared.disk, &self.accept_loss_file(partition)), Ok(Some(_)))
+    }
+
+    /// If the operator has created `missing-partitions.accept-loss`, replaces that file with consent for each of
+    /// `missing`, so that it does not also apply to future losses.
+    pub fn apply_consent_for_missing(&self, missing: impl Iterator<Item = TopicPartition>) -> Result<(), StorageError> {
+        let (disk, consent) = (&*self.shared.disk, self.path.join(ACCEPT_MISSING_FILE));
+        if !matches!(read_file(disk, &consent), Ok(Some(_))) {
+            return Ok(());
+        }
+        for path in missing.map(|partition| self.accept_loss_file(&partition)) {
+            disk.open(&path, true).map_err(StorageError::io("create", &path))?;
+        }
+        remove_file(disk, &consent)?;
+        disk.sync_dir(&self.path).map_err(StorageError::io("flush", &self.path))
     }
 
     /// Opens a damaged log with the segments that remain, by calling `open`. If the log is still corrupt, its whole

@@ -5,6 +5,7 @@ mod data_loss;
 mod incarnations;
 mod journal_damage;
 mod quarantine;
+mod relocation;
 mod rollback;
 
 use std::collections::BTreeSet;
@@ -245,7 +246,8 @@ impl LogDir {
         config: LogConfig,
     ) -> Result<PartitionLog, StorageError> {
         self.check_journal()?;
-        let opened = self.open_and_recover(partition, topic_id, config);
+        let clean = self.clean && !self.needs_recovery().contains(partition);
+        let opened = self.open_and_recover(partition, topic_id, config, clean);
         let mut needs_recovery = self.needs_recovery();
         match &opened {
             Ok(_) => needs_recovery.remove(partition),
@@ -254,16 +256,17 @@ impl LogDir {
         opened
     }
 
+    /// `clean` tells whether the log's files are complete, as after a clean shutdown.
     fn open_and_recover(
         &self,
         partition: &TopicPartition,
         topic_id: Uuid,
         config: LogConfig,
+        clean: bool,
     ) -> Result<PartitionLog, StorageError> {
         let disk = &*self.shared.disk;
         let dir = self.path.join(partition.to_string());
         let stored_topic_id = self.stored_topic_id(partition)?;
-        let clean = self.clean && !self.needs_recovery().contains(partition);
         if stored_topic_id != Some(topic_id) {
             // The directory is missing or does not have this topic's ID, so this topic has no records here yet. Any
             // checkpoints belong to an earlier topic with the same name.

@@ -7,6 +7,7 @@ mod compaction;
 mod concurrent;
 mod crash_states;
 mod data_loss;
+mod dir_moves;
 mod disk_errors;
 mod failed_fsync;
 mod follower_append;

@@ -26,6 +26,8 @@ pub mod http_client;
 pub mod http_routes;
 #[cfg(feature = "process")]
 pub mod journal_power_loss;
+#[cfg(feature = "process")]
+pub mod log_dirs;
 #[cfg(feature = "storage")]
 pub mod log_fixture;
 #[cfg(feature = "process")]

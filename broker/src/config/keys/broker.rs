@@ -104,7 +104,11 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
          comes from the environment, otherwise on port 9092.",
     ),
     Key::broker("log.dir", List, "ottla-data", "The data directory, used if `log.dirs` is not set."),
-    Key::unset("log.dirs", List, "The data directory. Only one directory is supported; a list of several is rejected."),
+    Key::unset(
+        "log.dirs",
+        List,
+        "A comma-separated list of the directories that hold the partitions, normally one for each disk.",
+    ),
     Key::broker(
         "max.connections",
         Int,
@@ -139,6 +143,12 @@ pub(crate) static SERVER_KEYS: &[Key] = &[
          requests and responses.",
     )
     .at_least(0),
+    Key::unset(
+        "metadata.log.dir",
+        String,
+        "The directory in which a new node stores the metadata log. The default is the first of `log.dirs`. An \
+         existing metadata log stays in the directory of `log.dirs` that has it.",
+    ),
     Key::unset(
         "node.id",
         Int,

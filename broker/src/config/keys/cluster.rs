@@ -138,6 +138,14 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
          in the metadata quorum and hosts no partitions. The default is both roles.",
     )
     .check(Check::Text(check_role, "broker, controller")),
+    Key::unset(
+        "replica.alter.log.dirs.io.max.bytes.per.second",
+        Long,
+        "The maximum rate, in bytes per second, at which this broker copies replicas between its log directories. \
+         `kafka-reassign-partitions --replica-alter-log-dirs-throttle` sets it, and `--verify` removes it.",
+    )
+    .at_least(0)
+    .cluster_wide(),
     Key::broker(
         "replica.fetch.backoff.ms",
         Int,

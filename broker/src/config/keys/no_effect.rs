@@ -10,18 +10,11 @@ use super::no_effect_reasons::{
 };
 
 const BUFFERS: &str = "buffers are sized to fit each write";
-const ONE_DIRECTORY: &str = "only one data directory is supported";
 const CONNECTION_RATE: &str = "\
     the broker-wide connection rate is not limited; set the connection_creation_rate quota for IP addresses instead";
 
 const fn no_effect(name: &'static str, kind: ConfigType, default: &'static str, reason: &'static str) -> Key {
     Key::broker(name, kind, default, NO_EFFECT_DOC).cluster_wide().no_effect(reason)
-}
-
-/// Defines a key that has no effect and whose value is a rate in bytes per second. It can only be set dynamically, and
-/// DescribeConfigs lists it only while it is set.
-const fn no_effect_rate(name: &'static str, reason: &'static str) -> Key {
-    Key::unset(name, Long, NO_EFFECT_DOC).at_least(0).cluster_wide().no_effect(reason)
 }
 
 /// The keys, sorted by name.
@@ -52,6 +45,5 @@ pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", TIERED).at_least(1),
     no_effect("remote.log.manager.follower.thread.pool.size", Int, "2", TIERED).at_least(1),
     no_effect("remote.log.reader.threads", Int, "10", TIERED).at_least(1),
-    no_effect_rate("replica.alter.log.dirs.io.max.bytes.per.second", ONE_DIRECTORY),
     no_effect("share.coordinator.cached.buffer.max.bytes", Int, "1048588", SHARE).at_least(524_288),
 ];

@@ -119,7 +119,7 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
     Key::unset(
         "ottla.log.retention.total.bytes",
         String,
-        "The maximum total size of all partitions on this broker: bytes, a size with KiB, MiB or GiB, or a percentage \
+        "The maximum total size of all partitions in each log directory: bytes, a size with KiB, MiB or GiB, or a percentage \
          of the volume such as `80%`. Above it, the oldest segments across all partitions are deleted. Active \
          segments, internal topics and topics without `delete` in `cleanup.policy` count towards the total but are \
          not deleted. By default there is no limit. `ottla.log.reserve.bytes` applies regardless, so leave space for \

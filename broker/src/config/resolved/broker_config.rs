@@ -68,7 +68,6 @@ pub(crate) struct BrokerConfig {
     /// The Schema Registry listener, if enabled on this broker.
     pub(crate) registry: Option<HttpListener>,
     cluster_id: Option<String>,
-    data_dir: PathBuf,
     pub(crate) log_dirs: LogDirsConfig,
     pub(crate) limits: Limits,
 
@@ -140,8 +139,8 @@ impl BrokerConfig {
     pub(crate) fn build(layers: Layers) -> Result<BrokerConfig, Vec<String>> {
         let (values, mut problems) = (TypedReader(&layers), Vec::new());
         let node_id = or_report(values.node_id(), &mut problems);
-        let data_dir = or_report(values.data_dir(), &mut problems);
-        let network = values.network(&data_dir, &mut problems);
+        let log_dirs = or_report(values.log_dirs(), &mut problems);
+        let network = values.network(&log_dirs.metadata_dir, &mut problems);
         let limits = values.limits();
         let group = values.group(&limits);
         problems.extend(group_config_conflicts(&group).into_iter().map(str::to_owned));
@@ -162,8 +161,7 @@ impl BrokerConfig {
             registry: network.registry,
             listeners: network.listeners.into_iter().map(Arc::new).collect(),
             cluster_id: values.text("ottla.cluster.id"),
-            log_dirs: values.log_dirs(&data_dir),
-            data_dir,
+            log_dirs,
             limits: limits.clone(),
             socket_request_max_bytes: values.size("socket.request.max.bytes"),
             socket_send_buffer_bytes: u32::try_from(values.integer("socket.send.buffer.bytes")).ok(),
@@ -261,7 +259,7 @@ impl BrokerConfig {
             election_backoff_max_ms: values.unsigned("controller.quorum.election.backoff.max.ms"),
             request_timeout_ms: values.unsigned("controller.quorum.request.timeout.ms").max(200),
             retry_backoff_ms: values.unsigned("controller.quorum.retry.backoff.ms").max(1),
-            ..QuorumConfig::new(&self.data_dir, self.node_id)
+            ..QuorumConfig::new(self.data_dir(), self.node_id)
                 .with_fetch_timeout_ms(values.unsigned("controller.quorum.fetch.timeout.ms"))
         }
     }
@@ -301,8 +299,9 @@ impl BrokerConfig {
         self.layers.source().running_roles()
     }
 
+    /// The directory of the metadata log and the node's other files.
     pub(crate) fn data_dir(&self) -> &PathBuf {
-        &self.data_dir
+        &self.log_dirs.metadata_dir
     }
 
     /// Whether all log directories are cordoned, so that this broker should get no new replicas.
@@ -423,13 +422,6 @@ mod tests {
         let all: Vec<String> = keys.filter_map(|key| Some(format!("{}={}", key.name, key.default?))).collect();
         let all: Vec<&str> = all.iter().map(String::as_str).collect();
         build(&all, &[]).unwrap();
-    }
-
-    #[test]
-    fn multiple_log_dirs_are_rejected() {
-        assert_eq!(build(&["log.dirs=/a"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
-        assert_eq!(build(&["log.dirs=/a,/a,"], &[]).unwrap().data_dir().as_path(), std::path::Path::new("/a"));
-        assert!(build(&["log.dirs=/a,/b"], &[]).unwrap_err().contains("2 directories"));
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use raft::METADATA_DIR;
+
 use super::typed_reader::TypedReader;
 
 pub(in crate::config) const CORDONED_KEY: &str = "cordoned.log.dirs";
@@ -13,6 +15,10 @@ const ALL: &str = "*";
 pub(crate) struct LogDirsConfig {
     /// The directories that hold partitions, in the configured order.
     pub(crate) paths: Vec<PathBuf>,
+    /// The directory of the metadata log and the node's other files. It need not be one of `paths`.
+    pub(crate) metadata_dir: PathBuf,
+    /// `replica.alter.log.dirs.io.max.bytes.per.second`; `None` means no limit.
+    pub(crate) move_bytes_per_second: Option<u64>,
     /// The entries of `cordoned.log.dirs`.
     cordoned: Vec<String>,
 }
@@ -47,9 +53,39 @@ pub(crate) fn absolute(path: &Path) -> PathBuf {
 }
 
 impl TypedReader<'_> {
-    pub(super) fn log_dirs(&self, data_dir: &Path) -> LogDirsConfig {
-        let cordoned = self.0.list(CORDONED_KEY).into_iter().filter(|entry| !entry.is_empty()).collect();
-        LogDirsConfig { paths: vec![data_dir.to_owned()], cordoned }
+    pub(super) fn log_dirs(&self) -> Result<LogDirsConfig, String> {
+        let key = if self.0.value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
+        let entries = |key| self.list(key).into_iter().filter(|entry| !entry.is_empty());
+        let mut paths = Vec::new();
+        for path in entries(key).map(PathBuf::from) {
+            // Earlier releases ignored a repeated entry.
+            if !paths.contains(&path) {
+                paths.push(path);
+            }
+        }
+        if paths.is_empty() {
+            return Err(format!("{} is empty; list at least one directory", self.0.source().name_with_origin(key)));
+        }
+        Ok(LogDirsConfig {
+            metadata_dir: self.metadata_dir(&paths),
+            paths,
+            move_bytes_per_second: self.unsigned_if_set("replica.alter.log.dirs.io.max.bytes.per.second"),
+            cordoned: entries(CORDONED_KEY).collect(),
+        })
+    }
+
+    /// Returns the directory that has the metadata log. A new node uses `metadata.log.dir`, or else the first of `paths`.
+    fn metadata_dir(&self, paths: &[PathBuf]) -> PathBuf {
+        let configured = self.text("metadata.log.dir").filter(|dir| !dir.is_empty()).map(PathBuf::from);
+        let as_listed =
+            |dir: PathBuf| paths.iter().find(|path| absolute(path) == absolute(&dir)).cloned().unwrap_or(dir);
+        let for_new_node = configured.map_or_else(|| paths[0].clone(), as_listed);
+        if paths == [for_new_node.as_path()] {
+            return for_new_node;
+        }
+        // Earlier releases ignored `metadata.log.dir`, so a log that is already in a log directory takes precedence.
+        let search = || paths.iter().find(|dir| dir.join(METADATA_DIR).exists()).cloned().unwrap_or(for_new_node);
+        self.0.source().metadata_dir.get_or_init(search).clone()
     }
 }
 
@@ -63,9 +99,24 @@ mod tests {
     }
 
     #[test]
+    fn metadata_log_is_found_in_any_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let [a, b, c] = ["a", "b", "c"].map(|name| root.path().join(name));
+        let dirs = format!("log.dirs={},{},{0},", a.display(), b.display());
+        let separate = format!("metadata.log.dir={}", c.display());
+        assert_eq!(BrokerConfig::for_tests(&[&dirs]).log_dirs.paths, [a.clone(), b.clone()]);
+        assert_eq!(*BrokerConfig::for_tests(&[&dirs]).data_dir(), a);
+        assert_eq!(*BrokerConfig::for_tests(&[&dirs, &separate]).data_dir(), c);
+        std::fs::create_dir_all(b.join(raft::METADATA_DIR)).unwrap();
+        assert_eq!(*BrokerConfig::for_tests(&[&dirs]).data_dir(), b);
+        assert_eq!(*BrokerConfig::for_tests(&[&dirs, &separate]).data_dir(), b);
+        assert!(load_error(&["log.dirs=,"]).contains("list at least one directory"));
+    }
+
+    #[test]
     fn a_broker_is_cordoned_if_all_its_directories_are() {
-        for (cordoned, expected) in [("", false), ("*", true), ("/a/", true)] {
-            let config = BrokerConfig::for_tests(&["log.dirs=/a", &format!("cordoned.log.dirs={cordoned}")]);
+        for (cordoned, expected) in [("", false), ("*", true), ("/a", false), ("/b,/a/", true)] {
+            let config = BrokerConfig::for_tests(&["log.dirs=/a,/b", &format!("cordoned.log.dirs={cordoned}")]);
             assert_eq!(config.is_cordoned(), expected, "{cordoned}");
         }
         assert!(load_error(&["log.dirs=/a", "cordoned.log.dirs=/c"]).contains("Missing entries : /c"));

@@ -1,7 +1,5 @@
 //! Reads settings from the configuration layers (dynamic, static and default) as the types that the broker uses.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use state::group::{Assignor, GroupConfig, MigrationPolicy};
@@ -161,25 +159,6 @@ impl TypedReader<'_> {
                 let id = id.unwrap_or(DEFAULT_NODE_ID);
                 i32::try_from(id).map_err(|_| format!("node.id={id} is too large"))
             }
-        }
-    }
-
-    pub(in crate::config) fn data_dir(&self) -> Result<PathBuf, String> {
-        let key = if self.0.value("log.dirs").is_some() { "log.dirs" } else { "log.dir" };
-        match self.0.value(key) {
-            Some(Value::List(dirs)) => {
-                // Ignore duplicates and a trailing comma.
-                let dirs: BTreeSet<_> = dirs.iter().filter(|dir| !dir.is_empty()).collect();
-                if let (Some(dir), 1) = (dirs.first(), dirs.len()) {
-                    return Ok(PathBuf::from(dir));
-                }
-                let (origin, dirs) = (self.0.source().name_with_origin(key), dirs.len());
-                Err(format!(
-                    "{origin} lists {dirs} directories, but only one is supported; use a single directory on a \
-                     large enough volume"
-                ))
-            }
-            other => unreachable!("{key} is a list in the table, not {other:?}"),
         }
     }
 

@@ -1,7 +1,8 @@
 //! The static configuration: the settings that remain after all sources are merged and validated. `load.rs` loads it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
 use raft::MemberAddress;
 use security::JaasModule;
@@ -34,6 +35,9 @@ pub struct ConfigSource {
     pub(in crate::config) unknown_keys: BTreeSet<String>,
     /// The topics listed in `create.topics`.
     pub(crate) initial_topics: Vec<InitialTopic>,
+    /// The directory in which the metadata log was found. It is searched once, because the configuration is rebuilt
+    /// while the broker runs and a failed disk must not change or delay the result.
+    pub(in crate::config) metadata_dir: OnceLock<PathBuf>,
     /// The cgroup memory limit, if any.
     pub(crate) cgroup_bytes: Option<u64>,
     /// Whether this cluster member authenticates other nodes only by their address. It is set during startup, so that

@@ -82,9 +82,10 @@ async fn disks(session: &ConsoleSession) -> BTreeMap<i32, DescribeLogDirsRespons
     requests.join_all().await.into_iter().flatten().flatten().collect()
 }
 
-/// Returns the total and free space of a broker's volume.
+/// Returns the total and free space of the broker's fullest volume, which is the first to reject writes.
 fn volume(response: &DescribeLogDirsResponse) -> Option<Value> {
-    let dir = response.results.first().filter(|dir| dir.total_bytes > 0)?;
+    let volumes = response.results.iter().filter(|dir| dir.total_bytes > 0);
+    let dir = volumes.min_by_key(|dir| i128::from(dir.usable_bytes) * 1000 / i128::from(dir.total_bytes))?;
     Some(json!({ "total_bytes": dir.total_bytes, "free_bytes": dir.usable_bytes }))
 }
 

@@ -114,17 +114,21 @@ pub(super) fn findings(
 fn local_findings(session: &ConsoleSession) -> Vec<Finding> {
     let (broker, mut findings) = (session.broker(), Vec::new());
     let (node_id, partitions) = (broker.node_id(), broker.partitions());
-    if let (reserve, true) = partitions.disk_reserve() {
-        let message = format!(
-            "broker {node_id} is rejecting writes because its disk has less than {} free",
-            health::size(reserve)
-        );
-        findings.push(Finding::fail("disk", message, DISK_SPACE_REMEDY));
+    for dir in partitions.dirs() {
+        if let (reserve, true) = dir.space.reserve() {
+            let message = format!(
+                "broker {node_id} is rejecting writes because its disk has less than {} free in {}",
+                health::size(reserve),
+                dir.log_dir.path().display()
+            );
+            findings.push(Finding::fail("disk", message, DISK_SPACE_REMEDY));
+        }
     }
     let offline_count = partitions.offline_count();
     if offline_count > 0 {
-        let message =
-            format!("broker {node_id} could not open {offline_count} partition logs because they are corrupt");
+        let message = format!(
+            "broker {node_id} could not open {offline_count} partition logs because they are corrupt or their disk is offline"
+        );
         findings.push(Finding::fail("partitions", message, "check the broker's log for the partitions and the cause"));
     }
     for certificates in broker.authn().certificates() {

@@ -33,10 +33,15 @@ impl DiskUsage {
                 continue;
             };
             for dir in response.results {
-                usage.free_bytes.extend(u64::try_from(dir.usable_bytes).ok().map(|bytes| (broker_id, bytes)));
+                if let Ok(free_bytes) = u64::try_from(dir.usable_bytes) {
+                    *usage.free_bytes.entry(broker_id).or_default() += free_bytes;
+                }
                 for topic in dir.topics {
-                    let replicas =
-                        topic.partitions.iter().map(|one| ((one.partition_index, broker_id), one.partition_size));
+                    let replicas = topic
+                        .partitions
+                        .iter()
+                        .filter(|one| !one.is_future_key)
+                        .map(|one| ((one.partition_index, broker_id), one.partition_size));
                     usage.sizes.entry(topic.name).or_default().extend(replicas);
                 }
             }

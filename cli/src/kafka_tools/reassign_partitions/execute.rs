@@ -7,8 +7,9 @@ use protocol::ErrorCode;
 
 use super::super::flags::ParsedArgs;
 use super::super::{cluster_endpoint, connect, to_java_failure};
-use super::plan::{self, PartitionAssignment};
-use super::{LogDirs, clear_throttles, current_replicas, java_exception_failure, joined, log_dirs, throttles};
+use super::dir_moves::{self, ReplicaDirs};
+use super::plan;
+use super::{clear_throttles, current_replicas, java_exception_failure, joined, throttles};
 use crate::admin::reassignments;
 use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
@@ -48,8 +49,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         return Err(java_exception_failure(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, text));
     }
     current.retain(|partition, _| partitions.contains(partition));
-    let dirs = log_dirs(&cluster, &current).await?;
-    check_log_dirs(&planned, &dirs)?;
+    let dirs = ReplicaDirs::query(&cluster, &current).await?.current;
     print_text(&format!(
         "Current partition replica assignment\n\n{}\n\nSave this to use as the --reassignment-json-file option during \
          rollback\n",
@@ -75,29 +75,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         "Successfully started partition reassignment{plural} for {}\n",
         joined(partitions.iter(), ",")
     ))?;
-    planned.iter().try_for_each(|planned| {
-        planned.log_dirs.iter().try_for_each(|(broker, dir)| {
-            let partition = &planned.topic_partition;
-            print_text(&format!(
-                "Successfully started moving log directory to {dir} for replica {partition} with broker {broker} \n"
-            ))
-        })
-    })
-}
-
-/// Rejects moves between log directories. A plan may still name a replica's current directory, as the rollback plan
-/// that this tool prints does.
-fn check_log_dirs(planned: &[PartitionAssignment], dirs: &LogDirs) -> Outcome {
-    let mut chosen =
-        planned.iter().flat_map(|planned| planned.log_dirs.iter().map(|chosen| (&planned.topic_partition, chosen)));
-    let moved = chosen.find(|(partition, (broker, dir))| dirs.get(&((*partition).clone(), **broker)) != Some(dir));
-    match moved {
-        None => Ok(()),
-        Some((partition, (broker, dir))) => Err(Failure::Input(format!(
-            "{partition} cannot be moved to {dir} on broker {broker}: choosing a log directory is not supported; use \
-             \"any\""
-        ))),
-    }
+    dir_moves::start(&cluster, parsed, dir_moves::planned_dirs(&planned)).await
 }
 
 fn require_all_succeeded(outcomes: &PartitionResults, heading: &str) -> Outcome {
@@ -132,12 +110,25 @@ pub(super) async fn cancel(parsed: &ParsedArgs) -> Outcome {
             joined(ongoing.keys(), ",")
         ))?;
     }
-    // This tool never moves replicas between log directories, so there is no such move to cancel. Kafka's tool prints
-    // no newline after this message.
-    print_text("None of the specified partition moves are active.")?;
+    let cluster = match endpoint.is_controller() {
+        true if !dir_moves::planned_dirs(&planned).is_empty() => {
+            return Err(Failure::Input(
+                "moves between log directories can be cancelled only with --bootstrap-server".into(),
+            ));
+        }
+        true => endpoint.controllers(),
+        false => connect(parsed).await?,
+    };
+    // Moving a replica to its current directory cancels its move.
+    let moving = ReplicaDirs::query_planned(&cluster, &planned).await?.moving(&planned);
+    if moving.is_empty() {
+        // Kafka's tool prints no newline after this message.
+        print_text("None of the specified partition moves are active.")?;
+    } else {
+        dir_moves::start(&cluster, parsed, moving).await?;
+    }
     match parsed.has("preserve-throttles") {
         true => Ok(()),
-        false if endpoint.is_controller() => clear_throttles(&endpoint.controllers(), &planned).await,
-        false => clear_throttles(&connect(parsed).await?, &planned).await,
+        false => clear_throttles(&cluster, &planned).await,
     }
 }

@@ -6,7 +6,8 @@ use client::TopicPartition;
 
 use super::super::connect;
 use super::super::flags::ParsedArgs;
-use super::{current_replicas, log_dirs, plan};
+use super::dir_moves::ReplicaDirs;
+use super::{current_replicas, plan};
 use crate::admin::nodes;
 use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
@@ -39,7 +40,7 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
     let proposed = assign_round_robin(&current, &alternate_racks(&candidates))?;
     print_text(&format!(
         "Current partition replica assignment\n{}\n\nProposed partition reassignment configuration\n{}\n",
-        plan::to_json(&current, &log_dirs(&cluster, &current).await?)?,
+        plan::to_json(&current, &ReplicaDirs::query(&cluster, &current).await?.current)?,
         plan::to_json(&proposed, &BTreeMap::new())?
     ))
 }

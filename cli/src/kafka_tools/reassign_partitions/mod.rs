@@ -1,5 +1,6 @@
 //! `kafka-reassign-partitions`: option validation, `--list`, and helpers shared by the actions.
 
+mod dir_moves;
 mod execute;
 mod generate;
 mod plan;
@@ -46,9 +47,9 @@ pub(crate) const FLAGS: &[Flag] = &[
     value(
         "replica-alter-log-dirs-throttle",
         "bytes/s",
-        "--execute: throttle for moves between log directories; no effect, because a broker has one log directory",
+        "--execute: throttle per broker for moves between log directories, until --verify finds them complete",
     ),
-    value("timeout", "ms", "--execute, --cancel: timeout for log directory moves; no effect"),
+    value("timeout", "ms", "--execute, --cancel: how long to wait for log directory moves to start (default 10000)"),
 ];
 
 const ACTIONS: [&str; 5] = ["generate", "execute", "verify", "cancel", "list"];
@@ -175,28 +176,6 @@ async fn current_replicas(
 fn java_exception_failure(code: ErrorCode, message: String) -> Failure {
     let error = ClientError::Kafka { what: String::new(), code, message: Some(message) };
     Failure::Input(errors::exception(&error))
-}
-
-type LogDirs = BTreeMap<(TopicPartition, i32), String>;
-
-/// Returns the log directory of each replica that its broker reports. Brokers that are down report none.
-async fn log_dirs(cluster: &Cluster, replicas: &BTreeMap<TopicPartition, Vec<i32>>) -> Result<LogDirs, Failure> {
-    let topics: BTreeSet<String> = replicas.keys().map(|topic_partition| topic_partition.topic.to_string()).collect();
-    let topics: Vec<String> = topics.into_iter().collect();
-    let brokers: BTreeSet<i32> = replicas.values().flatten().copied().collect();
-    let mut found = LogDirs::new();
-    for broker in brokers {
-        let dirs = nodes::log_dirs_if_reachable(cluster, broker, Some(&topics)).await.map_err(to_java_failure)?;
-        for dir in dirs.unwrap_or_default() {
-            for topic in &dir.topics {
-                for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
-                    let topic_partition = TopicPartition::new(topic.name.as_str(), partition.partition_index);
-                    found.insert((topic_partition, broker), dir.log_dir.clone());
-                }
-            }
-        }
-    }
-    Ok(found)
 }
 
 /// Removes the replication throttles from all brokers and from the topics in the plan.

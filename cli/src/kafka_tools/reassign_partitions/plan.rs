@@ -6,7 +6,7 @@ use client::TopicPartition;
 use serde::{Deserialize, Serialize};
 
 use super::super::joined;
-use super::LogDirs;
+use super::dir_moves::LogDirs;
 use crate::error::{Failure, Outcome};
 use crate::json_key_check;
 use crate::terminal_output::commas;

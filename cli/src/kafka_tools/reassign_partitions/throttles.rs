@@ -49,8 +49,7 @@ pub(super) async fn set(
     print_text(&format!("The inter-broker throttle limit was set to {bytes_per_second} B/s\n"))
 }
 
-/// Sets the log directory throttle on the brokers for which the plan names a log directory. Ottla never moves a replica
-/// between directories, but it stores the setting as Kafka does.
+/// Sets the log directory throttle on the brokers for which the plan names a log directory.
 pub(super) async fn set_for_log_dirs(
     cluster: &Cluster,
     bytes_per_second: i64,

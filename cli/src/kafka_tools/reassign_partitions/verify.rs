@@ -8,8 +8,9 @@ use protocol::ErrorCode;
 
 use super::super::flags::ParsedArgs;
 use super::super::{cluster_endpoint, connect, to_java_failure};
+use super::clear_throttles;
+use super::dir_moves::ReplicaDirs;
 use super::plan::{self, PartitionAssignment};
-use super::{LogDirs, clear_throttles, log_dirs};
 use crate::admin::reassignments;
 use crate::error::{Failure, Outcome};
 use crate::small_file::read_text;
@@ -43,13 +44,11 @@ pub(super) async fn run(parsed: &ParsedArgs) -> Outcome {
         let actual = current.get(&planned.topic_partition).map(Vec::as_slice).unwrap_or_default();
         print_text(&reassignment_status(planned, actual, ongoing.contains_key(&planned.topic_partition)))?;
     }
-    let dirs = match planned.iter().any(|planned| !planned.log_dirs.is_empty()) {
-        true => log_dirs(&cluster, &current).await?,
-        false => LogDirs::new(),
-    };
+    let dirs = ReplicaDirs::query_planned(&cluster, &planned).await?;
     let log_dir_lines: String = planned.iter().map(|planned| log_dir_status(planned, &dirs)).collect();
     print_text(if log_dir_lines.is_empty() { "\n" } else { &log_dir_lines })?;
-    let is_complete = !planned.iter().any(|planned| ongoing.contains_key(&planned.topic_partition));
+    let is_complete = !planned.iter().any(|planned| ongoing.contains_key(&planned.topic_partition))
+        && dirs.moving(&planned).is_empty();
     match is_complete && !parsed.has("preserve-throttles") {
         true => clear_throttles(&cluster, &in_file_order).await,
         false => Ok(()),
@@ -70,17 +69,30 @@ fn reassignment_status(planned: &PartitionAssignment, actual: &[i32], is_moving:
     }
 }
 
-fn log_dir_status(planned: &PartitionAssignment, dirs: &LogDirs) -> String {
-    let topic_partition = &planned.topic_partition;
-    let line = |(broker, wanted): (&i32, &String)| match dirs.get(&(topic_partition.clone(), *broker)) {
-        None => format!("Partition {topic_partition} cannot be found in any live log directory on broker {broker}.\n"),
-        Some(found) if found == wanted => {
-            format!("Reassignment of replica {topic_partition}-{broker} completed successfully.\n")
-        }
-        Some(found) => {
-            format!(
-                "Partition {topic_partition} on broker {broker} is not being moved from log dir {found} to {wanted}.\n"
-            )
+fn log_dir_status(planned: &PartitionAssignment, dirs: &ReplicaDirs) -> String {
+    let partition = &planned.topic_partition;
+    let line = |(broker, wanted): (&i32, &String)| {
+        let replica = (partition.clone(), *broker);
+        match (dirs.current.get(&replica), dirs.future.get(&replica)) {
+            (None, _) => {
+                format!("Partition {partition} cannot be found in any live log directory on broker {broker}.\n")
+            }
+            (Some(_), Some(future)) if future == wanted => {
+                format!("Reassignment of replica {partition}-{broker} is still in progress.\n")
+            }
+            (Some(_), Some(future)) => {
+                format!(
+                    "Partition {partition} on broker {broker} is being moved to log dir {future} instead of {wanted}.\n"
+                )
+            }
+            (Some(found), None) if found == wanted => {
+                format!("Reassignment of replica {partition}-{broker} completed successfully.\n")
+            }
+            (Some(found), None) => {
+                format!(
+                    "Partition {partition} on broker {broker} is not being moved from log dir {found} to {wanted}.\n"
+                )
+            }
         }
     };
     planned.log_dirs.iter().map(line).collect()
@@ -107,7 +119,8 @@ mod tests {
             message,
             "There is no active reassignment of partition t-0, but replica set is 1,3 rather than 2.\n"
         );
-        let dirs = LogDirs::from([((planned.topic_partition.clone(), 2), "/a".to_string())]);
+        let current = BTreeMap::from([((planned.topic_partition.clone(), 2), "/a".to_string())]);
+        let dirs = ReplicaDirs { current, ..ReplicaDirs::default() };
         let in_dir = |dir: &str| {
             log_dir_status(
                 &PartitionAssignment { log_dirs: BTreeMap::from([(2, dir.to_string())]), ..planned.clone() },

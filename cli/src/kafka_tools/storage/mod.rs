@@ -94,8 +94,10 @@ impl BrokerConfig {
         self.0.get(key).map(|value| value.trim()).filter(|value| !value.is_empty())
     }
 
+    /// Chooses as the broker does, which prefers a directory that already has the metadata log.
     fn metadata_dir(&self) -> Option<PathBuf> {
-        self.text("metadata.log.dir").map(PathBuf::from).or_else(|| self.data_dirs().into_iter().next())
+        let existing = self.data_dirs().into_iter().find(|dir| dir.join(raft::METADATA_DIR).exists());
+        existing.or(self.text("metadata.log.dir").map(PathBuf::from)).or_else(|| self.data_dirs().into_iter().next())
     }
 
     fn data_dirs(&self) -> Vec<PathBuf> {

@@ -27,7 +27,7 @@ use crate::segment::{DELETED_SUFFIX, INDEX_SUFFIXES, Segment, parse_file_offset}
 use segment_loader::{RecoveredActiveSegment, SegmentLoader, resume};
 
 /// Suffixes of files that a crash may leave half created or half removed.
-const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
+pub(super) const LEFTOVER_SUFFIXES: [&str; 4] = [DELETED_SUFFIX, ".tmp", ".cleaned", ".swap"];
 
 /// The checkpointed state of a log, known before it is opened.
 #[derive(Clone, Copy, Debug)]

@@ -6,8 +6,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
     Mutant {
         name: "acks-all-before-the-flush",
         file: "broker/src/partition/mod.rs",
-        find: "        match self.log.flush() {",
-        replace: "        self.durability_waiters.resolve(i64::MAX);\n        match self.log.flush() {",
+        find: "        match log.flush() {",
+        replace: "        self.durability_waiters.resolve(i64::MAX);\n        match log.flush() {",
         package: "broker",
         target: "lib",
         test: "partition::tests::acks_all_waits_for_the_flush_and_acks_1_does_not",

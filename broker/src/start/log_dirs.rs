@@ -1,0 +1,86 @@
+//! Checks and opens the log directories at startup.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use raft::{METADATA_DIR, Quorum};
+use storage::dir_set::{DirSet, DirSetConfig};
+use storage::{LogDir, OsDisk, StorageError, format_version};
+
+use super::BrokerError;
+use crate::cluster::new_id;
+use crate::config::{BrokerConfig, absolute_dir};
+
+/// Rejects directories that cannot belong together, before any of them is modified.
+pub(super) fn check(config: &BrokerConfig) -> Result<(), BrokerError> {
+    let (paths, metadata_dir) = (&config.log_dirs.paths, config.data_dir());
+    let all: Vec<&PathBuf> = paths.iter().chain(Some(metadata_dir).filter(|dir| !paths.contains(dir))).collect();
+    for (position, first) in all.iter().enumerate() {
+        all[position + 1..].iter().try_for_each(|second| check_pair(first, second, paths))?;
+    }
+    paths.iter().try_for_each(|path| reject_foreign_data_dir(config, path))
+}
+
+fn check_pair(first: &PathBuf, second: &PathBuf, log_dirs: &[PathBuf]) -> Result<(), BrokerError> {
+    let (real_first, real_second) = (real_path(first), real_path(second));
+    // A separate metadata directory may be inside a log directory, or the reverse.
+    let are_log_dirs = log_dirs.contains(first) && log_dirs.contains(second);
+    let problem = if real_first == real_second {
+        "are the same directory; list it only once"
+    } else if are_log_dirs && (real_first.starts_with(&real_second) || real_second.starts_with(&real_first)) {
+        "are nested; list directories that do not contain each other"
+    } else if first.join(METADATA_DIR).exists() && second.join(METADATA_DIR).exists() {
+        "both have a metadata log, so they belong to different nodes or one is outdated; remove one of them"
+    } else {
+        return Ok(());
+    };
+    Err(BrokerError::Config(format!("log.dirs is invalid: {} and {} {problem}", first.display(), second.display())))
+}
+
+/// Resolves the symbolic links in the part of `path` that exists.
+fn real_path(path: &Path) -> PathBuf {
+    let path = absolute_dir(path);
+    let resolve = |ancestor: &Path| Some(ancestor.canonicalize().ok()?.join(path.strip_prefix(ancestor).ok()?));
+    path.ancestors().find_map(resolve).unwrap_or_else(|| path.clone())
+}
+
+/// Rejects a directory with partitions if the node has no metadata log. The broker would otherwise move every partition
+/// aside as belonging to no known topic, and the program that wrote the directory could no longer find its partitions.
+fn reject_foreign_data_dir(config: &BrokerConfig, path: &Path) -> Result<(), BrokerError> {
+    // A cluster member can fetch the metadata log from its peers, so for a member it is enough that the directory has
+    // Ottla's format version file, which Apache Kafka does not write.
+    let has_metadata = config.membership.is_some() || config.data_dir().join(METADATA_DIR).exists();
+    if path.join(METADATA_DIR).exists() || has_metadata && path.join(format_version::FILE_NAME).exists() {
+        return Ok(());
+    }
+    match LogDir::any_partition(&OsDisk, path) {
+        Ok(Some(partition)) => {
+            Err(BrokerError::ForeignDataDir { path: path.to_owned(), partition: partition.to_string() })
+        }
+        Err(error) if path == config.data_dir() => Err(error.into()),
+        // Any other directory that cannot be read goes offline when it is opened.
+        Ok(None) | Err(_) => Ok(()),
+    }
+}
+
+/// Opens the log directories of the node that `quorum` identifies.
+pub(super) fn open(config: &BrokerConfig, quorum: &Quorum) -> Result<DirSet, StorageError> {
+    let dirs = DirSetConfig {
+        paths: &config.log_dirs.paths,
+        metadata_dir: config.data_dir(),
+        cluster_id: quorum.cluster_id(),
+        node_id: config.node_id,
+        limits: config.shared_limits(),
+        new_id: &|| new_id().map_err(|_| io::Error::other("failed to generate random bytes")),
+    };
+    DirSet::open(Arc::new(OsDisk), &dirs)
+}
+
+/// Runs `write` on each open directory, and stops at the first error.
+pub(super) fn write_to_each<'a>(
+    dir_set: &'a DirSet,
+    mut write: impl FnMut(&'a LogDir) -> Result<(), StorageError>,
+) -> Result<(), StorageError> {
+    dir_set.opened().try_for_each(|(_, log_dir)| write(log_dir))
+}

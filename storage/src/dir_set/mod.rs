@@ -1,0 +1,228 @@
+//! The log directories of a node, and which of them holds each replica.
+//!
+//! A node with one directory keeps no state here. With several, `replica_table.rs` is the authority: a replica is
+//! opened only in the directory that the table names, so one whose directory is absent is never mistaken for a new,
+//! empty replica.
+
+mod moves;
+mod opening;
+mod reconcile;
+mod replica_table;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use protocol::Uuid;
+
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::log_dir::LogDir;
+use crate::mutex::lock;
+use crate::topic_partition::TopicPartition;
+use replica_table::{ReplicaEntry, ReplicaTable};
+
+pub use opening::{DirSetConfig, IDENTITY_FILE, recorded_dirs};
+pub use replica_table::ReplicaKey;
+
+/// The maximum number of remembered directory preferences for replicas that do not exist yet.
+const PREFERENCES_MAX: usize = 10_000;
+
+/// A replica on this node.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Replica {
+    /// The topic's name and the partition index.
+    pub partition: TopicPartition,
+    /// The topic's ID.
+    pub topic_id: Uuid,
+}
+
+impl Replica {
+    fn key(&self) -> ReplicaKey {
+        (self.topic_id, self.partition.index)
+    }
+}
+
+/// One entry of `log.dirs`.
+#[derive(Debug)]
+pub struct ListedDir {
+    path: PathBuf,
+    /// The `directory.id`; zero if it is unknown or not needed.
+    id: Uuid,
+    /// The open directory, or why it could not be opened.
+    opened: Result<Arc<LogDir>, String>,
+}
+
+impl ListedDir {
+    /// The path as configured.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The directory, unless it was offline at startup.
+    pub fn log_dir(&self) -> Option<&Arc<LogDir>> {
+        self.opened.as_ref().ok()
+    }
+
+    /// Whether the directory accepts writes.
+    pub fn is_online(&self) -> bool {
+        self.log_dir().is_some_and(|dir| dir.state().offline().is_none())
+    }
+
+    /// Says why the directory is offline, in a sentence that names it.
+    pub fn offline_reason(&self) -> Option<String> {
+        let path = self.path.display();
+        match &self.opened {
+            Ok(dir) => dir.state().offline().map(|reason| {
+                format!("{path} rejects writes because flushing {} failed: {}", reason.path.display(), reason.error)
+            }),
+            Err(error) => Some(format!("{path} could not be opened: {error}")),
+        }
+    }
+}
+
+/// A node's log directories. Methods identify a directory by its position in `log.dirs`.
+#[derive(Debug)]
+pub struct DirSet {
+    dirs: Vec<ListedDir>,
+    /// `None` on a node that has only ever had one directory.
+    table: Option<StoredTable>,
+    /// The directories that were requested for replicas that do not exist yet.
+    preferences: Mutex<BTreeMap<TopicPartition, usize>>,
+}
+
+#[derive(Debug)]
+struct StoredTable {
+    disk: Arc<dyn Disk>,
+    metadata_dir: PathBuf,
+    /// The durable contents. This lock is never held during I/O.
+    current: Mutex<Arc<ReplicaTable>>,
+    /// Serializes updates.
+    writing: Mutex<()>,
+}
+
+impl DirSet {
+    /// Wraps the directory of a node that has no others.
+    pub fn single(log_dir: LogDir) -> DirSet {
+        let dir = ListedDir { path: log_dir.path().to_owned(), id: Uuid::ZERO, opened: Ok(Arc::new(log_dir)) };
+        DirSet { dirs: vec![dir], table: None, preferences: Mutex::default() }
+    }
+
+    fn with_table(dirs: Vec<ListedDir>, disk: Arc<dyn Disk>, metadata_dir: &Path, table: ReplicaTable) -> DirSet {
+        let (metadata_dir, current) = (metadata_dir.to_owned(), Mutex::new(Arc::new(table)));
+        let table = Some(StoredTable { disk, metadata_dir, current, writing: Mutex::new(()) });
+        DirSet { dirs, table, preferences: Mutex::default() }
+    }
+
+    /// The directories, in the order of `log.dirs`.
+    pub fn dirs(&self) -> &[ListedDir] {
+        &self.dirs
+    }
+
+    /// The directories that were opened at startup, with their positions.
+    pub fn opened(&self) -> impl Iterator<Item = (usize, &Arc<LogDir>)> {
+        self.dirs.iter().enumerate().filter_map(|(position, dir)| Some((position, dir.log_dir()?)))
+    }
+
+    /// Whether the node has, or has had, more than one directory, so that replicas must be placed.
+    pub fn tracks_replicas(&self) -> bool {
+        self.table.is_some()
+    }
+
+    /// The directory that holds a replica, or `None` if the replica has not been placed.
+    pub fn dir_of(&self, key: ReplicaKey) -> Option<usize> {
+        if self.tracks_replicas() { self.position_of(self.entry(key)?.dir) } else { Some(0) }
+    }
+
+    /// Remembers the directory for a replica that does not exist yet, until the process exits.
+    pub fn prefer(&self, partition: TopicPartition, dir: usize) {
+        let mut preferences = lock(&self.preferences);
+        if preferences.len() >= PREFERENCES_MAX {
+            preferences.pop_first();
+        }
+        preferences.insert(partition, dir);
+    }
+
+    /// Durably assigns a directory to each of `replicas` that has none, and forgets the replicas that `is_hosted`
+    /// rejects. `is_cordoned` tells which directories to avoid. Blocks on the disk.
+    ///
+    /// # Errors
+    /// An I/O error in the metadata directory. Nothing is assigned.
+    pub fn place(
+        &self,
+        replicas: &[Replica],
+        is_hosted: &dyn Fn(ReplicaKey) -> bool,
+        is_cordoned: &dyn Fn(&Path) -> bool,
+    ) -> Result<(), StorageError> {
+        self.update(|table| {
+            table.replicas.retain(|key, _| is_hosted(*key));
+            let mut placer = Placer::new(self, table, is_cordoned);
+            for replica in replicas {
+                table.replicas.entry(replica.key()).or_insert_with(|| {
+                    let preferred = lock(&self.preferences).remove(&replica.partition);
+                    ReplicaEntry::new(self.dirs[placer.choose(preferred)].id)
+                });
+            }
+        })
+    }
+
+    fn snapshot(&self) -> Arc<ReplicaTable> {
+        self.table.as_ref().map(|table| Arc::clone(&lock(&table.current))).unwrap_or_default()
+    }
+
+    fn entry(&self, key: ReplicaKey) -> Option<ReplicaEntry> {
+        lock(&self.table.as_ref()?.current).replicas.get(&key).copied()
+    }
+
+    fn position_of(&self, id: Uuid) -> Option<usize> {
+        self.dirs.iter().position(|dir| dir.id == id)
+    }
+
+    /// Changes the table durably. After an error, the file may hold either version, and memory holds the old one.
+    fn update(&self, change: impl FnOnce(&mut ReplicaTable)) -> Result<(), StorageError> {
+        let Some(stored) = &self.table else { return Ok(()) };
+        let _writing = lock(&stored.writing);
+        let before = self.snapshot();
+        let mut table = (*before).clone();
+        change(&mut table);
+        if table != *before {
+            table.write(&*stored.disk, &stored.metadata_dir)?;
+            *lock(&stored.current) = Arc::new(table);
+        }
+        Ok(())
+    }
+
+    /// Writes the table again, which undoes an update that failed.
+    fn rewrite(&self) -> Result<(), StorageError> {
+        let Some(stored) = &self.table else { return Ok(()) };
+        let _writing = lock(&stored.writing);
+        self.snapshot().write(&*stored.disk, &stored.metadata_dir)
+    }
+}
+
+/// Chooses directories for new replicas.
+struct Placer {
+    /// For each directory: whether it is offline, whether it is cordoned, and its number of replicas. The least wins,
+    /// so a replica that the controller has assigned gets a cordoned directory if there is no other.
+    ranks: Vec<(bool, bool, usize)>,
+}
+
+impl Placer {
+    fn new(set: &DirSet, table: &ReplicaTable, is_cordoned: &dyn Fn(&Path) -> bool) -> Placer {
+        let count = |id: Uuid| table.replicas.values().filter(|entry| entry.target.unwrap_or(entry.dir) == id).count();
+        let rank = |dir: &ListedDir| match dir.opened {
+            Ok(_) => (!dir.is_online(), is_cordoned(&dir.path), count(dir.id)),
+            // The directory's ID may be unknown, so it must never be chosen.
+            Err(_) => (true, true, usize::MAX),
+        };
+        Placer { ranks: set.dirs.iter().map(rank).collect() }
+    }
+
+    fn choose(&mut self, preferred: Option<usize>) -> usize {
+        let preferred = preferred.filter(|position| matches!(self.ranks[*position], (false, false, _)));
+        let best = || (0..self.ranks.len()).min_by_key(|position| self.ranks[*position]).unwrap_or(0);
+        let chosen = preferred.unwrap_or_else(best);
+        self.ranks[chosen].2 += 1;
+        chosen
+    }
+}

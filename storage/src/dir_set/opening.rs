@@ -1,0 +1,232 @@
+//! Opens the directories of `log.dirs` at startup: checks their identity, formats new ones, and decides which are
+//! offline.
+
+use std::collections::BTreeSet;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use protocol::Uuid;
+use tracing::{error, info, warn};
+
+use super::replica_table::{DirRecord, ReplicaTable, absolute};
+use super::{DirSet, ListedDir};
+use crate::config::SharedLimits;
+use crate::disk::Disk;
+use crate::error::StorageError;
+use crate::file_io::{self, read_file, write_file};
+use crate::format_version;
+use crate::log_dir::LogDir;
+
+/// The file that identifies a directory, in Kafka's format.
+pub const IDENTITY_FILE: &str = "meta.properties";
+
+/// A node's directories and identity.
+pub struct DirSetConfig<'a> {
+    /// The log directories.
+    pub paths: &'a [PathBuf],
+    /// The directory of the metadata log, which is already formatted. It may be one of `paths`.
+    pub metadata_dir: &'a Path,
+    /// The cluster that every directory must belong to.
+    pub cluster_id: &'a str,
+    /// The node that every directory must belong to.
+    pub node_id: i32,
+    /// The limits for all directories together.
+    pub limits: SharedLimits,
+    /// Generates a random directory ID.
+    pub new_id: &'a dyn Fn() -> io::Result<Uuid>,
+}
+
+impl DirSet {
+    /// Opens and locks the log directories. One that is unreadable or not mounted is offline.
+    ///
+    /// # Errors
+    /// Fails if a directory is in use, belongs to another node or is listed twice, or if the metadata directory or all
+    /// log directories are unusable.
+    pub fn open(disk: Arc<dyn Disk>, config: &DirSetConfig<'_>) -> Result<DirSet, StorageError> {
+        let stored = ReplicaTable::read(&*disk, config.metadata_dir)?;
+        if stored.is_none() && config.paths == [config.metadata_dir] {
+            return Ok(DirSet::single(LogDir::open(disk, config.metadata_dir, config.limits)?));
+        }
+        let opener = Opener { disk: &disk, config, table: stored.as_ref() };
+        let identities: Vec<_> = config.paths.iter().map(|path| opener.read_identity(path)).collect();
+        let found_ids: Vec<Uuid> = identities.iter().flatten().flatten().copied().collect();
+        // Check every identity before modifying any directory.
+        let identities = opener.reject_foreign(identities)?;
+        // An earlier release would take the replicas of the other directories for empty ones.
+        raise_format(&*disk, config.metadata_dir)?;
+        let mut dirs = Vec::new();
+        for (path, identity) in config.paths.iter().zip(identities) {
+            let recorded = opener.recorded_at(path, &found_ids);
+            let dir = match identity.and_then(|id| opener.open_dir(path, id, recorded.map(|(_, record)| record))) {
+                Ok((id, log_dir)) => ListedDir { path: path.clone(), id, opened: Ok(Arc::new(log_dir)) },
+                // Without the table, it is unknown which replicas the directory holds.
+                Err(error) if stored.is_none() || path == config.metadata_dir => return Err(error),
+                Err(error @ StorageError::Locked { .. }) => return Err(error),
+                Err(error) => {
+                    error!(dir = %path.display(), %error, "log directory offline; its replicas are unavailable");
+                    let id = opener.read_identity(path).ok().flatten().or(recorded.map(|(id, _)| id));
+                    ListedDir { path: path.clone(), id: id.unwrap_or(Uuid::ZERO), opened: Err(error.to_string()) }
+                }
+            };
+            dirs.push(dir);
+        }
+        if dirs.iter().all(|dir| dir.opened.is_err()) {
+            return Err(unusable(&config.paths[0], "no directory of log.dirs is online; check the disks".to_owned()));
+        }
+        let set = DirSet::with_table(dirs, Arc::clone(&disk), config.metadata_dir, stored.unwrap_or_default());
+        set.update(|table| {
+            for dir in set.dirs.iter().filter(|dir| dir.opened.is_ok()) {
+                let mount_checksum = mount_checksum(&*disk, &dir.path);
+                table.dirs.insert(dir.id, DirRecord { path: absolute(&dir.path), mount_checksum });
+            }
+        })?;
+        // The file may have been renamed into place by a process that was killed before it flushed the directory.
+        disk.sync_dir(config.metadata_dir).map_err(StorageError::io("flush", config.metadata_dir))?;
+        Ok(set)
+    }
+}
+
+/// Returns the log directories that the stopped node with this metadata directory last used, for offline tools.
+///
+/// # Errors
+/// Fails if one of them does not exist.
+pub fn recorded_dirs(disk: &dyn Disk, metadata_dir: &Path) -> Result<Vec<PathBuf>, StorageError> {
+    let Some(table) = ReplicaTable::read(disk, metadata_dir)? else { return Ok(vec![metadata_dir.to_owned()]) };
+    let paths: BTreeSet<PathBuf> = table.dirs.into_values().map(|record| record.path).collect();
+    match paths.iter().find(|path| disk.list(path).is_err()) {
+        Some(path) => {
+            let reason = "it cannot be read; mount its disk at this path, or create an empty directory if it is lost";
+            Err(unusable(path, reason.to_owned()))
+        }
+        None => Ok(paths.into_iter().collect()),
+    }
+}
+
+/// A directory's ID, or `None` if it is not formatted.
+type Identity = Result<Option<Uuid>, StorageError>;
+
+struct Opener<'a> {
+    disk: &'a Arc<dyn Disk>,
+    config: &'a DirSetConfig<'a>,
+    table: Option<&'a ReplicaTable>,
+}
+
+impl Opener<'_> {
+    fn read_identity(&self, dir: &Path) -> Identity {
+        let path = dir.join(IDENTITY_FILE);
+        let Some(content) = read_file(&**self.disk, &path).map_err(StorageError::io("read", &path))? else {
+            return Ok(None);
+        };
+        let text = String::from_utf8_lossy(&content);
+        let value = |key: &str| {
+            let mut entries = text.lines().filter_map(|line| line.split_once('='));
+            entries.find(|(name, _)| name.trim() == key).map(|(_, value)| value.trim())
+        };
+        let id = value("directory.id").and_then(|id| id.parse().ok());
+        let (Some(cluster_id), Some(node_id), Some(id)) = (value("cluster.id"), value("node.id"), id) else {
+            let reason = "an ID is missing; restore the file from a backup".to_owned();
+            return Err(StorageError::Corrupt { path, position: 0, reason });
+        };
+        let DirSetConfig { metadata_dir, cluster_id: own_cluster_id, node_id: own_node_id, .. } = *self.config;
+        // The metadata quorum has already checked its own directory.
+        if dir != metadata_dir && (cluster_id != own_cluster_id || node_id.parse() != Ok(own_node_id)) {
+            let reason = format!(
+                "it belongs to node {node_id} of cluster {cluster_id}, but this is node {own_node_id} of cluster \
+                 {own_cluster_id}; check the mounts and log.dirs"
+            );
+            return Err(unusable(dir, reason));
+        }
+        Ok(Some(id))
+    }
+
+    /// Fails if a directory belongs to another node, or has the ID of another directory.
+    fn reject_foreign(&self, identities: Vec<Identity>) -> Result<Vec<Identity>, StorageError> {
+        let mut checked: Vec<Identity> = Vec::new();
+        for (path, identity) in self.config.paths.iter().zip(identities) {
+            if let Err(error @ StorageError::UnusableDir { .. }) = identity {
+                return Err(error);
+            }
+            if let Ok(Some(id)) = identity
+                && let Some(first) = checked.iter().position(|other| matches!(other, Ok(Some(other)) if *other == id))
+            {
+                let first = self.config.paths[first].display();
+                return Err(unusable(path, format!("it is {first} or a copy of it; remove one of them from log.dirs")));
+            }
+            checked.push(identity);
+        }
+        Ok(checked)
+    }
+
+    /// The directory that was last seen at `path`, unless it has been found at another path.
+    fn recorded_at(&self, path: &Path, found_ids: &[Uuid]) -> Option<(Uuid, &DirRecord)> {
+        let mut records = self.table?.dirs.iter().map(|(id, record)| (*id, record));
+        records.find(|(id, record)| record.path == absolute(path) && !found_ids.contains(id))
+    }
+
+    fn open_dir(
+        &self,
+        path: &Path,
+        id: Option<Uuid>,
+        recorded: Option<&DirRecord>,
+    ) -> Result<(Uuid, LogDir), StorageError> {
+        if id.is_none() {
+            self.check_unformatted(path, recorded)?;
+        }
+        let DirSetConfig { limits, paths, .. } = self.config;
+        let limits = SharedLimits {
+            tail_cache_bytes: limits.tail_cache_bytes / paths.len(),
+            mapped_bytes: limits.mapped_bytes / paths.len(),
+            ..*limits
+        };
+        let log_dir = LogDir::open(Arc::clone(self.disk), path, limits)?;
+        raise_format(&**self.disk, path)?;
+        // Fail now if the partitions cannot be listed, while that affects only this directory.
+        log_dir.partitions()?;
+        Ok((id.map_or_else(|| self.format(path), Ok)?, log_dir))
+    }
+
+    /// Checks that a directory without an identity is a new or replaced disk, and not the mount point of an absent one.
+    fn check_unformatted(&self, path: &Path, recorded: Option<&DirRecord>) -> Result<(), StorageError> {
+        let disk = &**self.disk;
+        if let Some(partition) = LogDir::any_partition(disk, path)? {
+            let reason = format!("it has partitions, such as {partition}, but no {IDENTITY_FILE}; restore that file");
+            return Err(unusable(path, reason));
+        }
+        let Some(recorded) = recorded else { return Ok(()) };
+        let reason = if disk.list(path).is_err_and(|error| error.kind() == ErrorKind::NotFound) {
+            "it does not exist; mount its disk, or create the directory if the disk was replaced"
+        } else if recorded.mount_checksum != mount_checksum(disk, path) {
+            "it is empty and its disk is not mounted; mount the disk, or run `kafka-storage format --ignore-formatted` \
+             to use the directory without it"
+        } else {
+            warn!(dir = %path.display(), "log directory is empty; treating it as a replaced disk whose replicas are lost");
+            return Ok(());
+        };
+        Err(unusable(path, reason.to_owned()))
+    }
+
+    /// Writes a new identity. The caller must hold the directory's lock.
+    fn format(&self, dir: &Path) -> Result<Uuid, StorageError> {
+        let path = dir.join(IDENTITY_FILE);
+        let DirSetConfig { cluster_id, node_id, new_id, .. } = self.config;
+        let id = new_id().map_err(StorageError::io("format", dir))?;
+        let text = format!("cluster.id={cluster_id}\ndirectory.id={id}\nnode.id={node_id}\nversion=1\n");
+        write_file(&**self.disk, &path, text.as_bytes()).map_err(StorageError::io("write", &path))?;
+        info!(dir = %dir.display(), directory_id = %id, "log directory formatted");
+        Ok(id)
+    }
+}
+
+fn raise_format(disk: &dyn Disk, dir: &Path) -> Result<(), StorageError> {
+    file_io::create_dir(disk, dir).map_err(StorageError::io("create", dir))?;
+    format_version::raise(disk, dir, format_version::V4).map_err(StorageError::io("write to", dir))
+}
+
+fn mount_checksum(disk: &dyn Disk, path: &Path) -> u32 {
+    crc32c::crc32c(disk.mount_point(path).unwrap_or_default().as_os_str().as_encoded_bytes())
+}
+
+fn unusable(path: &Path, reason: String) -> StorageError {
+    StorageError::UnusableDir { path: path.to_owned(), reason }
+}

@@ -1,0 +1,145 @@
+//! Compares the replica table with the directories at startup, so that each replica has one directory and at most one
+//! copy.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use tracing::{info, warn};
+
+use super::replica_table::{ReplicaEntry, ReplicaTable, absolute};
+use super::{DirSet, Placer, Replica};
+use crate::error::StorageError;
+
+/// The changes to the directories that go with the new table, by directory.
+#[derive(Default)]
+struct Changes<'a> {
+    /// Replicas whose directory is gone. Their new directory must report them as missing.
+    lost: BTreeMap<usize, Vec<&'a Replica>>,
+    /// Copies that a move left behind.
+    outdated: Vec<(usize, &'a Replica)>,
+    /// Other surplus copies, which are kept for the operator.
+    stray: Vec<(usize, &'a Replica)>,
+}
+
+impl DirSet {
+    /// Gives each of `replicas` one directory and removes its other copies. A replica whose directory was replaced or
+    /// is no longer listed gets another one, in which [`crate::LogDir::is_missing`] reports it. Call this before opening
+    /// any log. Blocks on the disk.
+    ///
+    /// # Errors
+    /// An I/O error, or a partition that is in two directories of which the table names neither.
+    pub fn reconcile(&self, replicas: &[Replica], is_cordoned: &dyn Fn(&Path) -> bool) -> Result<(), StorageError> {
+        if !self.tracks_replicas() {
+            return Ok(());
+        }
+        let (mut table, mut changes) = ((*self.snapshot()).clone(), Changes::default());
+        let mut homeless = Vec::new();
+        for replica in replicas {
+            match self.locate(replica, &mut changes)? {
+                Some(entry) => table.replicas.extend([(replica.key(), entry)]),
+                None => homeless.push(replica),
+            }
+        }
+        let mut placer = Placer::new(self, &table, is_cordoned);
+        for replica in homeless {
+            let old = self.entry(replica.key());
+            let old_path = old.and_then(|old| table.dirs.get(&old.dir)).map(|record| &record.path);
+            let chosen = placer.choose(self.dirs.iter().position(|dir| Some(&absolute(&dir.path)) == old_path));
+            if old.is_some() {
+                changes.lost.entry(chosen).or_default().push(replica);
+            }
+            let outdated = old.and_then(|old| old.target.or(old.outdated));
+            table.replicas.insert(replica.key(), ReplicaEntry { outdated, ..ReplicaEntry::new(self.dirs[chosen].id) });
+        }
+        // The table forgets the losses and the outdated copies, so the directories must change first.
+        self.apply(&changes)?;
+        self.remove_stale_references(&mut table);
+        self.update(|stored| *stored = table)
+    }
+
+    /// Returns the replica's new entry, or `None` if no listed directory has ever held it.
+    fn locate<'a>(
+        &self,
+        replica: &'a Replica,
+        changes: &mut Changes<'a>,
+    ) -> Result<Option<ReplicaEntry>, StorageError> {
+        let (entry, Replica { partition, topic_id }) = (self.entry(replica.key()), replica);
+        let home = entry.and_then(|entry| self.position_of(entry.dir));
+        let holders = self.opened().filter(|(_, dir)| dir.holds(partition, *topic_id)).map(|(position, _)| position);
+        let is_outdated = |position: &usize| {
+            let id = self.dirs[*position].id;
+            entry.is_some_and(|entry| entry.dir != id && [entry.target, entry.outdated].contains(&Some(id)))
+        };
+        let (outdated, copies): (Vec<usize>, Vec<usize>) = holders.partition(is_outdated);
+        let chosen = match (home, &copies[..]) {
+            (Some(home), _) if copies.contains(&home) || self.dirs[home].opened.is_err() => Some(home),
+            (_, []) => home.or_else(|| {
+                self.opened().find(|(_, dir)| dir.is_missing(partition, *topic_id)).map(|(position, _)| position)
+            }),
+            (_, [only]) => {
+                if let Some(dir) = self.dirs[*only].log_dir().filter(|_| entry.is_some()) {
+                    warn!(%partition, dir = %dir.path().display(), "replica found in another log directory; using it");
+                    dir.require_recovery(partition);
+                }
+                Some(*only)
+            }
+            (_, [first, second, ..]) => {
+                let first = self.dirs[*first].path.display();
+                let reason =
+                    format!("partition {partition} is also in {first}; move the outdated copy out of log.dirs");
+                return Err(StorageError::UnusableDir { path: self.dirs[*second].path.clone(), reason });
+            }
+        };
+        let has_current_copy = chosen.is_some_and(|chosen| copies.contains(&chosen));
+        let removed = if has_current_copy { &mut changes.outdated } else { &mut changes.stray };
+        removed.extend(outdated.into_iter().map(|position| (position, replica)));
+        changes.stray.extend(copies.into_iter().filter(|copy| Some(*copy) != chosen).map(|copy| (copy, replica)));
+        Ok(chosen.map(|chosen| match entry.filter(|_| Some(chosen) == home) {
+            Some(entry) => entry,
+            None => ReplicaEntry::new(self.dirs[chosen].id),
+        }))
+    }
+
+    fn apply(&self, changes: &Changes<'_>) -> Result<(), StorageError> {
+        for (position, dir) in self.opened() {
+            let in_dir = |copies: &'_ [(usize, &Replica)]| -> Vec<_> {
+                copies.iter().filter(|(at, _)| *at == position).map(|(_, replica)| replica.partition.clone()).collect()
+            };
+            dir.remove_future_logs()?;
+            for partition in in_dir(&changes.outdated) {
+                info!(%partition, dir = %dir.path().display(), "deleting the copy that an interrupted move left behind");
+                dir.delete_partition_dir(&partition)?;
+            }
+            for partition in in_dir(&changes.stray) {
+                if let Some(aside) = dir.set_aside(&partition)? {
+                    warn!(
+                        %partition, dir = %aside.display(),
+                        "stray partition directory set aside: the replica belongs to another log directory; remove it \
+                         if you do not need its records"
+                    );
+                }
+            }
+            if let Some(lost) = changes.lost.get(&position) {
+                warn!(
+                    replicas = lost.len(), new_dir = %dir.path().display(),
+                    "replicas lost: their log directory was replaced or removed from log.dirs"
+                );
+                dir.record_missing(lost.iter().map(|replica| (&replica.partition, replica.topic_id)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the directories that are no longer listed, the moves to them, and the outdated copies that are gone now.
+    fn remove_stale_references(&self, table: &mut ReplicaTable) {
+        table.dirs.retain(|id, _| self.position_of(*id).is_some());
+        for entry in table.replicas.values_mut() {
+            entry
+                .outdated
+                .take_if(|id| self.position_of(*id).is_some_and(|position| self.dirs[position].opened.is_ok()));
+            if entry.target.is_some_and(|target| self.position_of(target).is_none()) {
+                entry.outdated = entry.target.take();
+            }
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Brokers with two log directories each: one directory fails or is replaced, and replicas move while clients produce.
+
+use std::fs;
+use std::path::PathBuf;
+
+use protocol::ErrorCode;
+use test_support::fault_injection::InjectedFault;
+use test_support::log_dirs::{describe, log_dirs_setting, placement, request_move, until_dirs};
+
+use crate::acked_record_checks::check_acknowledged;
+use crate::broker_failover::{PARTITIONS, TOPIC, start_load};
+use crate::test_cluster::{PartitionView, TestCluster};
+
+/// Starts three brokers, and returns the directories of each, starting with broker 1.
+fn start(root: &tempfile::TempDir) -> (TestCluster, [[PathBuf; 2]; 3]) {
+    let nodes = TestCluster::prepared(3);
+    let dirs = [1, 2, 3].map(|id| ["a", "b"].map(|name| root.path().join(format!("{id}{name}"))));
+    let settings = dirs.each_ref().map(|[a, b]| log_dirs_setting(&[a, b]));
+    let voters: Vec<_> = (1..=3).map(|id| format!("{id}@{}:9093", nodes.host(id))).collect();
+    let voters = format!("controller.quorum.voters={}", voters.join(","));
+    let all = (1..).zip(&settings).map(|(id, dirs)| (id, vec![&*voters, "min.insync.replicas=2", &**dirs]));
+    (nodes.add_nodes(all.collect()), dirs)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_directory_takes_only_its_replicas_offline_and_is_repaired_once_replaced() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut nodes, dirs) = start(&root);
+    let (cluster, load) = start_load(&nodes).await;
+    let placed = placement(&describe(&cluster, 2).await, TOPIC);
+    let (failing_dir, failing) = (&dirs[1][1], &placed[1]);
+    let only_failing_left = |partitions: &[PartitionView]| {
+        let is_as_expected = |(index, view): (i32, &PartitionView)| match failing.contains(&index) {
+            true => !view.isr.contains(&2) && [1, 3].contains(&view.leader),
+            false => view.isr.len() == 3,
+        };
+        (0..).zip(partitions).all(is_as_expected)
+    };
+    let file = failing_dir.join(format!("{TOPIC}-{}/00000000000000000000.log", failing[0]));
+    if let Some(_fault) = InjectedFault::inject(&nodes.up[&2], "fdatasync,fsync:error=EIO", Some(&file)) {
+        nodes.until_partitions(1, TOPIC, only_failing_left).await;
+    }
+
+    nodes.kill(2);
+    nodes.until_partitions(1, TOPIC, |partitions| partitions.iter().all(|view| !view.isr.contains(&2))).await;
+    fs::remove_dir_all(failing_dir).unwrap();
+    nodes.restart_all();
+    nodes.until_partitions(1, TOPIC, only_failing_left).await;
+    assert_eq!(placement(&describe(&nodes.client().await, 2).await, TOPIC), placed);
+
+    nodes.stop(2);
+    fs::create_dir(failing_dir).unwrap();
+    nodes.restart_all();
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.up[&2].await_line(&["replica repaired"]);
+    let written = load.stop().await;
+    check_acknowledged(&cluster, TOPIC, &written).await;
+    assert!(file.exists());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leaders_and_followers_move_between_directories_under_load() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut nodes, dirs) = start(&root);
+    let (cluster, load) = start_load(&nodes).await;
+    for position in [1, 0] {
+        for (id, dirs) in (1..).zip(&dirs) {
+            for partition in 0..PARTITIONS {
+                assert_eq!(request_move(&cluster, id, TOPIC, partition, &dirs[position]).await, ErrorCode::NONE);
+            }
+        }
+        if position == 0 {
+            nodes.kill(3);
+            nodes.restart_all();
+        }
+        let client = nodes.client().await;
+        for id in 1..=3 {
+            until_dirs(&client, id, |dirs| placement(dirs, TOPIC)[position].len() == PARTITIONS as usize).await;
+        }
+    }
+    nodes.until_in_sync(1, TOPIC).await;
+    let written = load.stop().await;
+    check_acknowledged(&cluster, TOPIC, &written).await;
+    (1..=3).for_each(|id| nodes.stop(id));
+    for partition in 0..PARTITIONS {
+        let name = format!("{TOPIC}-{partition}/00000000000000000000.log");
+        let logs = dirs.each_ref().map(|[a, _]| fs::read(a.join(&name)).unwrap());
+        assert!(logs[0] == logs[1] && logs[0] == logs[2], "the replicas of partition {partition} differ");
+        assert!(dirs.iter().all(|[_, b]| !b.join(&name).exists()));
+    }
+}
