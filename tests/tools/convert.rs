@@ -1,4 +1,4 @@
-//! `ottla convert strimzi`. The chart's checks render the expected values.
+//! `ottla convert strimzi`: its output, warnings and size limit.
 
 use std::process::Output;
 

@@ -261,7 +261,7 @@ fn depth(node: &Node) -> usize {
 }
 
 /// Returns the number of nodes that an alias to `node` adds.
-fn expanded_node_count(node: &Node) -> usize {
+pub(crate) fn expanded_node_count(node: &Node) -> usize {
     1 + match &node.value {
         Value::Null => 0,
         Value::Text(text) => text.len() / NODE_BYTES,

@@ -49,8 +49,6 @@ const SECURITY_WORDS: [&str; 10] = [
     "token",
     "max.connection",
 ];
-/// The most settings in one resource. Kafka has about 300.
-const SETTINGS_MAX: usize = 1000;
 
 pub(super) fn convert(
     kafka: &Field<'_>,
@@ -59,11 +57,7 @@ pub(super) fn convert(
     values: &mut Values,
 ) -> Result<(), String> {
     let Some(config) = kafka.get("config")? else { return Ok(()) };
-    let settings = config.entries()?;
-    if settings.len() > SETTINGS_MAX {
-        return Err(config.error(&format!("there are more than {SETTINGS_MAX} settings")));
-    }
-    for (name, field) in settings {
+    for (name, field) in config.entries()? {
         let value = field.text()?.trim();
         match check(name, value, security).map_err(str::to_owned).and_then(|()| check_setting(name, value)) {
             Ok(()) => values.set_entry("config", name, string(value)),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::field::{Field, Report};
 use crate::kubernetes::{Resource, object_name};
-use crate::yaml::{LineError, Node, Value, get, scalar};
+use crate::yaml::{LineError, Node, Value, expanded_node_count, get, scalar};
 
 const KAFKA: Resource = Resource {
     kind: "Kafka",
@@ -17,8 +17,10 @@ const NODE_POOL: Resource = Resource {
     sections: &[("at the top level of the object", &["spec"]), ("under spec", &["storage"])],
 };
 const CLUSTER_LABEL: &str = "strimzi.io/cluster";
-/// The most node pools in one cluster. It keeps sums of their sizes small.
-const POOLS_MAX: usize = 100;
+/// The most node pools in one cluster, and the most values in one resource. Every pool inherits the cluster's template, so
+/// the work grows with their product.
+const POOLS_MAX: usize = 32;
+const VALUES_MAX: usize = 10_000;
 
 /// The resources that describe one cluster.
 pub(super) struct Cluster<'a> {
@@ -76,6 +78,11 @@ pub(super) fn select<'a>(
         } else {
             pools.push(pool);
         }
+    }
+    if let Some(resource) =
+        pools.iter().chain([&kafka]).find(|resource| expanded_node_count(resource.node) > VALUES_MAX)
+    {
+        return Err(resource.error(&format!("the resource has more than {VALUES_MAX} values")));
     }
     Ok(Cluster { name, kafka, pools })
 }

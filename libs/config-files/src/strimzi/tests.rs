@@ -187,6 +187,7 @@ fn invalid_input_is_rejected_with_its_location() {
             "in.yaml:10: KafkaNodePool/p spec.replicas: expected",
         ),
         (cluster(PLAIN, "").replace("v1beta2", "v1alpha1"), "not supported"),
+        (cluster(PLAIN, &format!("many: [{}]", "1,".repeat(10_000))), "more than 10000 values"),
         (cluster("", ""), "the list is empty"),
         (cluster(PLAIN, "authorisation: {type: simple}"), misplaced),
         (cluster(PLAIN, "authentication: {type: tls}"), misplaced),
