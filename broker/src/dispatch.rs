@@ -1,6 +1,6 @@
 //! The dispatch table: each API's versions, execution mode and handler.
 //!
-//! ApiVersions, COMPAT.md and request routing all derive from this table, so an API is advertised if and only if it
+//! ApiVersions, COMPAT.md and request routing all derive from this table, so a Kafka API is advertised if and only if it
 //! has a handler.
 
 mod controller_apis;
@@ -109,7 +109,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<DescribeGroupsRequest, _, _>(0..=6, handlers::describe_groups::handle),
         async_deferred::<ListGroupsRequest, _, _>(0..=5, handlers::list_groups::handle),
         async_immediate::<ApiVersionsRequest, _, _>(0..=4, |context, request| {
-            let offered = ROUTES.iter().filter(|route| is_offered(&context.connection, route.key));
+            let offered = kafka_routes().filter(|route| is_offered(&context.connection, route.key));
             let api_keys = offered.map(Route::api_version).collect();
             handlers::api_versions::handle(context, request, api_keys)
         }),
@@ -173,10 +173,19 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<ConsumerGroupHeartbeatRequest, _, _>(0..=1, handlers::consumer_group_heartbeat::handle),
         async_deferred::<ConsumerGroupDescribeRequest, _, _>(0..=1, handlers::consumer_group_describe::handle),
         async_immediate::<DescribeTopicPartitionsRequest, _, _>(0..=0, handlers::describe_topic_partitions::handle),
+        async_immediate::<AddRaftVoterRequest, _, _>(0..=1, handlers::raft_voters::add),
+        async_immediate::<RemoveRaftVoterRequest, _, _>(0..=0, handlers::raft_voters::remove),
+        async_immediate::<prepare_join::PrepareJoinRequest, _, _>(0..=0, handlers::prepare_join::handle),
+        async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, handlers::remove_nodes::handle),
     ];
     routes.sort_by_key(|route| route.key);
     routes
 });
+
+/// The routes of Kafka's APIs. Ottla's own APIs are not advertised, because some clients log unknown keys.
+pub(crate) fn kafka_routes() -> impl Iterator<Item = &'static Route> {
+    ROUTES.iter().filter(|route| route.key < prepare_join::PrepareJoinRequest::KEY)
+}
 
 /// Creates a route for an async handler that completes, response included, before the connection's next request starts.
 fn async_immediate<R, H, F>(versions: RangeInclusive<i16>, handler: H) -> Route

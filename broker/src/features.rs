@@ -14,8 +14,8 @@ pub(crate) const KAFKA_METADATA_VERSION: &str = "metadata.version";
 /// The `metadata.version` level of Apache Kafka 4.3.
 pub(crate) const KAFKA_METADATA_LEVEL: i16 = 30;
 /// The other features that `kafka-features upgrade --release-version 4.3` sets to level 1.
-pub(crate) const OTHER_RELEASE_FEATURES: [&str; 4] =
-    ["eligible.leader.replicas.version", "kraft.version", "share.version", "streams.version"];
+pub(crate) const OTHER_RELEASE_FEATURES: [&str; 3] =
+    ["eligible.leader.replicas.version", "share.version", "streams.version"];
 
 pub(crate) struct Feature {
     pub(crate) name: &'static str,
@@ -30,6 +30,8 @@ pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
     vec![
         // The consumer group protocol (KIP-848).
         Feature { name: "group.version", levels: 0..=1, level: 1 },
+        // AddRaftVoter and RemoveRaftVoter (KIP-853).
+        Feature { name: "kraft.version", levels: 0..=1, level: 1 },
         // Tools and web consoles do not recognize a cluster without this feature.
         Feature { name: KAFKA_METADATA_VERSION, levels: 7..=KAFKA_METADATA_LEVEL, level: KAFKA_METADATA_LEVEL },
         Feature {

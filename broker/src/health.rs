@@ -2,7 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
 
+use raft::MemberDescription;
 use state::cluster::{NO_LEADER, PartitionState};
 
 use crate::broker::Broker;
@@ -94,7 +96,7 @@ impl Health {
             }
             Phase::Starting => return Err("starting: loading the metadata log".into()),
             Phase::Recovering => return Err("recovering: opening and checking partition logs".into()),
-            Phase::Stopping => return Err("shutting down".into()),
+            Phase::Stopping => return Err(blocked_on.unwrap_or_else(|| "shutting down".into())),
             Phase::Running => {}
         }
         let Some(broker) = self.broker() else { return Err("shutting down".into()) };
@@ -114,6 +116,31 @@ impl Health {
             Some(reasons) => {
                 Err(format!("log directory offline: {}; check the disk and restart the broker", reasons.join("; ")))
             }
+        }
+    }
+
+    /// Checks whether this node can be stopped without making anything unavailable: every member of the cluster is up,
+    /// and this node's partitions have all their replicas in sync.
+    ///
+    /// # Errors
+    /// The reason, in one sentence.
+    pub(crate) async fn check_restartable(&self) -> Result<(), String> {
+        self.check_ready()?;
+        let Some(broker) = self.broker() else { return Err("shutting down".into()) };
+        let quorum = broker.cluster().quorum().describe().await.ok_or("there is no active controller")?;
+        let (image, timeout) = (broker.image(), Duration::from_millis(broker.config().session_timeout_ms));
+        let is_down = |member: &&MemberDescription| {
+            member.idle_time.is_none_or(|idle| idle > timeout)
+                || image.broker(member.node_id).is_some() && !image.is_active(member.node_id)
+        };
+        if let Some(member) = quorum.voters.iter().chain(&quorum.observers).find(is_down) {
+            return Err(format!("node {} is down, starting or stopping", member.node_id));
+        }
+        let partitions = image.topics().flat_map(|topic| &topic.partitions);
+        let local = partitions.filter(|partition| partition.replicas.contains(&broker.node_id()));
+        match local.filter(|partition| partition.replicas.iter().any(|id| is_out_of_sync(partition, *id))).count() {
+            0 => Ok(()),
+            count => Err(format!("under-replicated partitions with a replica on this node: {count}")),
         }
     }
 

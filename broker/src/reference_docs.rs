@@ -3,12 +3,12 @@
 use std::fmt::Write;
 
 use crate::config;
-use crate::dispatch::ROUTES;
+use crate::dispatch::kafka_routes;
 
 /// The supported APIs and versions, as a Markdown table.
 pub fn apis() -> String {
     let mut table = String::from("| API | key | versions |\n|---|---|---|\n");
-    for route in ROUTES.iter() {
+    for route in kafka_routes() {
         let (oldest, newest) = (route.versions.start(), route.versions.end());
         // Writing to a string cannot fail.
         let _ = writeln!(table, "| {} | {} | {oldest} to {newest} |", route.name, route.key);

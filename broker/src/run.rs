@@ -101,6 +101,7 @@ fn runtime() -> std::io::Result<Runtime> {
 async fn serve(source: ConfigSource) -> Result<ExitReason, BrokerError> {
     let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
     let ready_lines = source.startup_value("ottla.ready.lines") == "true";
+    let stays_after_removal = source.startup_value("ottla.rejoin.after.removal").eq_ignore_ascii_case("true");
     let cancelled = async {
         tokio::select! {
             _ = terminate.recv() => {}
@@ -126,6 +127,14 @@ async fn serve(source: ConfigSource) -> Result<ExitReason, BrokerError> {
     tokio::select! {
         () = &mut signalled => return running.stop().await.map(|()| ExitReason::Stopped),
         () = running.join_requested() => {}
+        () = running.removed() => {
+            info!("this node was removed from the cluster; shutting down");
+            let _health_checks = running.stop_after_removal().await?;
+            if stays_after_removal {
+                signalled.await;
+            }
+            return Ok(ExitReason::Stopped);
+        }
         error = running.failed() => return Err(error),
     }
     running.stop().await?;

@@ -1,5 +1,7 @@
 //! Broker startup and shutdown. Components start in dependency order and stop in reverse.
 
+mod first_member;
+mod join;
 mod log_dirs;
 mod ports;
 mod registration;
@@ -22,7 +24,7 @@ use tracing::{error, info};
 use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
 use crate::cluster::{
-    Cluster, ControllerSession, PeerCredentials, finalize_after_delay, remove_expired_tokens,
+    Cluster, ControllerSession, PeerCredentials, automate_replicas, finalize_after_delay, remove_expired_tokens,
     replicate_internal_topics, run_image_applier,
 };
 use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
@@ -105,8 +107,8 @@ pub enum BrokerError {
 pub struct RunningBroker {
     broker: Arc<Broker>,
     addresses: Vec<SocketAddr>,
-    /// Whether this node is standalone and the only voter of a quorum that other nodes may join.
-    is_joinable: bool,
+    /// Whether this node is standalone with a controller list that names only itself.
+    is_only_voter: bool,
     stop: watch::Sender<bool>,
     /// This broker's heartbeat session with the controller; `None` on a standalone or controller-only node.
     session: Option<ControllerSession>,
@@ -132,8 +134,8 @@ pub(crate) async fn start_cancellable(
     source: ConfigSource,
     cancelled: impl Future<Output = ()>,
 ) -> Result<RunningBroker, BrokerError> {
-    let started = Instant::now();
-    let StartupMode { source, config, is_joinable } = standalone_or_cluster::choose(source).await?;
+    let (started, mut cancelled) = (Instant::now(), std::pin::pin!(cancelled));
+    let StartupMode { source, config, is_only_voter } = standalone_or_cluster::choose(source, &mut cancelled).await?;
     // Bind first, so that a second broker on the same host fails before it touches the data.
     let listeners = bind_all(&config)?;
     log_dirs::check(&config)?;
@@ -188,7 +190,7 @@ pub(crate) async fn start_cancellable(
     if let Some(lines) = addresses.first().and_then(|address| config.sample_client_settings(address.port())) {
         info!(name: crate::logging::MULTILINE, "{lines}");
     }
-    Ok(RunningBroker { broker, addresses, is_joinable, stop, session, cleaner, health, http, registry })
+    Ok(RunningBroker { broker, addresses, is_only_voter, stop, session, cleaner, health, http, registry })
 }
 
 /// Starts accepting Kafka clients, once the keys for verifying their OAuth tokens have been fetched.
@@ -301,6 +303,7 @@ async fn join_cluster(
         tokio::spawn(track_leadership(groups, transactions, cluster.applied_images(), stopped.clone()));
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
+        tokio::spawn(automate_replicas(Arc::clone(&cluster), stopped.clone()));
         replication::start(Arc::clone(&cluster), stopped);
         health.set_blocked_on("the active controller to unfence this broker".to_owned());
         session.unfence(&cluster).await;
@@ -408,16 +411,30 @@ impl RunningBroker {
     /// Resolves when another node has requested to join this standalone node. This node must then restart as a cluster
     /// member, so that the other node can join.
     pub(crate) async fn join_requested(&self) {
-        if !self.is_joinable {
+        if !self.broker.cluster().quorum().is_single_node() {
             return pending().await;
         }
-        let cluster = self.broker.cluster();
-        standalone_or_cluster::wait_for_join_request(
-            cluster.config_source().clone(),
-            !cluster.quorum().status().observers.is_empty(),
-            |config, handler| server::serve_controller_clients(&self.broker, config, handler, &self.stop.subscribe()),
-        )
-        .await;
+        let serve_kafka = |config, handler: &_| {
+            server::serve_controller_clients(&self.broker, config, handler, &self.stop.subscribe())
+        };
+        first_member::wait_for_joiner(self.broker.cluster(), self.is_only_voter, serve_kafka).await;
+    }
+
+    /// Resolves once this node has been removed from its cluster.
+    pub(crate) async fn removed(&self) {
+        self.broker.cluster().quorum().removed().await;
+    }
+
+    /// Stops a node that was removed from its cluster. Returns its HTTP listener, which keeps responding to health checks
+    /// until it is dropped.
+    pub(crate) async fn stop_after_removal(mut self) -> Result<Option<HttpServer>, BrokerError> {
+        let (http, health) = (self.http.take(), Arc::clone(&self.health));
+        // The controller no longer knows this broker, so there is no controlled shutdown to wait for.
+        self.session = None;
+        self.stop().await?;
+        health
+            .set_blocked_on("removed: this node has left the cluster; stop it, or restart it to join again".to_owned());
+        Ok(http)
     }
 
     /// Resolves on a fatal error. The process must then exit and be restarted.

@@ -22,6 +22,7 @@ use crate::perf::PerfCommand;
 use crate::produce::ProduceArgs;
 use crate::quota::QuotaCommand;
 use crate::reassignment::balance::BalanceArgs;
+use crate::reassignment::remove_nodes::RemoveArgs;
 use crate::recover::RecoverArgs;
 use crate::schema::SchemaArgs;
 use crate::snippet::SnippetArgs;
@@ -30,6 +31,8 @@ use crate::topic::TopicCommand;
 use crate::user::UserCommand;
 use crate::value_parsers::key_value;
 
+/// The setting that `--join` sets.
+const JOIN_KEY: &str = "ottla.join";
 /// The setting that `--cluster` sets.
 const CLUSTER_KEY: &str = "controller.quorum.bootstrap.servers";
 /// The environment variable that supplies the bootstrap servers.
@@ -87,6 +90,7 @@ pub(crate) enum NativeCommand {
     Convert(ConvertCommand),
     Cluster(OutputArgs),
     Balance(BalanceArgs),
+    RemoveNodes(RemoveArgs),
     Recover(RecoverArgs),
     Doctor(DoctorArgs),
     Perf(Box<PerfCommand>),
@@ -158,6 +162,9 @@ struct BrokerArgs {
     /// Form a cluster of these nodes; use the same list on every node (the default port is 9093)
     #[arg(long, value_name = "HOST:PORT,…")]
     cluster: Option<String>,
+    /// Join the cluster of this running node, which may be standalone (the default port is 9092)
+    #[arg(long, value_name = "HOST:PORT,…", conflicts_with = "cluster")]
+    join: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
@@ -204,7 +211,7 @@ enum Command {
     /// Generate TLS certificates for brokers and clients (works offline)
     #[command(subcommand)]
     Cert(CertCommand),
-    /// Show the cluster's brokers and health, balance it, or recover it from one data directory
+    /// Show the cluster's brokers and health, balance it, remove nodes, or recover it from one data directory
     Cluster(ClusterArgs),
     /// Diagnose connection and cluster problems, and suggest fixes
     Doctor(DoctorArgs),
@@ -243,6 +250,10 @@ enum ClusterCommand {
     ///
     /// Without --execute, this only shows the plan, or the progress of the reassignments that are running.
     Balance(BalanceArgs),
+    /// Remove nodes from the cluster: move their replicas, replace their votes, and unregister them
+    ///
+    /// A running node exits once it has been removed. A node that is down can be removed too.
+    Remove(RemoveArgs),
     /// Recover a cluster from one stopped node's data directory, after losing the quorum or from a backup
     Recover(RecoverArgs),
 }
@@ -272,9 +283,9 @@ impl CommandLine {
                 let address = bootstrap.or_else(|| environment(BOOTSTRAP_VARIABLE));
                 return Ok(Invocation::Healthcheck { address, config: config.or(outer.config) });
             }
-            _ if outer.config.is_some() || !outer.set.is_empty() || outer.cluster.is_some() => {
+            _ if outer.config.is_some() || !outer.set.is_empty() || outer.cluster.is_some() || outer.join.is_some() => {
                 return Err(conflict(
-                    "--config, --set and --cluster apply only to the broker; to configure a client command, use \
+                    "--config, --set, --cluster and --join apply only to the broker; to configure a client command, use \
                      --command-config",
                 ));
             }
@@ -294,15 +305,13 @@ impl CommandLine {
             Command::Schema(args) => NativeCommand::Schema(args),
             Command::Convert(subcommand) => NativeCommand::Convert(subcommand),
             Command::Cert(subcommand) => NativeCommand::Cert(subcommand),
-            Command::Cluster(ClusterArgs { output, command: None })
-            | Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Describe(output)), .. }) => {
-                NativeCommand::Cluster(output)
-            }
-            Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Recover(args)), .. }) => {
-                NativeCommand::Recover(args)
-            }
-            Command::Cluster(ClusterArgs { command: Some(ClusterCommand::Balance(args)), .. }) => {
-                NativeCommand::Balance(args)
+            Command::Cluster(ClusterArgs { output, command }) => {
+                match command.unwrap_or(ClusterCommand::Describe(output)) {
+                    ClusterCommand::Describe(output) => NativeCommand::Cluster(output),
+                    ClusterCommand::Balance(args) => NativeCommand::Balance(args),
+                    ClusterCommand::Remove(args) => NativeCommand::RemoveNodes(args),
+                    ClusterCommand::Recover(args) => NativeCommand::Recover(args),
+                }
             }
             Command::Completion { shell } => return Ok(Invocation::Completion(shell)),
             Command::Doctor(args) => NativeCommand::Doctor(args),
@@ -319,7 +328,8 @@ impl BrokerArgs {
     /// Merges the options given before and after the `broker` subcommand.
     fn merge(self, inner: BrokerArgs) -> Invocation {
         let cluster = inner.cluster.or(self.cluster).map(|nodes| format!("{CLUSTER_KEY}={nodes}"));
-        let set = cluster.into_iter().chain(self.set).chain(inner.set).collect();
+        let join = inner.join.or(self.join).map(|nodes| format!("{JOIN_KEY}={nodes}"));
+        let set = cluster.into_iter().chain(join).chain(self.set).chain(inner.set).collect();
         Invocation::Broker { config: inner.config.or(self.config), set }
     }
 }

@@ -20,6 +20,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
             "ottla broker --config server.properties",
             "ottla broker --set log.dirs=/var/lib/ottla",
             "ottla broker --set node.id=1 --cluster node1,node2,node3",
+            "ottla broker --join node1:9092",
         ],
     ),
     ("ottla convert strimzi", &["ottla convert strimzi kafka.yaml node-pools.yaml > values.yaml"]),
@@ -126,6 +127,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
     ("ottla schema export", &["ottla schema export backup"]),
     ("ottla schema import", &["ottla schema import backup"]),
     ("ottla cluster describe", &["ottla cluster describe -o json"]),
+    ("ottla cluster remove", &["ottla cluster remove 4,5", "ottla cluster remove 2-3 --lower-replication-factor"]),
     (
         "ottla cluster balance",
         &[

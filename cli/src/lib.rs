@@ -159,6 +159,7 @@ fn needs_controller(subcommand: &NativeCommand) -> bool {
         NativeCommand::User(subcommand) => !matches!(subcommand, UserCommand::List(_)),
         NativeCommand::Acl(subcommand) => !matches!(subcommand, AclCommand::List(_) | AclCommand::Check(_)),
         NativeCommand::Balance(args) => args.changes_cluster(),
+        NativeCommand::RemoveNodes(_) => true,
         NativeCommand::Quota(subcommand) => !matches!(subcommand, QuotaCommand::List(_)),
         _ => false,
     }
@@ -193,6 +194,7 @@ async fn dispatch(subcommand: &NativeCommand, cluster: &Cluster, target: &Target
         NativeCommand::Quota(subcommand) => quota::run(cluster, subcommand).await,
         NativeCommand::Cluster(output) => cluster::run(cluster, *output).await,
         NativeCommand::Balance(args) => reassignment::balance::run(cluster, args).await,
+        NativeCommand::RemoveNodes(args) => reassignment::remove_nodes::run(cluster, args).await,
         NativeCommand::Doctor(_)
         | NativeCommand::Perf(_)
         | NativeCommand::Log(_)

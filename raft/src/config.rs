@@ -19,6 +19,9 @@ use crate::kafka_clients::KafkaHandler;
 /// The directory of the metadata log, within the data directory.
 pub const METADATA_DIR: &str = "ottla-metadata";
 
+/// The marker file with which a standalone node records that other nodes have joined it, within the data directory.
+pub const JOINED_FILE: &str = "ottla-joined";
+
 /// The quorum configuration. [`QuorumConfig::new`] provides the defaults.
 #[derive(Debug)]
 pub struct QuorumConfig {

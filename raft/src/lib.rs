@@ -53,7 +53,9 @@ mod wal;
 #[cfg(test)]
 mod power_loss;
 
-pub use config::{METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig};
+pub use config::{
+    JOINED_FILE, METADATA_DIR, MemberAddress, MemberTls, MultiNodeConfig, NodeRole, PeerAuthn, QuorumConfig,
+};
 pub use data_dir::{format, format_as};
 pub use error::{ProposeError, RaftError};
 pub use initial_users::{InitialUser, write_initial_users};

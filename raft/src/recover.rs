@@ -11,7 +11,7 @@ use state::cluster::{Image, RecoveryOutcome};
 use storage::salvage::{self, PartitionPlan};
 use storage::{Disk, StorageError, dir_set, file_io};
 
-use crate::config::METADATA_DIR;
+use crate::config::{JOINED_FILE, METADATA_DIR};
 use crate::data_dir::{self, DirectoryLock};
 use crate::data_dir_state::NodeState;
 use crate::dir_listing::list;
@@ -227,8 +227,9 @@ impl SalvagedMetadata {
             .map_err(RaftError::io("write a snapshot to", &dir))?;
         let old_log_dir = set_aside(disk, &dir, Some(&snapshot))?;
         wal::create_after(disk, &dir, Vote::new(self.term + 1, id), last)?;
-        let positions = dir.join(peer_positions::FILE_NAME);
-        file_io::remove_if_exists(disk, &positions).map_err(RaftError::io("remove", &positions))?;
+        for path in [dir.join(peer_positions::FILE_NAME), data_dir.join(JOINED_FILE)] {
+            file_io::remove_if_exists(disk, &path).map_err(RaftError::io("remove", &path))?;
+        }
         NodeState::intact(self.meta).write(disk, data_dir)?;
         Ok(old_log_dir)
     }

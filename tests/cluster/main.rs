@@ -25,6 +25,7 @@ mod hung_disk;
 mod idle_partition;
 mod load;
 mod log_dirs;
+mod membership;
 mod network_partition;
 mod no_quorum;
 mod node_authentication;

@@ -59,7 +59,7 @@ pub(super) struct ListenerAccounts {
 impl CommonAccounts {
     pub(super) fn new(partitions: &Arc<Partitions>, config: &BrokerConfig) -> CommonAccounts {
         let users = config.users.iter().map(|(name, password)| (name.clone(), Password::new(password.clone())));
-        let cluster_secret = config.membership.as_ref().and_then(|membership| membership.secret.clone());
+        let cluster_secret = config.peer_secret();
         CommonAccounts {
             partitions: Arc::clone(partitions),
             users: users.collect(),

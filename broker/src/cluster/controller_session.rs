@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use protocol::ErrorCode;
-use state::cluster::Image;
+use state::cluster::{Image, Removal};
 use state::liveness::{BrokerHeartbeatResponse, Heartbeat, TargetState};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -174,11 +174,12 @@ async fn run_heartbeats(
 }
 
 /// Explains why the controller rejects this broker's heartbeats. Returns `None` if the controller may just not have
-/// seen the broker's registration yet.
+/// seen the broker's registration yet, or if the node was removed, in which case it stops once it has left the quorum.
 fn replacement_reason(cluster: &Cluster, code: ErrorCode) -> Option<String> {
     let (incarnation, image) = (cluster.incarnation(), cluster.quorum().image());
     let broker = image.broker(incarnation.broker_id);
-    if broker.is_some_and(|broker| broker.epoch == incarnation.broker_epoch) {
+    let was_removed = image.node_state(incarnation.broker_id).removal == Some(Removal::Removed);
+    if was_removed || broker.is_some_and(|broker| broker.epoch == incarnation.broker_epoch) {
         return None;
     }
     let cause = match broker.and_then(|broker| broker.listeners.first()) {

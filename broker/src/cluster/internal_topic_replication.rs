@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::Cluster;
-use super::topic_admin::SCHEMAS_REPLICATION_FACTOR;
+use super::topic_admin::{FAULT_TOLERANT_BROKERS, SCHEMAS_REPLICATION_FACTOR};
 use crate::config::Roles;
 
 const MIN_ISR: &str = "min.insync.replicas";
@@ -64,7 +64,8 @@ impl Cluster {
         ] {
             let Some(topic) = image.topic(name) else { continue };
             let replicas = usize::try_from(replicas).unwrap_or(1);
-            let additions = replica_additions(image, topic, replicas);
+            let may_grow = !self.quorum.has_dynamic_membership() || achievable_factor(image, replicas).is_some();
+            let additions = if may_grow { replica_additions(image, topic, replicas) } else { Vec::new() };
             let command = if !additions.is_empty() {
                 let reason = "an internal topic needs more replicas";
                 if self.require_metadata_version(MetadataVersion::V2, reason).await.is_err() {
@@ -116,11 +117,22 @@ impl Cluster {
     }
 }
 
+fn available_brokers(image: &Image) -> impl Iterator<Item = i32> {
+    image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id) && image.accepts_replicas(*id))
+}
+
+/// Returns how many of the `wanted` replicas the running brokers can hold. Returns `None` if that is too few to tolerate
+/// a failure: with a second replica but no third, losing either broker would stop `acks=all` writes.
+pub(super) fn achievable_factor(image: &Image, wanted: usize) -> Option<usize> {
+    let brokers = available_brokers(image).count();
+    (brokers >= wanted.min(FAULT_TOLERANT_BROKERS)).then_some(wanted.min(brokers))
+}
+
 /// Plans additional replicas for partitions that have too few. Skips partitions that are being reassigned or have no
 /// active leader.
 fn replica_additions(image: &Image, topic: &Topic, replication_factor: usize) -> Vec<Reassignment> {
     let rack = |id: i32| image.broker(id).and_then(|broker| broker.rack.as_deref());
-    let active: Vec<i32> = image.brokers().map(|broker| broker.broker_id).filter(|id| image.is_active(*id)).collect();
+    let active: Vec<i32> = available_brokers(image).collect();
     let mut load: BTreeMap<i32, usize> = BTreeMap::new();
     for id in topic.partitions.iter().flat_map(|partition| &partition.replicas) {
         *load.entry(*id).or_default() += 1;

@@ -7,12 +7,14 @@ mod controller_session;
 mod declared_topics;
 mod finalization;
 mod internal_topic_replication;
+mod join_requests;
 mod metadata_budget;
 mod partition_events;
 mod peer_credentials;
 mod peers;
 mod producer_ids;
 mod random_id;
+mod replica_automation;
 mod replica_layout;
 mod schemas_topic_guard;
 mod token_expiry;
@@ -26,8 +28,8 @@ use bytes::Bytes;
 use client::ClientError;
 use protocol::ErrorCode;
 use protocol::messages::EnvelopeResponse;
-use raft::Quorum;
-use state::cluster::{AclBinding, BrokerIncarnation, Command, CommandResult, Image};
+use raft::{Quorum, QuorumChange};
+use state::cluster::{AclBinding, ApiError, BrokerIncarnation, Command, CommandResult, Image};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{error, warn};
@@ -42,6 +44,7 @@ use crate::mutex::lock;
 use crate::partition::Partitions;
 use crate::quota::Quotas;
 use crate::telemetry::Telemetry;
+use join_requests::JoinRequests;
 use metadata_budget::MetadataBudget;
 use peers::Peers;
 use producer_ids::ProducerIds;
@@ -49,9 +52,11 @@ use producer_ids::ProducerIds;
 pub(crate) use controller_session::ControllerSession;
 pub(crate) use finalization::{finalize_after_delay, raise_metadata_version};
 pub(crate) use internal_topic_replication::replicate_internal_topics;
+pub(crate) use join_requests::JoinRequest;
 pub(crate) use peer_credentials::PeerCredentials;
 pub(crate) use peers::{LatencyClass, PEER_CLIENT_ID_PREFIX};
 pub(crate) use random_id::{new_id, random_uuid};
+pub(crate) use replica_automation::automate_replicas;
 pub(crate) use replica_layout::replica_layout;
 pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
 pub(crate) use token_expiry::remove_expired_tokens;
@@ -80,6 +85,7 @@ pub(crate) struct Cluster {
     telemetry: Telemetry,
     producer_ids: ProducerIds,
     peers: Peers,
+    join_requests: JoinRequests,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
     last_applied: Mutex<Option<Arc<Image>>>,
     applied_images: watch::Sender<Arc<Image>>,
@@ -111,6 +117,7 @@ impl Cluster {
             telemetry: Telemetry::new(config.limits.client_series_bytes, &image),
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
+            join_requests: JoinRequests::new(),
             last_applied: Mutex::default(),
             applied_images: watch::Sender::new(image),
         })
@@ -168,6 +175,21 @@ impl Cluster {
     /// Connections to other brokers.
     pub(crate) fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    /// The requests of nodes that want to join this standalone node.
+    pub(crate) fn join_requests(&self) -> &JoinRequests {
+        &self.join_requests
+    }
+
+    /// Has the active controller change the cluster's nodes, and applies the resulting metadata image.
+    ///
+    /// # Errors
+    /// The reason for a refusal, with its remedy.
+    pub(crate) async fn change_quorum(self: &Arc<Self>, change: QuorumChange) -> Result<(), ApiError> {
+        self.quorum.change(change).await?;
+        self.apply_latest_image().await;
+        Ok(())
     }
 
     /// Forwards a client's request to another broker.

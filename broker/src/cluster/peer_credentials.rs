@@ -69,7 +69,7 @@ impl PeerCredentials {
     }
 
     /// Runs `get_blocking` on a blocking thread.
-    pub(super) async fn get(self: &Arc<Self>) -> Arc<ClientSecurity> {
+    pub(crate) async fn get(self: &Arc<Self>) -> Arc<ClientSecurity> {
         let credentials = Arc::clone(self);
         let result = spawn_blocking(move || credentials.get_blocking()).await;
         result.unwrap_or_else(|_| Arc::clone(&lock(&self.loaded).security))

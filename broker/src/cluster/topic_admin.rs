@@ -22,7 +22,7 @@ use crate::telemetry::Subscription;
 /// The replication factor that other schema registries use for the schemas topic.
 pub(super) const SCHEMAS_REPLICATION_FACTOR: i16 = 3;
 /// The smallest cluster that keeps accepting `acks=all` writes with two in-sync replicas when a broker fails.
-const FAULT_TOLERANT_BROKERS: usize = 3;
+pub(super) const FAULT_TOLERANT_BROKERS: usize = 3;
 /// Selects the broker's default partition count and replication factor (KIP-464).
 const DEFAULT_LAYOUT: TopicLayout<'static> = TopicLayout { partitions: -1, replication_factor: -1, assignments: &[] };
 
@@ -209,6 +209,10 @@ impl Cluster {
         let ineffective: Vec<_> =
             no_effect_changes(&alteration).into_iter().map(|(key, reason)| (key.to_owned(), reason)).collect();
         self.propose_single(Command::AlterConfigs(vec![alteration])).await?;
+        if resource == ConfigResource::Broker(self.node_id()) {
+            // Make a change of `cordoned.log.dirs` effective before responding. A background task retries a failure.
+            let _ = self.publish_cordon().await;
+        }
         for (key, reason) in ineffective {
             warn!(resource = resource.to_string(), key, reason, "setting is stored but has no effect");
         }

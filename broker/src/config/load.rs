@@ -158,7 +158,11 @@ impl Loader {
     fn build(&mut self) -> Result<BrokerConfig, Vec<String>> {
         self.config.mode = self.config.mode_from_settings();
         let built = BrokerConfig::build(Layers::static_config(&self.config));
-        if built.is_ok() || self.config.is_standalone() || self.config.controller_count() > 1 {
+        if built.is_ok()
+            || self.config.is_standalone()
+            || self.config.controller_count() > 1
+            || self.config.is_joining()
+        {
             return built;
         }
         // The settings are invalid for a cluster member. Try standalone mode, because a node whose data directory was

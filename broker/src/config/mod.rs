@@ -7,6 +7,7 @@
 mod checks;
 mod dynamic;
 mod health_check_address;
+mod join_identity;
 #[cfg(test)]
 mod kafka_samples_tests;
 mod keys;
@@ -46,6 +47,7 @@ pub(crate) use security::http_listener::HttpListener;
 pub(crate) use security::peer_security::PeerSecurity;
 pub(crate) use sources::environment::special_variables;
 pub(crate) use sources::initial_topics::{InitialTopic, KEYS as INITIAL_TOPICS_KEYS};
+pub(crate) use sources::quorum_settings::{DEFAULT_CONTROLLER_PORT, address as member_address};
 pub(crate) use sources::roles::Roles;
 pub use sources::static_config::ConfigSource;
 pub(crate) use values::http::HttpService;

@@ -11,7 +11,7 @@ use state::cluster::Image;
 
 use super::resolved::broker_config::BrokerConfig;
 use super::resolved::membership::Membership;
-use super::sources::quorum_settings::{VOTERS_KEY, parse_node};
+use super::sources::quorum_settings::{DEFAULT_CLIENT_PORT, DEFAULT_CONTROLLER_PORT, VOTERS_KEY, parse_node};
 use super::sources::roles::Roles;
 use super::sources::setting::{Origin, Setting};
 use super::sources::static_config::{ConfigSource, UnlistedEndpoint};
@@ -33,6 +33,8 @@ pub(crate) enum ClusterLayout {
     MultiVoter,
     /// A broker-only or controller-only node, or a combined node whose controller list names only another node.
     Dependent,
+    /// A node with `ottla.join`.
+    Joining,
 }
 
 /// The name and addresses that identify this machine.
@@ -75,6 +77,7 @@ impl ConfigSource {
         let name = hostname();
         let machine = LocalMachine { name: &name, owns_host: &is_local };
         let is_listed = match self.running_roles() {
+            _ if self.is_joining() || self.is_first_member => false,
             Roles::Broker => false,
             _ => membership.nodes.len() > 1 || self.lists_itself(&config),
         };
@@ -83,14 +86,32 @@ impl ConfigSource {
             (true, _) => identify(membership, hints, &machine)?,
             (false, _) => (unlisted_id(membership, hints, &machine)?, None),
         };
-        self.unlisted_endpoint = (!is_listed).then(|| unlisted_endpoint(&config, membership, &machine));
+        // An observer with a list of several controllers advertises its host name, unless its listener is elsewhere.
+        let is_elsewhere =
+            |host: &str| !is_wildcard(host) && !resolve_host(&name).iter().any(|ip| resolve_host(host).contains(ip));
+        let needs_endpoint = !is_listed || own_entry.is_none() && is_elsewhere(hints.host);
+        self.unlisted_endpoint = needs_endpoint.then(|| unlisted_endpoint(&config, membership, &machine));
         self.own_node = own_entry;
         self.hostname = machine.name.to_owned();
+        if self.is_joining() || self.is_first_member {
+            self.adjust_joined_endpoint(&config, &membership.nodes[0]);
+        }
         if hints.node_id.is_none() {
             let setting = Setting { value: node_id.to_string(), origin: Origin::NodeList };
             self.settings.insert("node.id", setting);
         }
         Ok(self)
+    }
+
+    /// Gives a node of a cluster that grew by `--join` the controller address at which the other members expect it.
+    fn adjust_joined_endpoint(&mut self, config: &BrokerConfig, first_listed: &MemberAddress) {
+        let Some(endpoint) = &mut self.unlisted_endpoint else { return };
+        endpoint.port = self.stored_controller_port.unwrap_or_else(|| config.automatic_controller_port());
+        if self.is_first_member && is_local(&first_listed.host) {
+            (endpoint.advertised_host, endpoint.port) = (first_listed.host.clone(), first_listed.port);
+        }
+        // Other machines need not be able to resolve this one's host name, so clients and brokers get the same host.
+        self.hostname.clone_from(&endpoint.advertised_host);
     }
 
     /// Whether the only entry of the controller list names this node. A malformed entry counts as this node. May block
@@ -126,6 +147,7 @@ impl ConfigSource {
     /// Determines the layout. `config` must be built from these settings. May block on DNS.
     pub(crate) fn layout(&self, config: &BrokerConfig) -> ClusterLayout {
         match (self.roles(), self.controller_count()) {
+            _ if self.is_joining() => ClusterLayout::Joining,
             (Roles::Combined, 0) => ClusterLayout::Single,
             (Roles::Combined, 1) if self.lists_itself(config) => ClusterLayout::OnlyVoter,
             (Roles::Combined, 2..) => ClusterLayout::MultiVoter,
@@ -138,6 +160,20 @@ impl BrokerConfig {
     /// Returns `node.id` if it is set, or else the id stored in the data directory.
     pub(crate) fn configured_or_stored_node_id(&self) -> i32 {
         if self.has_node_id { self.node_id } else { stored_id(self.data_dir()).unwrap_or(self.node_id) }
+    }
+
+    /// Whether `node.id` is neither set nor stored in the data directory.
+    pub(crate) fn lacks_node_id(&self) -> bool {
+        !self.has_node_id && stored_id(self.data_dir()).is_none()
+    }
+
+    /// The controller port of a node without a configured one: the default if the node serves clients on the default port,
+    /// or else 0 for any port, because other nodes may share its machine.
+    pub(super) fn automatic_controller_port(&self) -> u16 {
+        let has_port = |port: u16| self.listeners.iter().any(|listener| listener.port == port);
+        let uses_defaults =
+            self.listeners.is_empty() || has_port(DEFAULT_CLIENT_PORT) && !has_port(DEFAULT_CONTROLLER_PORT);
+        if uses_defaults { DEFAULT_CONTROLLER_PORT } else { 0 }
     }
 }
 
@@ -203,7 +239,7 @@ fn resolve_host(host: &str) -> Vec<IpAddr> {
     (host, 0).to_socket_addrs().map(|all| all.map(|address| address.ip()).collect()).unwrap_or_default()
 }
 
-fn is_wildcard(host: &str) -> bool {
+pub(super) fn is_wildcard(host: &str) -> bool {
     host.is_empty() || host.parse().is_ok_and(|address: IpAddr| address.is_unspecified())
 }
 
@@ -273,18 +309,21 @@ fn pod_ordinal(name: &str) -> Option<i32> {
     name.split('.').next()?.rsplit_once('-')?.1.parse().ok().filter(|n| (0..i32::MAX).contains(n))
 }
 
-fn is_local(host: &str) -> bool {
+pub(super) fn is_local(host: &str) -> bool {
     // An address is local if it can be bound.
     (host, 0).to_socket_addrs().is_ok_and(|mut all| all.any(|address| UdpSocket::bind(address).is_ok()))
 }
 
-/// Reads the node id from `meta.properties`. Returns `None` on any error, because a later startup step validates the
-/// file.
 fn stored_id(data_dir: &Path) -> Option<i32> {
+    stored_property(data_dir, "node.id")?.parse().ok()
+}
+
+/// Reads a value from `meta.properties`. Returns `None` on any error, because a later startup step validates the file.
+pub(super) fn stored_property(data_dir: &Path, key: &str) -> Option<String> {
     let file = std::fs::File::open(data_dir.join("meta.properties")).ok()?;
     let bytes = declared::read_limited(file, MAX_META_FILE_BYTES).ok()??;
     let ids = properties::parse(&bytes).ok()?;
-    ids.iter().find(|property| property.key == "node.id")?.value.trim().parse().ok()
+    Some(ids.iter().find(|property| property.key == key)?.value.trim().to_owned())
 }
 
 #[cfg(test)]

@@ -31,6 +31,8 @@ const CONTROLLER_API_KEYS: &[i16] = &[
     DescribeUserScramCredentialsRequest::KEY,
     AlterUserScramCredentialsRequest::KEY,
     DescribeQuorumRequest::KEY,
+    AddRaftVoterRequest::KEY,
+    RemoveRaftVoterRequest::KEY,
     UpdateFeaturesRequest::KEY,
     DescribeClusterRequest::KEY,
     UnregisterBrokerRequest::KEY,

@@ -96,6 +96,7 @@ fn validate_reassignment(
         None => {}
         Some(replicas) => {
             check_replicas(image, replicas)?;
+            image.check_accept_replicas(replicas.iter().copied().filter(|id| !partition.replicas.contains(id)))?;
             let (before, after) = (partition.replication_factor(), replicas.len());
             if !allow_rf_change && before != after {
                 let message = format!("The reassignment would change the replication factor from {before} to {after}.");

@@ -46,6 +46,19 @@ impl Context {
         self.check(operation, Resource::CLUSTER).map_err(default_error)
     }
 
+    /// Requires that a request that names a cluster names this one.
+    ///
+    /// # Errors
+    /// `INCONSISTENT_CLUSTER_ID`.
+    pub(super) fn check_cluster_id(&self, cluster_id: Option<&str>) -> Result<(), ApiError> {
+        let own_id = self.broker.cluster().quorum().cluster_id();
+        if cluster_id.is_none_or(|cluster_id| cluster_id == own_id) {
+            return Ok(());
+        }
+        let message = format!("The request is for another cluster. This cluster's ID is {own_id}.");
+        Err(ApiError::new(ErrorCode::INCONSISTENT_CLUSTER_ID, message))
+    }
+
     /// Requires `Create` on either the cluster or the topic.
     ///
     /// # Errors

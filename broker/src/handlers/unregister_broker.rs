@@ -2,13 +2,15 @@
 
 use protocol::messages::UnregisterBrokerRequest;
 use protocol::messages::unregister_broker::*;
+use raft::QuorumChange;
 use state::acl::Operation;
-use state::cluster::{ApiError, Command};
+use state::cluster::ApiError;
 use tracing::{info, warn};
 
 use crate::context::Context;
 
-/// Unregisters an offline broker. Unlike Kafka, rejects a live broker, whose clients would otherwise be stranded.
+/// Unregisters an offline broker, whose node also leaves the metadata quorum. Unlike Kafka, rejects a live broker,
+/// whose clients would otherwise be stranded.
 pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -> UnregisterBrokerResponse {
     let (broker_id, client_id) = (request.broker_id, &*context.client_id);
     match unregister(&context, broker_id).await {
@@ -26,5 +28,5 @@ pub(crate) async fn handle(context: Context, request: UnregisterBrokerRequest) -
 async fn unregister(context: &Context, broker_id: i32) -> Result<(), ApiError> {
     context.check_cluster(Operation::Alter)?;
     context.broker.image().check_unregistration(broker_id)?;
-    context.broker.cluster().propose_single(Command::UnregisterBroker(broker_id)).await
+    context.broker.cluster().change_quorum(QuorumChange::UnregisterBroker(broker_id)).await
 }

@@ -17,7 +17,7 @@ use crate::config::{HttpListener, Listener, Roles};
 use crate::health::Health;
 use crate::{metrics, panics};
 
-const INDEX: &str = "/livez\n/readyz\n/metrics\n/public_metrics\n/version\n";
+const INDEX: &str = "/livez\n/readyz\n/restartz\n/metrics\n/public_metrics\n/version\n";
 
 /// The routes served on `ottla.http.listener`.
 pub(crate) struct MainRoutes {
@@ -49,6 +49,10 @@ impl MainRoutes {
             "/livez" | "/healthz" => HttpResponse::text(200, "ok\n"),
             "/readyz" => match self.health.check_ready() {
                 Ok(()) => HttpResponse::text(200, "ready\n"),
+                Err(reason) => HttpResponse::text(503, format!("{reason}\n")),
+            },
+            "/restartz" => match self.health.check_restartable().await {
+                Ok(()) => HttpResponse::text(200, "safe to restart\n"),
                 Err(reason) => HttpResponse::text(503, format!("{reason}\n")),
             },
             "/metrics" => self.metrics(request, metrics::MetricSet::Kafka).await,
@@ -126,7 +130,7 @@ impl Routes for MainRoutes {
     fn policy(&self, method: &str, path: &str, query: &str) -> RoutePolicy {
         let requires_authn = match path {
             // The kubelet's probes have no credentials.
-            "/livez" | "/healthz" | "/readyz" => false,
+            "/livez" | "/healthz" | "/readyz" | "/restartz" => false,
             "/metrics" | "/public_metrics" | "/version" => self.metrics_require_authn,
             // The console's static files contain no data; each API call is authorized separately.
             path if path == "/" || path.starts_with("/console/") => false,

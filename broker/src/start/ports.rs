@@ -60,16 +60,27 @@ pub(super) fn bind_controllers(
     let own = membership.own_node.as_ref().map(|own| (own.host.clone(), own.port));
     let advertised =
         own.or(first_endpoint).ok_or_else(|| BrokerError::Config("no controller listener is configured".to_owned()))?;
-    let (nodes, secret) = (membership.nodes.clone(), membership.cluster_secret());
-    let tls = member_tls(membership, certificates).map_err(BrokerError::Config)?;
+    Ok(MultiNodeConfig { sockets, advertised, ..outbound_only(config, membership, certificates)? })
+}
+
+/// Returns the settings for connecting to the controllers, without a listener of this node's own.
+///
+/// # Errors
+/// If the TLS settings are invalid.
+pub(super) fn outbound_only(
+    config: &BrokerConfig,
+    membership: &Membership,
+    certificates: &[Arc<ListenerCertificates>],
+) -> Result<MultiNodeConfig, BrokerError> {
+    let discovered = &config.layers.source().discovered_controllers;
     Ok(MultiNodeConfig {
-        sockets,
-        advertised,
-        voters: nodes,
+        sockets: Vec::new(),
+        advertised: (config.listeners.first().map_or_else(String::new, |listener| listener.host.clone()), 0),
+        voters: if discovered.is_empty() { membership.nodes.clone() } else { discovered.clone() },
         role: config.node_role(),
-        secret,
+        secret: membership.cluster_secret(),
         peer_authn: config.peer_check(),
-        tls,
+        tls: member_tls(membership, certificates).map_err(BrokerError::Config)?,
     })
 }
 

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use client::health::Topology;
 use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, fetch_committed, health};
+use protocol::messages::ApiVersionsRequest;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
+use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
 use security::escape::ShellOperand;
 use tokio::time::timeout;
 
@@ -41,7 +43,10 @@ pub(super) async fn fault_tolerance(
     metadata: &MetadataResponse,
 ) -> Vec<Finding> {
     let (connection, voters) = (&broker.connection, &members.voters[..]);
-    let listed = listed_controllers(connection, broker.node_id).await;
+    let nodes = describe_nodes(connection).await.unwrap_or_default();
+    // With dynamic membership, the list does not say which nodes should vote.
+    let listed =
+        if nodes.has_dynamic_membership { Vec::new() } else { listed_controllers(connection, broker.node_id).await };
     let min_isrs = min_isrs(connection, metadata, |partition| partition.isr_nodes.len() > 1).await;
     let topology = Topology { metadata, min_isrs: &min_isrs, brokers: &members.cluster.brokers, voters };
     if topology.nodes().len() < 2 && listed.len() < 2 {
@@ -53,8 +58,24 @@ pub(super) async fn fault_tolerance(
     } else {
         health::quorum(voters, &listed)
     };
+    for id in nodes.nodes.iter().filter(|node| node.is_being_removed).map(|node| node.node_id) {
+        let remedy =
+            format!("wait for that with `ottla cluster remove {id}`, which reports any obstacle, or add --cancel");
+        findings.push(Finding::warn("quorum", format!("node {id} is being removed"), remedy));
+    }
     findings.extend(topology.failures());
     findings
+}
+
+/// Lists the nodes with Ottla's own API. Returns `None` for a broker without it, which would close the connection.
+async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> {
+    let request = ApiVersionsRequest {
+        client_software_name: "ottla".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+    };
+    let features = connection.send(&request).await.ok()?.supported_features;
+    features.iter().find(|feature| feature.name == health::METADATA_VERSION_FEATURE)?;
+    connection.send_version(&RemoveNodesRequest::default(), 0).await.ok()
 }
 
 /// Checks consumer lag, and warns about groups with a lag of at least `lag_threshold` records.

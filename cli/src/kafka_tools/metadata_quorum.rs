@@ -1,10 +1,10 @@
-//! `kafka-metadata-quorum`: describes the metadata quorum.
+//! `kafka-metadata-quorum`: describes the metadata quorum, and adds or removes its voters.
 
 use protocol::Uuid;
 
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::table::table;
-use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, subcommand, to_java_failure};
+use super::{BOOTSTRAP_CONTROLLER, cluster_endpoint, quorum_voters, subcommand, to_java_failure};
 use crate::admin::quorum::{self, QuorumInfo, ReplicaState};
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
@@ -13,22 +13,17 @@ use crate::terminal_output::print_text;
 pub(crate) const FLAGS: &[Flag] = &[
     value("bootstrap-server", "host:port", "Comma-separated list of brokers to connect to"),
     BOOTSTRAP_CONTROLLER,
-    value("command-config", "file", "Client properties file"),
+    value(
+        "command-config",
+        "file",
+        "Client properties file; for add-controller, also the new controller's configuration",
+    ),
     switch("status", "describe: show a summary of the quorum"),
     switch("replication", "describe: show the replication progress of each node"),
     switch("human-readable", "describe --replication: show timestamps as elapsed time"),
-    value("controller-id", "n", "remove-controller: not supported; quorum membership is set in the node configuration")
-        .with_aliases(&["i"]),
-    value(
-        "controller-directory-id",
-        "id",
-        "remove-controller: not supported; quorum membership is set in the node configuration",
-    )
-    .with_aliases(&["d"]),
-    switch(
-        "dry-run",
-        "add-controller, remove-controller: not supported; quorum membership is set in the node configuration",
-    ),
+    value("controller-id", "n", "remove-controller: ID of the voter").with_aliases(&["i"]),
+    value("controller-directory-id", "id", "remove-controller: directory ID of the voter").with_aliases(&["d"]),
+    switch("dry-run", "add-controller, remove-controller: show the change without making it"),
 ];
 
 const COLUMNS: [&str; 7] =
@@ -50,27 +45,9 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
             let text = "One of --status or --replication must be specified with describe sub-command";
             Err(Failure::Input(text.into()))
         }
-        (command, ..) => Err(unsupported_change_error(parsed, command)),
+        ("add-controller", ..) => quorum_voters::add(parsed).await,
+        _ => quorum_voters::remove(parsed).await,
     }
-}
-
-/// Returns the error for `add-controller` and `remove-controller`, which are unsupported because quorum membership
-/// comes from the node configuration.
-fn unsupported_change_error(parsed: &ParsedArgs, command: &str) -> Failure {
-    if command == "remove-controller" {
-        for flag in ["controller-id", "controller-directory-id"] {
-            if !parsed.has(flag) {
-                return Failure::Usage(format!("error: argument --{flag} is required"));
-            }
-        }
-    } else if !parsed.has("command-config") {
-        let text = "You must supply the configuration file of the controller you are adding when using add-controller.";
-        return Failure::Input(text.into());
-    }
-    let api = if command == "remove-controller" { "REMOVE_RAFT_VOTER" } else { "ADD_RAFT_VOTER" };
-    Failure::Input(format!(
-        "org.apache.kafka.common.errors.UnsupportedVersionException: The node does not support {api}"
-    ))
 }
 
 async fn status(parsed: &ParsedArgs) -> Result<String, Failure> {

@@ -34,6 +34,7 @@ mod perf_latency;
 mod perf_payload;
 mod perf_producer;
 mod producer_perf_test;
+mod quorum_voters;
 mod reassign_partitions;
 mod release_features;
 mod schema_formatter;

@@ -25,7 +25,7 @@ pub(crate) struct BalanceArgs {
     /// Make the moves, instead of only showing them
     #[arg(long)]
     execute: bool,
-    /// Move all replicas off these brokers, so that they can be removed
+    /// Move all replicas off these brokers, which stay in the cluster (see also `ottla cluster remove`)
     #[arg(long, value_name = "ID,…", value_delimiter = ',')]
     drain: Vec<i32>,
     /// Set the bytes per second, such as 20MiB, that each broker sends or receives for running and later
@@ -107,8 +107,11 @@ pub(crate) async fn run(cluster: &Cluster, args: &BalanceArgs) -> Outcome {
     }
     match args.drain[..] {
         [] => eprintln!("the cluster is balanced"),
-        [id] => eprintln!("broker {id} has no replicas; stop it before new topics are created"),
-        _ => eprintln!("brokers {} have no replicas; stop them before new topics are created", commas(&args.drain)),
+        [id] => eprintln!("broker {id} has no replicas, but gets new ones until it is cordoned or removed"),
+        _ => eprintln!(
+            "brokers {} have no replicas, but get new ones until they are cordoned or removed",
+            commas(&args.drain)
+        ),
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Moves replicas between brokers: `ottla cluster balance`, and changes of a topic's replication factor.
+//! Moves replicas between brokers: `ottla cluster balance` and `remove`, and changes of a topic's replication factor.
 //!
 //! The `replica-planner` crate chooses the moves, and they are all submitted to the controller at once. They are then in
 //! the metadata log, so they continue if this command is interrupted or the controller fails over. The brokers throttle
@@ -6,6 +6,7 @@
 
 pub(crate) mod balance;
 mod progress;
+pub(crate) mod remove_nodes;
 pub(crate) mod replication_factor;
 mod report;
 mod snapshot;

@@ -36,10 +36,8 @@ impl Snapshot {
         let mut snapshot = Snapshot::default();
         for broker in described.brokers {
             let is_up = !broker.is_fenced;
-            if is_up {
-                snapshot.load_sizes(cluster, broker.broker_id).await?;
-            }
-            snapshot.layout.brokers.insert(broker.broker_id, Broker { rack: broker.rack, is_up });
+            let is_cordoned = is_up && snapshot.load_log_dirs(cluster, broker.broker_id).await?;
+            snapshot.layout.brokers.insert(broker.broker_id, Broker { rack: broker.rack, is_up, is_cordoned });
         }
         for topic in topics {
             let topic = topic?;
@@ -63,12 +61,13 @@ impl Snapshot {
         Ok(snapshot)
     }
 
-    /// Adds one broker's replica sizes and free space.
-    async fn load_sizes(&mut self, cluster: &Cluster, broker_id: i32) -> Result<(), ClientError> {
+    /// Adds one broker's replica sizes and free space. Returns whether all its directories are cordoned.
+    async fn load_log_dirs(&mut self, cluster: &Cluster, broker_id: i32) -> Result<bool, ClientError> {
         let Some(dirs) = nodes::log_dirs_if_reachable(cluster, broker_id, None).await? else {
             self.unreachable.insert(broker_id);
-            return Ok(());
+            return Ok(false);
         };
+        let is_cordoned = !dirs.is_empty() && dirs.iter().all(|dir| dir.is_cordoned);
         for dir in dirs {
             if let Ok(free_bytes) = u64::try_from(dir.usable_bytes) {
                 *self.free_bytes.entry(broker_id).or_default() += free_bytes;
@@ -82,7 +81,7 @@ impl Snapshot {
                 }
             }
         }
-        Ok(())
+        Ok(is_cordoned)
     }
 
     /// Returns the topics that brokers store but that the metadata did not list: the user may not describe them, or they

@@ -24,7 +24,8 @@ pub fn balance<'a>(layout: &'a Layout, drained: &BTreeSet<i32>) -> Result<Vec<Mo
     if let Some(id) = drained.iter().find(|id| !layout.brokers.contains_key(id) && !assigned.contains(id)) {
         return Err(PlanError::UnknownBroker(*id));
     }
-    if let Some(id) = assigned.iter().find(|id| !drained.contains(id) && !placement.loads.contains_key(id)) {
+    let is_up = |id: &i32| layout.brokers.get(id).is_some_and(|broker| broker.is_up);
+    if let Some(id) = assigned.iter().find(|id| !drained.contains(id) && !is_up(id)) {
         return Err(PlanError::BrokerDown(*id));
     }
     for partition in 0..layout.partitions.len() {

@@ -20,6 +20,8 @@ pub struct Broker {
     pub rack: Option<String>,
     /// False if the broker is fenced.
     pub is_up: bool,
+    /// Whether the broker keeps its replicas but takes no new ones.
+    pub is_cordoned: bool,
 }
 
 /// A partition and its replicas.

@@ -21,9 +21,10 @@ pub(crate) struct Placement<'a> {
 }
 
 impl<'a> Placement<'a> {
-    /// Starts from the current assignment. Brokers that are down or `excluded` receive no replicas.
+    /// Starts from the current assignment. Brokers that are down, cordoned or `excluded` receive no replicas.
     pub(crate) fn new(layout: &'a Layout, excluded: &BTreeSet<i32>) -> Placement<'a> {
-        let usable = layout.brokers.iter().filter(|(id, broker)| broker.is_up && !excluded.contains(id));
+        let usable =
+            layout.brokers.iter().filter(|(id, broker)| broker.is_up && !broker.is_cordoned && !excluded.contains(id));
         let loads = usable.map(|(id, _)| (*id, Load::default())).collect();
         let mut placement = Placement { layout, replicas: vec![Vec::new(); layout.partitions.len()], loads };
         for (partition, current) in layout.partitions.iter().enumerate() {
@@ -117,14 +118,18 @@ impl<'a> Placement<'a> {
     /// # Errors
     /// If such a partition is offline or already being reassigned.
     pub(crate) fn into_moves(self) -> Result<Vec<Move<'a>>, PlanError> {
+        let check = |planned: Move<'a>| match planned.partition {
+            partition if partition.is_reassigning => Err(PlanError::Reassigning(partition.to_string())),
+            partition if partition.leader.is_none() => Err(PlanError::Offline(partition.to_string())),
+            _ => Ok(planned),
+        };
+        self.into_unchecked_moves().into_iter().map(check).collect()
+    }
+
+    /// Like `into_moves`, for a caller that has changed only partitions that can move.
+    pub(crate) fn into_unchecked_moves(self) -> Vec<Move<'a>> {
         let planned = self.layout.partitions.iter().zip(self.replicas);
         let changed = planned.filter(|(partition, replicas)| partition.replicas != *replicas);
-        changed
-            .map(|(partition, replicas)| match partition.leader {
-                _ if partition.is_reassigning => Err(PlanError::Reassigning(partition.to_string())),
-                None => Err(PlanError::Offline(partition.to_string())),
-                Some(_) => Ok(Move { partition, replicas }),
-            })
-            .collect()
+        changed.map(|(partition, replicas)| Move { partition, replicas }).collect()
     }
 }

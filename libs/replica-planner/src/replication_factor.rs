@@ -32,6 +32,25 @@ pub fn change_replication_factor<'a>(
     placement.into_moves()
 }
 
+/// Plans the moves that add replicas to the partitions of `topics`, up to `factor` or as far as brokers are available.
+/// Partitions that are offline or being reassigned are left for a later plan.
+pub fn raise_replication_factor<'a>(
+    layout: &'a Layout,
+    topics: &BTreeSet<&str>,
+    factor: NonZeroUsize,
+) -> Vec<Move<'a>> {
+    let mut placement = Placement::new(layout, &BTreeSet::new());
+    for (partition, current) in layout.partitions.iter().enumerate() {
+        let can_gain = topics.contains(&*current.topic) && current.leader.is_some() && !current.is_reassigning;
+        for _ in (current.replicas.len()..factor.get()).filter(|_| can_gain) {
+            if let Some(broker) = placement.best_broker(partition) {
+                placement.add(partition, broker);
+            }
+        }
+    }
+    placement.into_unchecked_moves()
+}
+
 /// Chooses the follower to remove: one that is out of sync, or else one in the partition's most crowded rack, or else
 /// the one on the most loaded broker.
 fn least_useful_replica(placement: &Placement<'_>, partition: usize) -> Option<i32> {

@@ -6,14 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 
 use replica_planner::{
-    Broker, Layout, Move, Partition, PlanError, balance, change_replication_factor, check_disk_space,
+    Broker, Layout, Move, Partition, PlanError, balance, change_replication_factor, check_disk_space, drain,
+    raise_replication_factor,
 };
 
 const GIB: u64 = 1 << 30;
 
 /// Brokers 1, 2 and so on, with one character of `racks` each.
 fn cluster(racks: &str) -> Layout {
-    let brokers = (1..).zip(racks.chars()).map(|(id, rack)| (id, Broker { rack: Some(rack.into()), is_up: true }));
+    let brokers = (1..)
+        .zip(racks.chars())
+        .map(|(id, rack)| (id, Broker { rack: Some(rack.into()), is_up: true, is_cordoned: false }));
     Layout { brokers: brokers.collect(), partitions: Vec::new() }
 }
 
@@ -204,4 +207,45 @@ fn moves_must_fit_the_free_space_of_each_receiving_broker() {
     let check = |free_bytes| check_disk_space(&moves, &[(1, 0), (2, free_bytes)].into());
     assert_eq!(check(2 * GIB), Ok(()));
     assert!(check(GIB).unwrap_err().to_string().starts_with("broker 2 would receive 2048 MiB but has only 1024 MiB"));
+}
+
+fn targets(moves: &[Move<'_>]) -> Vec<(i32, Vec<i32>)> {
+    moves.iter().map(|planned| (planned.partition.index, planned.replicas.clone())).collect()
+}
+
+#[test]
+fn draining_moves_only_the_departing_replicas_even_with_a_broker_down() {
+    let mut layout = cluster("aaaaa");
+    add_partition(&mut layout, "t", &[5, 1], 0);
+    add_partition(&mut layout, "t", &[1, 2], 0);
+    add_partition(&mut layout, "t", &[1, 5], 0);
+    add_partition(&mut layout, "t", &[5], 0);
+    layout.brokers.get_mut(&2).unwrap().is_up = false;
+    (layout.partitions[2].is_reassigning, layout.partitions[3].leader) = (true, None);
+    let moves = drain(&layout, &BTreeSet::from([5]), false).unwrap();
+    assert_eq!(targets(&moves), [(0, vec![3, 1]), (2, vec![1, 4])]);
+    let rest = drain(&applied(&layout, &moves), &BTreeSet::from([5]), false).map(|moves| moves.len());
+    assert_eq!(rest, Err(PlanError::Offline("t-3".into())));
+}
+
+#[test]
+fn draining_lowers_the_factor_only_to_the_number_of_remaining_brokers() {
+    let (mut layout, drained) = (cluster("aaaa"), BTreeSet::from([3, 4]));
+    add_partition(&mut layout, "t", &[3, 4, 1], 0);
+    assert!(matches!(drain(&layout, &drained, false), Err(PlanError::TooFewBrokers { replicas: 3, .. })));
+    assert_eq!(targets(&drain(&layout, &drained, true).unwrap()), [(0, vec![2, 1])]);
+    layout.brokers.get_mut(&2).unwrap().is_up = false;
+    assert!(matches!(drain(&layout, &drained, true), Err(PlanError::TooFewBrokers { replicas: 2, .. })));
+}
+
+#[test]
+fn cordoned_broker_keeps_its_replicas_and_gets_none() {
+    let mut layout = cluster("aaa");
+    add_partition(&mut layout, "kept", &[3], 0);
+    (0..4).for_each(|_| add_partition(&mut layout, "t", &[1], 0));
+    layout.brokers.get_mut(&3).unwrap().is_cordoned = true;
+    let count = |partition: &Partition, id| u64::from(partition.replicas.contains(&id));
+    assert_eq!(per_broker(&balanced(&layout, &[]).0, count), [2, 2, 1]);
+    let raised = raise_replication_factor(&layout, &BTreeSet::from(["t"]), NonZeroUsize::new(3).unwrap());
+    assert_eq!(per_broker(&applied(&layout, &raised), count), [4, 4, 1]);
 }

@@ -1,6 +1,7 @@
 //! One module per API, declaring its request and response in every released version up to Kafka 4.3.
 //!
-//! Versions that Kafka marks as unstable are omitted, because their layout may still change.
+//! Versions that Kafka marks as unstable are omitted, because their layout may still change. `prepare_join` and
+//! `remove_nodes` are Ottla's own APIs, and are not part of [`ALL`].
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -58,8 +59,10 @@ pub mod offset_commit;
 pub mod offset_delete;
 pub mod offset_fetch;
 pub mod offset_for_leader_epoch;
+pub mod prepare_join;
 pub mod produce;
 pub mod push_telemetry;
+pub mod remove_nodes;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
 pub mod sasl_authenticate;

@@ -42,10 +42,16 @@ impl Node {
             error = self.log_progress(&reason) => Err(error),
             _ = is_removed.wait_for(|is_removed| *is_removed) => Err(RaftError::Mismatch {
                 path: self.dir.clone(),
-                reason: "this node was removed from the cluster while it was down; start it again to see how to proceed".to_owned(),
+                reason: self.removal_message(),
             }),
             reason = self.wait_for_failure() => Err(RaftError::Mismatch { path: self.dir.clone(), reason }),
         }
+    }
+
+    fn removal_message(&self) -> String {
+        let remedy =
+            "To add it again, restart it; if `ottla cluster remove` removed it, empty its data directory first";
+        format!("node {} was removed from the cluster. {remedy}", self.me.node_id)
     }
 
     async fn await_committed(&self, handles: &RaftHandles, reason: &Mutex<Option<String>>) -> Result<(), RaftError> {

@@ -269,10 +269,10 @@ impl Leader<'_> {
 
     async fn unregister_broker(&self, broker_id: i32) -> Result<(), ApiError> {
         self.handles.published.image().check_unregistration(broker_id)?;
-        let is_running = self.candidates().iter().any(|member| node_id(member.id) == broker_id && member.is_ready);
-        // Keep the member if it is running, for example as a controller only, or if older releases are still present.
-        let leaves_quorum =
-            !is_running && self.require_version_without(MetadataVersion::V3, &[broker_id]).await.is_ok();
+        let is_controller_only = |member: &Member| self.node.role_of(member).is_some_and(|role| !role.is_broker);
+        let stays = self.members().any(|(_, member)| member.node_id == broker_id && is_controller_only(member));
+        // While older releases are present, only the registration can be removed.
+        let leaves_quorum = !stays && self.require_version_without(MetadataVersion::V3, &[broker_id]).await.is_ok();
         let command = match leaves_quorum {
             true => Command::ChangeNodes(NodeChange::Unregister(broker_id)),
             false => Command::UnregisterBroker(broker_id),

@@ -92,8 +92,9 @@ async fn call(node: &Node, target: CallTarget, request: Request) -> Result<Reply
         ))),
         Ok(response) => Ok(response.reply),
         Err(CallError::HandshakeRejected(reason)) => {
-            let reason = reason.to_string().replace(&format!("node {UNASSIGNED_NODE_ID}"), "the joining node");
-            Err(ContactError::Refused(reason))
+            let own_name = format!("node {UNASSIGNED_NODE_ID}");
+            let reason = reason.to_string().replace(&format!("{own_name} at {}", node.me.address), &own_name);
+            Err(ContactError::Refused(reason.replace(&own_name, "the joining node")))
         }
         Err(error) => Err(match error.tls_failure() {
             Some(reason) => ContactError::Refused(format!("the TLS handshake failed: {reason}")),

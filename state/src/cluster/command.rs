@@ -257,10 +257,12 @@ pub struct Reassignment {
 /// A reassignment that applies only if the partition is as the planner saw it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaMove {
-    /// The partition's replicas when the move was planned, including any that were being added or removed.
+    /// The partition.
+    pub partition: PartitionId,
+    /// The partition's replicas when the move was planned, without any that a reassignment was removing.
     pub expected_replicas: Vec<i32>,
-    /// The reassignment to start, or to cancel.
-    pub reassignment: Reassignment,
+    /// The target replicas, preferred leader first.
+    pub replicas: Vec<i32>,
 }
 
 /// A replica's report to the controller about one partition.

@@ -8,6 +8,7 @@ use super::api_error::ApiError;
 use super::command::CommandResult;
 use super::image::Image;
 use super::node_state::{Balancing, NodeChange, NodeState, Removal};
+use super::partition::{NO_LEADER, PartitionState};
 
 impl Image {
     /// The lifecycle state of a node.
@@ -56,7 +57,8 @@ impl Image {
     /// Checks that enough brokers remain for every topic if `node_ids` are removed too.
     ///
     /// # Errors
-    /// `INVALID_REQUEST` if no broker would remain. `INVALID_REPLICATION_FACTOR` if a topic has more replicas than there
+    /// `INVALID_REQUEST` if no broker would remain, or a replica cannot move because its partition is offline.
+    /// `INVALID_REPLICATION_FACTOR` if a topic has more replicas than there
     /// would be brokers, unless `may_lower_factor` is set.
     pub fn check_removal(&self, node_ids: &[i32], may_lower_factor: bool) -> Result<(), ApiError> {
         if !node_ids.iter().any(|id| self.brokers.contains_key(id) || self.has_replicas(*id)) {
@@ -67,6 +69,19 @@ impl Image {
         if remaining == 0 {
             let message = "No broker would remain. Add another broker first.";
             return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+        }
+        for topic in self.topics() {
+            let is_stuck = |partition: &PartitionState| {
+                partition.leader == NO_LEADER && partition.replicas.iter().any(|id| node_ids.contains(id))
+            };
+            if let Some(index) = topic.partitions.iter().position(is_stuck) {
+                let message = format!(
+                    "Partition {}-{index} is offline, so its records cannot be copied. Start a broker that has a replica of \
+                     it, or delete the topic.",
+                    topic.name
+                );
+                return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+            }
         }
         let mut factors = self.topics().flat_map(|topic| {
             topic.partitions.iter().map(move |partition| (&topic.name, partition.replication_factor()))

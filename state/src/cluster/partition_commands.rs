@@ -170,18 +170,18 @@ impl Image {
 
     pub(super) fn move_replicas(&mut self, moves: &[ReplicaMove]) -> Vec<Result<(), ApiError>> {
         let change = |image: &Image, rules: ElectionRules, partition: &mut PartitionState, planned: &ReplicaMove| {
-            let is_cancellation = planned.reassignment.replicas.is_none();
-            if partition.replicas != planned.expected_replicas || partition.is_reassigning() != is_cancellation {
+            let current = partition.replicas.iter().filter(|id| !partition.removing.contains(id));
+            if current.ne(&planned.expected_replicas) {
                 return Err(concurrent_change());
             }
-            image.reassign(rules, partition, &planned.reassignment)
+            let reassignment = Reassignment { partition: planned.partition, replicas: Some(planned.replicas.clone()) };
+            image.reassign(rules, partition, &reassignment)
         };
-        let outcomes = self.update_each_partition(moves, |planned| planned.reassignment.partition, change);
-        for (planned, _) in moves.iter().zip(&outcomes).filter(|(_, outcome)| outcome.is_ok()) {
+        let outcomes = self.update_each_partition(moves, |planned| planned.partition, change);
+        for (planned, outcome) in moves.iter().zip(&outcomes) {
             // The topic loses replicas because the cluster shrinks. It gets them back when the cluster grows again.
-            let Reassignment { partition, replicas } = &planned.reassignment;
-            if replicas.as_ref().is_some_and(|replicas| replicas.len() < planned.expected_replicas.len()) {
-                self.default_factor_topics.insert(partition.topic_id, ());
+            if outcome.is_ok() && planned.replicas.len() < planned.expected_replicas.len() {
+                self.default_factor_topics.insert(planned.partition.topic_id, ());
             }
         }
         outcomes
@@ -189,8 +189,7 @@ impl Image {
 
     /// The number of replicas that a partition has once any reassignment is complete.
     fn replication_factor(&self, id: PartitionId) -> Option<usize> {
-        let partition = self.topic_by_id(id.topic_id)?.partition(id.partition)?;
-        Some(partition.replicas.len() - partition.removing.len())
+        self.topic_by_id(id.topic_id)?.partition(id.partition).map(PartitionState::replication_factor)
     }
 
     fn reassign(

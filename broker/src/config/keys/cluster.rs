@@ -38,6 +38,14 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
          does not open these listeners.",
     ),
     Key::broker(
+        "controller.quorum.auto.join.enable",
+        Boolean,
+        "false",
+        "Whether this node, if it is new to a running cluster, joins as with `ottla.join`: the cluster then chooses its \
+         voters itself, and moves a share of the replicas to this node. The list of controllers only tells nodes where to \
+         connect from then on.",
+    ),
+    Key::broker(
         "controller.quorum.bootstrap.servers",
         List,
         "",

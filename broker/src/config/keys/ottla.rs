@@ -8,6 +8,14 @@ use crate::config::values::{connect, http};
 
 /// The keys, sorted by name.
 pub(crate) static OTTLA_KEYS: &[Key] = &[
+    Key::broker(
+        "ottla.auto.balance.enable",
+        Boolean,
+        "true",
+        "Whether replicas move to a broker that joins with `ottla.join` or `controller.quorum.auto.join.enable`, until it \
+         has its share. Set it to false on the new broker, or for the whole cluster.",
+    )
+    .cluster_wide(),
     Key::unset(
         "ottla.cluster.id",
         String,
@@ -85,6 +93,14 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          authenticates its clients, otherwise `none`.",
     )
     .check(Check::OneOf(http::AUTHN_LEVELS)),
+    Key::broker(
+        "ottla.join",
+        List,
+        "",
+        "Running nodes whose cluster this node joins, as the `host:port` of their inter-broker or controller listeners. \
+         The default port is 9092. One node is enough, and it may be standalone. Without `node.id`, the cluster assigns \
+         an ID. This setting takes precedence over a list of controllers. `--join` sets it.",
+    ),
     Key::broker(
         "ottla.log.format",
         String,
@@ -223,6 +239,14 @@ pub(crate) static OTTLA_KEYS: &[Key] = &[
          instead if `advertised.listeners` is set and `ottla.users` is not.",
     )
     .check(Check::Text(http::check, "host:port, https://host:port, or none")),
+    Key::broker(
+        "ottla.rejoin.after.removal",
+        Boolean,
+        "false",
+        "Whether a node that was removed with `ottla cluster remove` joins again at its next start. If so, it stays idle \
+         after its removal instead of exiting, so that a supervisor does not restart it. Otherwise it needs an empty data \
+         directory to join again.",
+    ),
     Key::unset(
         "ottla.tail.cache.bytes",
         Long,

@@ -13,6 +13,7 @@ use state::liveness::LivenessConfig;
 use state::transaction::TransactionConfig;
 use storage::SharedLimits;
 
+use super::join_config::JoinConfig;
 use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
@@ -47,6 +48,7 @@ pub(crate) struct BrokerConfig {
     pub(in crate::config) has_node_id: bool,
     /// This node's membership in a multi-node cluster; `None` on a single node.
     pub(crate) membership: Option<Arc<Membership>>,
+    pub(crate) join: JoinConfig,
     pub(crate) rack: Option<String>,
     pub(crate) listeners: Vec<Arc<Listener>>,
     /// The name of the inter-broker listener. `None` means each broker's first listener.
@@ -142,13 +144,13 @@ impl BrokerConfig {
         let log_dirs = or_report(values.log_dirs(), &mut problems);
         let network = values.network(&log_dirs.metadata_dir, &mut problems);
         let limits = values.limits();
-        let group = values.group(&limits);
+        let (group, topic_values) = (values.group(&limits), TopicConfig::default_values(&layers));
         problems.extend(group_config_conflicts(&group).into_iter().map(str::to_owned));
-        let topic_values = TopicConfig::default_values(&layers);
         let config = BrokerConfig {
             node_id,
             has_node_id: values.configured_node_id().is_some(),
             membership: network.membership.map(Arc::new),
+            join: values.join(),
             rack: values.text("broker.rack"),
             inter_broker_listener: network.inter_broker_listener,
             inter_broker_security: network.security.inter_broker,
@@ -270,7 +272,8 @@ impl BrokerConfig {
             is_broker: self.roles() != Roles::Controller,
             is_controller: self.roles() != Roles::Broker,
             is_listed: self.membership.as_ref().is_some_and(|membership| membership.own_node.is_some()),
-            ..NodeRole::default()
+            auto_join: self.join.is_automatic,
+            rejoins_after_removal: self.join.rejoins_after_removal,
         }
     }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod broker_config;
 pub(super) mod connect_clusters;
+pub(super) mod join_config;
 pub(super) mod log_dirs;
 pub(super) mod membership;
 pub(super) mod network_config;
@@ -9,4 +10,4 @@ pub(super) mod quota_windows;
 mod sample_client_settings;
 mod subsystems;
 pub(super) mod topic_config;
-mod typed_reader;
+pub(super) mod typed_reader;

@@ -33,7 +33,7 @@ pub(super) fn or_report<T: Default>(value: Result<T, String>, problems: &mut Vec
 }
 
 /// Typed access to broker settings. Each value is guaranteed to have the type that `key_table` declares for its key.
-pub(super) struct TypedReader<'a>(pub(in crate::config) &'a Layers);
+pub(in crate::config) struct TypedReader<'a>(pub(in crate::config) &'a Layers);
 
 impl TypedReader<'_> {
     pub(in crate::config) fn integer(&self, name: &'static str) -> i64 {

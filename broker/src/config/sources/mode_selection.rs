@@ -14,7 +14,7 @@ impl ConfigSource {
     /// Returns the mode that the settings suggest, without DNS lookups or disk access.
     pub(in crate::config) fn mode_from_settings(&self) -> NodeMode {
         match self.roles() {
-            Roles::Combined if self.controller_count() < 2 => NodeMode::Standalone,
+            Roles::Combined if self.controller_count() < 2 && !self.is_joining() => NodeMode::Standalone,
             roles => NodeMode::Member(roles),
         }
     }
@@ -36,11 +36,19 @@ impl ConfigSource {
     ) -> Result<(ConfigSource, Option<String>), String> {
         let voters = stored.map_or(&[][..], |stored| &stored.voters);
         if stored.is_some_and(|stored| stored.is_standalone) {
+            if self.is_joining() {
+                return Err(
+                    "the data directory belongs to a standalone node, whose topics another cluster would not know: \
+                            start this node with an empty data directory (log.dirs), or without --join"
+                        .to_owned(),
+                );
+            }
             let warning = self.standalone_warning();
             return Ok((ConfigSource { mode: NodeMode::Standalone, ..self }, Some(warning)));
         }
         let is_voter = voters.contains(&node_id);
-        if is_voter && voters.len() > 1 && self.controller_count() < 2 {
+        let is_dynamic = stored.is_some_and(|stored| stored.is_dynamic);
+        if is_voter && voters.len() > 1 && self.controller_count() < 2 && !is_dynamic {
             // The configuration lists fewer voters than the metadata log, so this node would remove the other voters
             // once it became leader.
             let voters = voters.iter().map(i32::to_string).collect::<Vec<_>>().join(", ");
@@ -54,9 +62,13 @@ impl ConfigSource {
         }
         let origin = self.name_with_origin(ROLES_KEY);
         if is_voter {
+            let remedy = match is_dynamic {
+                true => "remove its vote with `kafka-metadata-quorum remove-controller`",
+                false => "remove it from the list of controllers on every node",
+            };
             let warning = format!(
                 "{origin} is broker, but this node is a voter of its metadata quorum and stays one; set \
-                 {ROLES_KEY}=broker,controller, or remove it from the list of controllers on every node"
+                 {ROLES_KEY}=broker,controller, or {remedy}"
             );
             return Ok((ConfigSource { mode: NodeMode::Member(Roles::Combined), ..self }, Some(warning)));
         }

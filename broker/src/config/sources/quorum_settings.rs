@@ -1,6 +1,7 @@
 //! Reads Kafka's `process.roles` and `controller.*` settings, and the defaults that follow from them.
 //!
-//! The controller list names the voters. All other members are observers of the quorum.
+//! The controller list names the voters, unless the cluster has dynamic membership. All other members are observers of
+//! the quorum. On a node with `ottla.join`, the addresses in that setting take the place of the list.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -17,9 +18,11 @@ pub(super) const ROLES_KEY: &str = "process.roles";
 const LISTENER_NAMES_KEY: &str = "controller.listener.names";
 pub(in crate::config) const DEFAULT_CONTROLLER_LISTENER: &str = "CONTROLLER";
 pub(in crate::config) const VOTERS_KEY: &str = "controller.quorum.voters";
-pub(super) const BOOTSTRAP_SERVERS_KEY: &str = "controller.quorum.bootstrap.servers";
+pub(in crate::config) const BOOTSTRAP_SERVERS_KEY: &str = "controller.quorum.bootstrap.servers";
+const JOIN_KEY: &str = "ottla.join";
+pub(in crate::config) const DEFAULT_CLIENT_PORT: u16 = 9092;
 /// The controller port in Kafka's sample files.
-pub(in crate::config) const DEFAULT_CONTROLLER_PORT: u16 = 9093;
+pub(crate) const DEFAULT_CONTROLLER_PORT: u16 = 9093;
 /// The default replication factor in a cluster. It tolerates losing one replica while another restarts.
 const DEFAULT_REPLICATION_FACTOR: usize = 3;
 
@@ -27,6 +30,11 @@ impl ConfigSource {
     /// Whether this node runs standalone.
     pub(crate) fn is_standalone(&self) -> bool {
         self.mode == NodeMode::Standalone
+    }
+
+    /// Whether `ottla.join` is set.
+    pub(in crate::config) fn is_joining(&self) -> bool {
+        !self.list_setting(JOIN_KEY).is_empty()
     }
 
     /// Returns `controller.listener.names`, including listeners on which a standalone node serves clients.
@@ -55,8 +63,13 @@ impl ConfigSource {
 
     /// Returns the name and entries of the setting that lists the controllers: `controller.quorum.voters`, or else
     /// `controller.quorum.bootstrap.servers`. The latter also wins if it has several entries and the former has only
-    /// one.
+    /// one. `ottla.join` wins over both.
     pub(in crate::config) fn controller_list(&self) -> Option<(&'static str, Vec<String>)> {
+        if self.is_joining() {
+            let with_port =
+                |entry: String| if entry.contains(':') { entry } else { format!("{entry}:{DEFAULT_CLIENT_PORT}") };
+            return Some((JOIN_KEY, self.list_setting(JOIN_KEY).into_iter().map(with_port).collect()));
+        }
         let lists = [VOTERS_KEY, BOOTSTRAP_SERVERS_KEY].map(|key| (key, self.list_setting(key)));
         let with_min_len = |min_len: usize| lists.iter().find(|(_, entries)| entries.len() >= min_len).cloned();
         with_min_len(2).or_else(|| with_min_len(1))
@@ -124,7 +137,9 @@ impl ConfigSource {
     pub(crate) fn expected_brokers(&self) -> Option<usize> {
         match self.mode {
             NodeMode::Standalone => Some(1),
-            NodeMode::Member(Roles::Combined) => Some(self.controller_count()).filter(|count| *count > 1),
+            NodeMode::Member(Roles::Combined) if !self.is_joining() => {
+                Some(self.controller_count()).filter(|count| *count > 1)
+            }
             NodeMode::Member(_) => None,
         }
     }

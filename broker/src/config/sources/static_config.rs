@@ -27,6 +27,12 @@ pub struct ConfigSource {
     pub(in crate::config) hostname: String,
     /// Where this node accepts quorum connections from the controllers, if it is not in the controller list.
     pub(in crate::config) unlisted_endpoint: Option<UnlistedEndpoint>,
+    /// The controller listeners that a node with `ottla.join` has found.
+    pub(crate) discovered_controllers: Vec<MemberAddress>,
+    /// The port of such a node's controller listener when it last ran.
+    pub(in crate::config) stored_controller_port: Option<u16>,
+    /// Whether this node has no configured controller list, and was standalone until another node joined it.
+    pub(in crate::config) is_first_member: bool,
     /// The accounts defined in the configuration.
     pub(in crate::config) accounts: Accounts,
     /// The entries of the JAAS file.

@@ -40,7 +40,7 @@ fn generate(layout: &Layout, shape: &Shape, random: &mut fastrand::Rng, out: &mu
 #[test]
 fn walker_agrees_with_the_decoder_on_every_request_version() {
     let mut random = fastrand::Rng::with_seed(1);
-    for route in ROUTES.iter() {
+    for route in crate::dispatch::kafka_routes() {
         let api = protocol::messages::ALL.iter().find(|api| api.key == route.key).unwrap();
         for version in route.versions.clone() {
             let (layout, mut body) = (route.request_layout(version), Vec::new());

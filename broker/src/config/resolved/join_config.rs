@@ -1,0 +1,28 @@
+//! The settings that govern how this node joins and leaves a cluster.
+
+use super::typed_reader::TypedReader;
+
+/// How this node joins and leaves a cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct JoinConfig {
+    /// Whether the node joins with `ottla.join` or `controller.quorum.auto.join.enable`, or was standalone until another node
+    /// joined it.
+    pub(crate) is_automatic: bool,
+    /// `ottla.rejoin.after.removal`.
+    pub(crate) rejoins_after_removal: bool,
+    /// `ottla.auto.balance.enable`.
+    pub(crate) balances_new_brokers: bool,
+}
+
+impl TypedReader<'_> {
+    pub(super) fn join(&self) -> JoinConfig {
+        let source = self.0.source();
+        JoinConfig {
+            is_automatic: source.is_joining()
+                || source.is_first_member
+                || self.flag("controller.quorum.auto.join.enable"),
+            rejoins_after_removal: self.flag("ottla.rejoin.after.removal"),
+            balances_new_brokers: self.flag("ottla.auto.balance.enable"),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Turns a standalone node into the first member of a cluster when another node asks to join it.
+//!
+//! The node opens its controller listener and waits until the other node has authenticated there. It then records that
+//! in its data directory and restarts, because a member needs components that a standalone node does not run.
+
+use std::future::pending;
+use std::net::IpAddr;
+use std::path::Path;
+use std::pin::pin;
+use std::sync::Arc;
+
+use raft::{JOINED_FILE, KafkaHandler, MultiNodeConfig, PeerAuthn};
+use storage::{OsDisk, file_io};
+use tracing::{error, info};
+
+use super::ports::bind_controllers;
+use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
+use super::{BrokerError, prepare_certificates};
+use crate::cluster::{Cluster, JoinRequest};
+use crate::config::{BrokerConfig, ConfigSource, member_address};
+
+/// The key under which the marker file holds the address of the controller listener.
+const ADDRESS_KEY: &str = "controller.address=";
+
+/// Returns the address of the controller listener if other nodes have joined the node that owns `data_dir`. Blocks on I/O.
+pub(super) fn stored_address(data_dir: &Path) -> std::io::Result<Option<String>> {
+    let content = file_io::read_file(&OsDisk, &data_dir.join(JOINED_FILE))?.unwrap_or_default();
+    Ok(String::from_utf8_lossy(&content).lines().find_map(|line| line.strip_prefix(ADDRESS_KEY)).map(str::to_owned))
+}
+
+/// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
+/// cluster member. A node whose controller list names only itself (`is_listed`) listens from the start. Any other node
+/// listens once it gets a PrepareJoin request. `serve_kafka` sets up the controller listener's Kafka clients.
+pub(super) async fn wait_for_joiner(
+    cluster: &Cluster,
+    is_listed: bool,
+    serve_kafka: impl Fn(Arc<BrokerConfig>, &KafkaHandler),
+) {
+    let (source, requests) = (cluster.config_source(), cluster.join_requests());
+    let has_observers = !cluster.quorum().status().observers.is_empty();
+    let mut opened = None;
+    if is_listed && has_observers {
+        return record_join(&cluster.config(), None).await;
+    } else if is_listed {
+        let result = open_controller_listener(source.clone()).await;
+        opened = result
+            .inspect_err(|reason| info!("serving standalone; broker-only nodes cannot join this node: {reason}"))
+            .ok();
+    }
+    let (config, multi_node) = loop {
+        if let Some(opened) = opened.take() {
+            break opened;
+        }
+        let JoinRequest { host, local_ip, respond } = requests.receive().await;
+        let result =
+            async { open_controller_listener(with_own_list(source, is_listed, host, local_ip).await?).await }.await;
+        let address = result.as_ref().map(|(_, multi_node)| multi_node.advertised.clone());
+        // The joining node may have given up; it then asks again.
+        let _ = respond.send(address.map_err(ToString::to_string));
+        opened = result.ok();
+    };
+    let advertised = multi_node.advertised.clone();
+    let (quorum, config) = (config.quorum(None), Arc::new(config));
+    serve_kafka(Arc::clone(&config), &quorum.kafka_handler);
+    let mut contacted = pin!(raft::wait_for_joiner(quorum, multi_node));
+    let contacted = loop {
+        tokio::select! {
+            contacted = &mut contacted => break contacted,
+            request = requests.receive() => drop(request.respond.send(Ok(advertised.clone()))),
+        }
+    };
+    match contacted {
+        Ok(()) => record_join(&config, Some(advertised).filter(|_| !is_listed)).await,
+        Err(error) => keep_serving(&error.into()).await,
+    }
+}
+
+/// Returns the settings with a controller list that names only this node.
+async fn with_own_list(
+    source: &ConfigSource,
+    is_listed: bool,
+    host: String,
+    local_ip: IpAddr,
+) -> Result<ConfigSource, BrokerError> {
+    let source = source.clone();
+    if is_listed {
+        return Ok(source);
+    }
+    let config = resolve(&source)?;
+    let address = blocking(move || config.first_member_address(&host, local_ip)).await??;
+    Ok(source.with_first_member(&member_address(&address)))
+}
+
+async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig, MultiNodeConfig), BrokerError> {
+    let config = resolve(&identify_local_node(source.into_member()).await?)?;
+    let Some(membership) = config.membership.as_deref().filter(|_| config.peer_check() != PeerAuthn::Address) else {
+        return Err(BrokerError::Config(
+            "clients must authenticate and nodes would not, so the controller listener stays closed; set \
+             ottla.cluster.secret to the same value on every node"
+                .to_owned(),
+        ));
+    };
+    let membership = membership.with_loopback_listeners_if_local(&config.listeners);
+    let multi_node = bind_controllers(&config, &membership, &prepare_certificates(&config).await?)?;
+    Ok((config, multi_node))
+}
+
+/// Writes the marker file. A node without a controller list stores its `address` there, which then serves as that list.
+async fn record_join(config: &BrokerConfig, address: Option<(String, u16)>) {
+    let mut note = "Other nodes have joined this node, so it starts as a cluster member.\n".to_owned();
+    if let Some((host, port)) = address {
+        note += &format!("{ADDRESS_KEY}{}\n", member_address(&raft::MemberAddress { node_id: None, host, port }));
+    }
+    let path = config.data_dir().join(JOINED_FILE);
+    match blocking(move || file_io::write_file(&OsDisk, &path, note.as_bytes())).await.flatten() {
+        Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
+        Err(error) => keep_serving(&error.into()).await,
+    }
+}
+
+async fn keep_serving(error: &BrokerError) {
+    error!("no node can join this node until it is restarted; it keeps serving standalone: {error}");
+    pending().await
+}

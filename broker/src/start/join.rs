@@ -1,0 +1,146 @@
+//! `--join`: finds the cluster's controllers through a broker or controller address, and gets a node ID if necessary.
+
+use std::time::Duration;
+
+use client::{ClientError, Connection};
+use protocol::ErrorCode;
+use protocol::messages::prepare_join::PrepareJoinRequest;
+use raft::{ClusterContact, ContactError, MemberAddress};
+use security::Secret;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+use tracing::{info, warn};
+
+use super::ports::outbound_only;
+use super::{BrokerError, prepare_certificates};
+use crate::cluster::PeerCredentials;
+use crate::config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, member_address};
+
+const CLIENT_ID: &str = "ottla-join";
+const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);
+const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(1);
+const FIRST_LOG_DELAY: Duration = Duration::from_secs(2);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// The timeout for asking one broker for its controller listener.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+/// Replaces `LOOKUP_TIMEOUT` for a member that restarts. It knows the other members from its log, so it does not depend
+/// on a response.
+const RESTART_LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// Returns the controllers to connect to. Unless this node `is_restarting` as a member, it waits until one of the
+/// `ottla.join` addresses responds.
+///
+/// # Errors
+/// If the cluster refuses this node. The message includes the remedy.
+pub(super) async fn find_cluster(config: &BrokerConfig, is_restarting: bool) -> Result<ClusterContact, BrokerError> {
+    let Some(membership) = config.membership.as_deref() else {
+        return Err(BrokerError::Config("ottla.join names no node".to_owned()));
+    };
+    if is_restarting {
+        return Ok(ClusterContact { controllers: likely_controllers(config, &membership.nodes).await, node_id: None });
+    }
+    let (certificates, needs_node_id) = (prepare_certificates(config).await?, config.lacks_node_id());
+    let contact = async |address: &MemberAddress| {
+        let multi_node = outbound_only(config, membership, &certificates)
+            .map_err(|error| ContactError::Refused(error.to_string()))?;
+        raft::contact_cluster(config.quorum(None), multi_node, address, needs_node_id).await
+    };
+    let (mut backoff, mut log_at) = (RETRY_BACKOFF_MIN, Instant::now() + FIRST_LOG_DELAY);
+    loop {
+        let mut problems = Vec::new();
+        for seed in &membership.nodes {
+            match try_seed(config, seed, &contact).await {
+                Ok(contact) => {
+                    info!(through = member_address(seed), assigned_node_id = contact.node_id, "found the cluster");
+                    return Ok(contact);
+                }
+                Err(ContactError::Refused(reason)) => return Err(refused(seed, &reason)),
+                Err(ContactError::Unavailable(reason)) => problems.push(reason),
+            }
+        }
+        if Instant::now() >= log_at {
+            log_at = Instant::now() + LOG_INTERVAL;
+            warn!(
+                "waiting to join the cluster at {membership}: {}; check the address, that the node runs this release of \
+                 Ottla, and that both nodes have the same security settings",
+                problems.join("; ")
+            );
+        }
+        sleep(backoff).await;
+        backoff = (backoff * 2).min(RETRY_BACKOFF_MAX);
+    }
+}
+
+/// Contacts the cluster through `seed`, which may be the address of a broker or of a controller listener. The likelier
+/// kind is tried first, because the other node logs a warning about the wrong protocol.
+async fn try_seed(
+    config: &BrokerConfig,
+    seed: &MemberAddress,
+    contact: &impl AsyncFn(&MemberAddress) -> Result<ClusterContact, ContactError>,
+) -> Result<ClusterContact, ContactError> {
+    let is_controller_port = seed.port == DEFAULT_CONTROLLER_PORT;
+    if is_controller_port && let outcome @ (Ok(_) | Err(ContactError::Refused(_))) = contact(seed).await {
+        return outcome;
+    }
+    let (controller, context) = match look_up_controller(config, seed, LOOKUP_TIMEOUT).await {
+        Ok(controller) => (controller.clone(), format!("its controller listener {}", member_address(&controller))),
+        Err(ContactError::Unavailable(reason)) if !is_controller_port => {
+            (seed.clone(), format!("{reason}; as a controller"))
+        }
+        Err(error) => return Err(error),
+    };
+    contact(&controller).await.map_err(|error| match error {
+        ContactError::Unavailable(reason) => ContactError::Unavailable(format!("{context}: {reason}")),
+        refused => refused,
+    })
+}
+
+fn refused(seed: &MemberAddress, reason: &str) -> BrokerError {
+    BrokerError::Config(format!("cannot join the cluster at {}: {reason}", member_address(seed)))
+}
+
+/// Asks all `seeds` for their controller listeners. For one that does not respond, assumes the default port: a broker
+/// serves no clients until its cluster has a quorum, which may depend on this node.
+async fn likely_controllers(config: &BrokerConfig, seeds: &[MemberAddress]) -> Vec<MemberAddress> {
+    let mut lookups = JoinSet::new();
+    for seed in seeds.iter().cloned() {
+        let config = config.clone();
+        lookups.spawn(async move {
+            let guess = MemberAddress { port: DEFAULT_CONTROLLER_PORT, ..seed.clone() };
+            match seed == guess {
+                true => guess,
+                false => look_up_controller(&config, &seed, RESTART_LOOKUP_TIMEOUT).await.unwrap_or(guess),
+            }
+        });
+    }
+    lookups.join_all().await
+}
+
+/// Asks the broker at `seed` for its controller listener, with this node's inter-broker credentials.
+async fn look_up_controller(
+    config: &BrokerConfig,
+    seed: &MemberAddress,
+    limit: Duration,
+) -> Result<MemberAddress, ContactError> {
+    let secret = config.peer_secret();
+    let credentials = PeerCredentials::load(&config.inter_broker_security, secret.as_ref().map(Secret::reveal))
+        .map_err(ContactError::Refused)?;
+    let request = PrepareJoinRequest { cluster_id: config.expected_cluster_id(), host: seed.host.clone() };
+    let exchange = async {
+        let connection = Connection::connect_as(&member_address(seed), CLIENT_ID, &credentials.get().await).await?;
+        connection.send_version(&request, 0).await
+    };
+    let timed_out = |_| ContactError::Unavailable(format!("{} does not respond", member_address(seed)));
+    match timeout(limit, exchange).await.map_err(timed_out)? {
+        Ok(response) if response.error_code == ErrorCode::NONE => {
+            Ok(MemberAddress { node_id: None, host: response.host, port: response.port })
+        }
+        Ok(response) => {
+            Err(ContactError::Refused(response.error_message.unwrap_or_else(|| response.error_code.to_string())))
+        }
+        Err(error @ ClientError::Login { .. }) => Err(ContactError::Refused(format!(
+            "{error}; set the same ottla.cluster.secret on this node and on the cluster's nodes"
+        ))),
+        Err(error) => Err(ContactError::Unavailable(error.to_string())),
+    }
+}
