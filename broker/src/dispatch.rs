@@ -177,6 +177,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_immediate::<RemoveRaftVoterRequest, _, _>(0..=0, handlers::raft_voters::remove),
         async_immediate::<prepare_join::PrepareJoinRequest, _, _>(0..=0, handlers::prepare_join::handle),
         async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, handlers::remove_nodes::handle),
+        async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=0, handlers::fence_standalone::handle),
     ];
     routes.sort_by_key(|route| route.key);
     routes

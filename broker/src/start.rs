@@ -24,8 +24,8 @@ use tracing::{error, info};
 use crate::authn::{self, Authenticators, ListenerCertificates};
 use crate::broker::Broker;
 use crate::cluster::{
-    Cluster, ControllerSession, PeerCredentials, automate_replicas, finalize_after_delay, remove_expired_tokens,
-    replicate_internal_topics, run_image_applier,
+    Cluster, ControllerSession, PeerCredentials, automate_replicas, fence_stray_standalones, finalize_after_delay,
+    remove_expired_tokens, replicate_internal_topics, run_image_applier,
 };
 use crate::config::{BrokerConfig, ConfigSource, GeneratedCertificates, HttpListener, Roles};
 use crate::coordinator::track_leadership;
@@ -304,6 +304,7 @@ async fn join_cluster(
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(automate_replicas(Arc::clone(&cluster), stopped.clone()));
+        tokio::spawn(fence_stray_standalones(Arc::clone(&cluster), stopped.clone()));
         replication::start(Arc::clone(&cluster), stopped);
         health.set_blocked_on("the active controller to unfence this broker".to_owned());
         session.unfence(&cluster).await;
@@ -440,10 +441,15 @@ impl RunningBroker {
     /// Resolves on a fatal error. The process must then exit and be restarted.
     pub async fn failed(&self) -> BrokerError {
         let quorum = self.broker.cluster().quorum();
-        let Some(session) = &self.session else { return BrokerError::QuorumFailed(quorum.failed().await) };
+        let rejected = async {
+            match &self.session {
+                Some(session) => session.exit_reason().await,
+                None => self.broker.cluster().standalone_fenced().await,
+            }
+        };
         tokio::select! {
             reason = quorum.failed() => BrokerError::QuorumFailed(reason),
-            reason = session.exit_reason() => BrokerError::Rejected(reason),
+            reason = rejected => BrokerError::Rejected(reason),
         }
     }
 

@@ -17,9 +17,11 @@ mod random_id;
 mod replica_automation;
 mod replica_layout;
 mod schemas_topic_guard;
+mod stray_standalone;
 mod token_expiry;
 mod topic_admin;
 
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -59,6 +61,7 @@ pub(crate) use random_id::{new_id, random_uuid};
 pub(crate) use replica_automation::automate_replicas;
 pub(crate) use replica_layout::replica_layout;
 pub(crate) use schemas_topic_guard::{check_schemas_topic_deletion, default_schemas_cleanup_policy};
+pub(crate) use stray_standalone::{fence_stray_standalones, stored_fence_reason};
 pub(crate) use token_expiry::remove_expired_tokens;
 pub(crate) use topic_admin::follows_default_factor;
 
@@ -86,6 +89,8 @@ pub(crate) struct Cluster {
     producer_ids: ProducerIds,
     peers: Peers,
     join_requests: JoinRequests,
+    /// The broker that has claimed this standalone node for its cluster, if any.
+    fenced_by: watch::Sender<Option<IpAddr>>,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
     last_applied: Mutex<Option<Arc<Image>>>,
     applied_images: watch::Sender<Arc<Image>>,
@@ -118,6 +123,7 @@ impl Cluster {
             producer_ids: ProducerIds::new(config.node_id, broker_epoch),
             peers: Peers::new(config.node_id, config.inter_broker_listener.clone(), peer_credentials),
             join_requests: JoinRequests::new(),
+            fenced_by: watch::Sender::new(None),
             last_applied: Mutex::default(),
             applied_images: watch::Sender::new(image),
         })

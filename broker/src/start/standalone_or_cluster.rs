@@ -10,6 +10,7 @@ use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::{BrokerError, join};
+use crate::cluster::stored_fence_reason;
 use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
 /// The settings that a node starts with.
@@ -36,6 +37,9 @@ pub(super) async fn choose(
 /// controller-only, it has `ottla.join`, its controller list names only another node, or another node has requested to join it.
 async fn choose_mode(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     let config = resolve(&source)?;
+    if let Some(reason) = stored_fence_reason(config.data_dir())? {
+        return Err(BrokerError::Rejected(reason));
+    }
     let (source, config, layout) = blocking(move || {
         let layout = source.layout(&config);
         (source, config, layout)

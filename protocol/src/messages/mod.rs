@@ -1,7 +1,7 @@
 //! One module per API, declaring its request and response in every released version up to Kafka 4.3.
 //!
-//! Versions that Kafka marks as unstable are omitted, because their layout may still change. `prepare_join` and
-//! `remove_nodes` are Ottla's own APIs, and are not part of [`ALL`].
+//! Versions that Kafka marks as unstable are omitted, because their layout may still change. `prepare_join`,
+//! `remove_nodes` and `fence_standalone` are Ottla's own APIs, and are not part of [`ALL`].
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -41,6 +41,7 @@ pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
 pub mod expire_delegation_token;
+pub mod fence_standalone;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod get_telemetry_subscriptions;
