@@ -3,6 +3,7 @@
 mod first_member;
 mod join;
 mod log_dirs;
+mod member_marker;
 mod ports;
 mod registration;
 mod standalone_or_cluster;
@@ -256,6 +257,10 @@ async fn join_cluster(
     let kafka_handler = KafkaHandler::default();
     let quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
     let quorum = start_quorum(quorum_config, health).await?;
+    if source.is_joining() {
+        let (data_dir, address) = (config.data_dir().clone(), quorum.controller_address());
+        standalone_or_cluster::blocking(move || member_marker::write(&data_dir, address)).await??;
+    }
     // Log an invalid dynamic setting and start with the static configuration. Failing would leave no way to fix the
     // setting, because deleting it requires a running broker.
     let config = Arc::new(source.resolve(&quorum.image(), node_id).unwrap_or_else(|problem| {

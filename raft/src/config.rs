@@ -19,7 +19,7 @@ use crate::kafka_clients::KafkaHandler;
 /// The directory of the metadata log, within the data directory.
 pub const METADATA_DIR: &str = "ottla-metadata";
 
-/// The marker file with which a standalone node records that other nodes have joined it, within the data directory.
+/// The marker file with which a node without a controller list records that it is a cluster member, within the data directory.
 pub const JOINED_FILE: &str = "ottla-joined";
 
 /// The quorum configuration. [`QuorumConfig::new`] provides the defaults.
@@ -103,8 +103,10 @@ pub struct NodeRole {
     pub is_controller: bool,
     /// Whether the node is in its own list of voters.
     pub is_listed: bool,
-    /// Whether the node, when it joins, switches the cluster to dynamic membership, and gets a vote and replicas as needed.
+    /// Whether the node, when it joins, switches the cluster to dynamic membership, and gets a vote as needed.
     pub auto_join: bool,
+    /// Whether a broker that joins automatically gets its share of the replicas.
+    pub wants_replicas: bool,
     /// Whether the node joins as a new node if it starts with the data directory of a removed one.
     pub rejoins_after_removal: bool,
 }

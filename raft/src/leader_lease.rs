@@ -46,6 +46,10 @@ impl LeaderLease {
         self.update(leader, |acks| acks.has_resigned = true);
     }
 
+    pub(crate) fn has_resigned(&self, leader: LeaderId) -> bool {
+        lock(&self.0).as_ref().is_some_and(|acks| acks.leader == leader && acks.has_resigned)
+    }
+
     /// The last entry that a member acknowledged to this leader.
     pub(crate) fn matched(&self, leader: LeaderId, member: RaftId) -> Option<LogId> {
         *lock(&self.0).as_ref().filter(|acks| acks.leader == leader)?.matched.get(&member)?

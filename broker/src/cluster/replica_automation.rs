@@ -85,11 +85,6 @@ impl Cluster {
         self.publish_cordon().await.map_err(|error| format!("failed to apply cordoned.log.dirs: {}", error.message))?;
         let is_coordinator =
             image.brokers().map(|broker| broker.broker_id).find(|id| image.is_active(*id)) == Some(self.node_id());
-        if !self.config().join.balances_new_brokers {
-            // Switching this off on a new broker is enough to keep replicas from moving to it.
-            let skipped = new_brokers(image, Balancing::Pending).filter(|id| is_coordinator || *id == self.node_id());
-            self.set_balancing(skipped.collect(), None).await?;
-        }
         if !is_coordinator || image.metadata_version() < MetadataVersion::V3 {
             return Ok(Step::Idle);
         }
@@ -166,6 +161,9 @@ impl Cluster {
             self.set_balancing(moving.clone(), None).await?;
             info!(brokers = ?moving, "the new brokers have their share of the replicas");
             return Ok(Step::Busy);
+        }
+        if !self.config().join.balances_new_brokers {
+            return self.set_balancing(pending, None).await.map(|()| Step::Busy);
         }
         // On a cluster too small for the default replication factor, spreading sole replicas would only add points of
         // failure.

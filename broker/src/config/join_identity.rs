@@ -11,7 +11,7 @@ use security::Secret;
 use super::node_identity::{is_local, is_wildcard, stored_property};
 use super::resolved::broker_config::BrokerConfig;
 use super::resolved::typed_reader::TypedReader;
-use super::sources::quorum_settings::BOOTSTRAP_SERVERS_KEY;
+use super::sources::quorum_settings::{BOOTSTRAP_SERVERS_KEY, parse_node};
 use super::sources::setting::{Origin, Setting};
 use super::sources::static_config::ConfigSource;
 use super::values::listeners::{self, Listener};
@@ -26,10 +26,21 @@ impl ConfigSource {
         ConfigSource { discovered_controllers: contact.controllers, stored_controller_port: stored_port, ..self }
     }
 
-    /// Gives a node without a controller list one that names only its own controller listener, at `address`.
-    pub(crate) fn with_first_member(mut self, address: &str) -> ConfigSource {
+    /// Gives a node without a controller list one that names only its own controller listener, at `address`. Blocks on DNS.
+    ///
+    /// # Errors
+    /// If that address belongs to another machine. The data directory may then be a copy, which must not contact the
+    /// original cluster.
+    pub(crate) fn with_own_address(mut self, address: &str) -> Result<ConfigSource, String> {
+        if !parse_node(address, false).is_ok_and(|own| is_local(&own.host)) {
+            return Err(format!(
+                "the data directory belongs to the cluster member at {address}, which is not this machine. To move that \
+                 member here, add --join with the address of another member. To run a copy on its own, run `ottla cluster \
+                 recover` on it"
+            ));
+        }
         self.settings.insert(BOOTSTRAP_SERVERS_KEY, Setting { value: address.to_owned(), origin: Origin::NodeList });
-        ConfigSource { is_first_member: true, ..self }
+        Ok(ConfigSource { lists_own_address: true, ..self })
     }
 }
 

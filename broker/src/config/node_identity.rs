@@ -77,7 +77,7 @@ impl ConfigSource {
         let name = hostname();
         let machine = LocalMachine { name: &name, owns_host: &is_local };
         let is_listed = match self.running_roles() {
-            _ if self.is_joining() || self.is_first_member => false,
+            _ if self.is_joining() || self.lists_own_address => false,
             Roles::Broker => false,
             _ => membership.nodes.len() > 1 || self.lists_itself(&config),
         };
@@ -93,7 +93,7 @@ impl ConfigSource {
         self.unlisted_endpoint = needs_endpoint.then(|| unlisted_endpoint(&config, membership, &machine));
         self.own_node = own_entry;
         self.hostname = machine.name.to_owned();
-        if self.is_joining() || self.is_first_member {
+        if self.is_joining() || self.lists_own_address {
             self.adjust_joined_endpoint(&config, &membership.nodes[0]);
         }
         if hints.node_id.is_none() {
@@ -107,7 +107,7 @@ impl ConfigSource {
     fn adjust_joined_endpoint(&mut self, config: &BrokerConfig, first_listed: &MemberAddress) {
         let Some(endpoint) = &mut self.unlisted_endpoint else { return };
         endpoint.port = self.stored_controller_port.unwrap_or_else(|| config.automatic_controller_port());
-        if self.is_first_member && is_local(&first_listed.host) {
+        if self.lists_own_address {
             (endpoint.advertised_host, endpoint.port) = (first_listed.host.clone(), first_listed.port);
         }
         // Other machines need not be able to resolve this one's host name, so clients and brokers get the same host.

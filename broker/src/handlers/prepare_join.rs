@@ -2,6 +2,7 @@
 //!
 //! The joining node still has to authenticate on that listener like any other node.
 
+use client::health::is_loopback_host;
 use protocol::ErrorCode;
 use protocol::messages::prepare_join::*;
 use state::acl::Operation;
@@ -24,9 +25,21 @@ async fn controller_address(context: &Context, request: PrepareJoinRequest) -> R
     context.check_cluster(Operation::ClusterAction)?;
     let cluster = context.broker.cluster();
     context.check_cluster_id(request.cluster_id.as_deref())?;
-    if let Some(address) = cluster.quorum().controller_address() {
-        return Ok(address);
+    let local_ip = context.connection.local.ip().to_canonical();
+    let (host, port) = match cluster.quorum().controller_address() {
+        Some(address) => address,
+        None => cluster.join_requests().send(request.host, local_ip).await.map_err(invalid_config)?,
+    };
+    if is_loopback_host(&host) && !local_ip.is_loopback() {
+        return Err(invalid_config(format!(
+            "its controller listener has the address {host}:{port}, which other machines cannot reach; give node {} \
+             listeners and a controller list with a routable host, or remove that list",
+            cluster.node_id()
+        )));
     }
-    let opened = cluster.join_requests().send(request.host, context.connection.local.ip()).await;
-    opened.map_err(|reason| ApiError::new(ErrorCode::INVALID_CONFIG, reason))
+    Ok((host, port))
+}
+
+fn invalid_config(reason: String) -> ApiError {
+    ApiError::new(ErrorCode::INVALID_CONFIG, reason)
 }

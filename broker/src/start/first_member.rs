@@ -5,28 +5,17 @@
 
 use std::future::pending;
 use std::net::IpAddr;
-use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 
-use raft::{JOINED_FILE, KafkaHandler, MultiNodeConfig, PeerAuthn};
-use storage::{OsDisk, file_io};
+use raft::{KafkaHandler, MultiNodeConfig, PeerAuthn};
 use tracing::{error, info};
 
 use super::ports::bind_controllers;
 use super::standalone_or_cluster::{blocking, identify_local_node, resolve};
-use super::{BrokerError, prepare_certificates};
+use super::{BrokerError, member_marker, prepare_certificates};
 use crate::cluster::{Cluster, JoinRequest};
 use crate::config::{BrokerConfig, ConfigSource, member_address};
-
-/// The key under which the marker file holds the address of the controller listener.
-const ADDRESS_KEY: &str = "controller.address=";
-
-/// Returns the address of the controller listener if other nodes have joined the node that owns `data_dir`. Blocks on I/O.
-pub(super) fn stored_address(data_dir: &Path) -> std::io::Result<Option<String>> {
-    let content = file_io::read_file(&OsDisk, &data_dir.join(JOINED_FILE))?.unwrap_or_default();
-    Ok(String::from_utf8_lossy(&content).lines().find_map(|line| line.strip_prefix(ADDRESS_KEY)).map(str::to_owned))
-}
 
 /// Resolves once another node's request to join this standalone node is recorded, so that this node next starts as a
 /// cluster member. A node whose controller list names only itself (`is_listed`) listens from the start. Any other node
@@ -87,8 +76,8 @@ async fn with_own_list(
         return Ok(source);
     }
     let config = resolve(&source)?;
-    let address = blocking(move || config.first_member_address(&host, local_ip)).await??;
-    Ok(source.with_first_member(&member_address(&address)))
+    let address = member_address(&blocking(move || config.first_member_address(&host, local_ip)).await??);
+    blocking(move || source.with_own_address(&address)).await?.map_err(BrokerError::Config)
 }
 
 async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig, MultiNodeConfig), BrokerError> {
@@ -105,14 +94,9 @@ async fn open_controller_listener(source: ConfigSource) -> Result<(BrokerConfig,
     Ok((config, multi_node))
 }
 
-/// Writes the marker file. A node without a controller list stores its `address` there, which then serves as that list.
 async fn record_join(config: &BrokerConfig, address: Option<(String, u16)>) {
-    let mut note = "Other nodes have joined this node, so it starts as a cluster member.\n".to_owned();
-    if let Some((host, port)) = address {
-        note += &format!("{ADDRESS_KEY}{}\n", member_address(&raft::MemberAddress { node_id: None, host, port }));
-    }
-    let path = config.data_dir().join(JOINED_FILE);
-    match blocking(move || file_io::write_file(&OsDisk, &path, note.as_bytes())).await.flatten() {
+    let data_dir = config.data_dir().clone();
+    match blocking(move || member_marker::write(&data_dir, address)).await.flatten() {
         Ok(()) => info!("another node is joining; restarting as a member of the cluster"),
         Err(error) => keep_serving(&error.into()).await,
     }

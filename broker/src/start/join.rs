@@ -1,11 +1,12 @@
 //! `--join`: finds the cluster's controllers through a broker or controller address, and gets a node ID if necessary.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::{ClientError, Connection};
 use protocol::ErrorCode;
 use protocol::messages::prepare_join::PrepareJoinRequest;
-use raft::{ClusterContact, ContactError, MemberAddress};
+use raft::{ClusterContact, ContactError, MemberAddress, StoredMembers};
 use security::Secret;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -27,17 +28,23 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// on a response.
 const RESTART_LOOKUP_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// Returns the controllers to connect to. Unless this node `is_restarting` as a member, it waits until one of the
-/// `ottla.join` addresses responds.
+/// Returns the controllers to connect to. A node without `stored` members waits until one of the `ottla.join`
+/// addresses responds.
 ///
 /// # Errors
 /// If the cluster refuses this node. The message includes the remedy.
-pub(super) async fn find_cluster(config: &BrokerConfig, is_restarting: bool) -> Result<ClusterContact, BrokerError> {
+pub(super) async fn find_cluster(
+    config: &BrokerConfig,
+    stored: Option<&StoredMembers>,
+) -> Result<ClusterContact, BrokerError> {
     let Some(membership) = config.membership.as_deref() else {
         return Err(BrokerError::Config("ottla.join names no node".to_owned()));
     };
-    if is_restarting {
-        return Ok(ClusterContact { controllers: likely_controllers(config, &membership.nodes).await, node_id: None });
+    if let Some(stored) = stored {
+        return Ok(ClusterContact {
+            controllers: likely_controllers(config, &membership.nodes, stored).await,
+            node_id: None,
+        });
     }
     let (certificates, needs_node_id) = (prepare_certificates(config).await?, config.lacks_node_id());
     let contact = async |address: &MemberAddress| {
@@ -99,21 +106,33 @@ fn refused(seed: &MemberAddress, reason: &str) -> BrokerError {
     BrokerError::Config(format!("cannot join the cluster at {}: {reason}", member_address(seed)))
 }
 
-/// Asks all `seeds` for their controller listeners. For one that does not respond, assumes the default port: a broker
-/// serves no clients until its cluster has a quorum, which may depend on this node.
-async fn likely_controllers(config: &BrokerConfig, seeds: &[MemberAddress]) -> Vec<MemberAddress> {
+/// Asks all `seeds` for their controller listeners. For one that does not respond, guesses from the `stored` members: a
+/// broker serves no clients until its cluster has a quorum, which may depend on this node.
+async fn likely_controllers(
+    config: &BrokerConfig,
+    seeds: &[MemberAddress],
+    stored: &StoredMembers,
+) -> Vec<MemberAddress> {
     let mut lookups = JoinSet::new();
     for seed in seeds.iter().cloned() {
+        let is_on_seed_host = stored.addresses.iter().any(|(host, _)| *host == seed.host);
+        let known = stored.addresses.iter().filter(|(host, _)| *host == seed.host || !is_on_seed_host);
+        let mut ports: BTreeSet<u16> = known.map(|(_, port)| *port).collect();
+        if ports.is_empty() {
+            ports.insert(DEFAULT_CONTROLLER_PORT);
+        }
         let config = config.clone();
         lookups.spawn(async move {
-            let guess = MemberAddress { port: DEFAULT_CONTROLLER_PORT, ..seed.clone() };
-            match seed == guess {
-                true => guess,
-                false => look_up_controller(&config, &seed, RESTART_LOOKUP_TIMEOUT).await.unwrap_or(guess),
+            if ports.contains(&seed.port) {
+                return vec![seed];
+            }
+            match look_up_controller(&config, &seed, RESTART_LOOKUP_TIMEOUT).await {
+                Ok(controller) => vec![controller],
+                Err(_) => ports.into_iter().map(|port| MemberAddress { port, ..seed.clone() }).collect(),
             }
         });
     }
-    lookups.join_all().await
+    lookups.join_all().await.concat()
 }
 
 /// Asks the broker at `seed` for its controller listener, with this node's inter-broker credentials.

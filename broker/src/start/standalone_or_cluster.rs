@@ -9,7 +9,7 @@ use storage::{LogDir, OsDisk};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::{BrokerError, join};
+use super::{BrokerError, join, member_marker};
 use crate::cluster::stored_fence_reason;
 use crate::config::{BrokerConfig, ClusterLayout, ConfigSource, Roles};
 
@@ -46,8 +46,11 @@ async fn choose_mode(source: ConfigSource) -> Result<StartupMode, BrokerError> {
     })
     .await?;
     let source = match layout {
-        ClusterLayout::Single => match super::first_member::stored_address(config.data_dir())? {
-            Some(address) => reconcile(source.with_first_member(&address), &config, ClusterLayout::OnlyVoter).await?,
+        ClusterLayout::Single => match member_marker::stored_address(config.data_dir())? {
+            Some(address) => {
+                let source = blocking(move || source.with_own_address(&address)).await?.map_err(BrokerError::Config)?;
+                reconcile(source, &config, ClusterLayout::OnlyVoter).await?
+            }
             None => return Ok(StartupMode { source, config, is_only_voter: false }),
         },
         ClusterLayout::OnlyVoter if !config.data_dir().join(JOINED_FILE).exists() => {
@@ -97,8 +100,10 @@ async fn reconcile(
         warn!("{warning}");
     }
     if layout == ClusterLayout::Joining {
-        let stored_port = stored.and_then(|stored| stored.own_address).map(|(_, port)| port);
-        source = source.with_contact(join::find_cluster(config, has_log).await?, stored_port);
+        // A member with a damaged log must not wait for a broker either, because the quorum may depend on it.
+        let stored = stored.or(has_log.then(StoredMembers::default));
+        let contact = join::find_cluster(config, stored.as_ref()).await?;
+        source = source.with_contact(contact, stored.and_then(|stored| stored.own_address).map(|(_, port)| port));
     }
     if source.is_standalone() { Ok(source) } else { identify_local_node(source).await }
 }

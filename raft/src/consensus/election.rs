@@ -36,11 +36,17 @@ pub(crate) async fn on_leader_exit(node: &Node, handles: &RaftHandles) {
     }
 }
 
-/// Hands over the leadership of a node that is no longer a voter. openraft would let it lead indefinitely.
+/// Hands over the leadership, for which openraft has no operation: the other voters act as if this node had exited.
 pub(crate) async fn resign(node: &Node, handles: &RaftHandles) {
     let (vote, membership) = (handles.wal.vote(), handles.membership());
+    if vote.leader_id.node_id != handles.id {
+        return;
+    }
     node.leader_lease.resign(vote.leader_id);
-    let voters = membership.voter_ids().filter_map(|id| membership.membership().get_node(&id));
+    // Give the successor time to win before this node campaigns again.
+    node.elections.on_vote_granted(node.election_flush_allowance());
+    let voters =
+        membership.voter_ids().filter(|id| *id != handles.id).filter_map(|id| membership.membership().get_node(&id));
     let limit = node.lease_duration;
     let call =
         |voter: &Member| node.connections.call(CallTarget::Member(voter.clone()), Request::Resigned(vote), limit);

@@ -174,6 +174,12 @@ pub(super) fn decide(inputs: &AdmissionInputs<'_>) -> AdmissionDecision {
              or the others have elected a controller; {RECOVERY_HINT}"
         ));
     }
+    if !is_complete && longest.info.is_dynamic() {
+        return AdmissionDecision::Wait(format!(
+            "this node's data directory is a copy, out of date or damaged, and its observers may have become voters since, \
+             so it does not vote until they are running; {RECOVERY_HINT}"
+        ));
+    }
     if !is_complete && !inputs.grace_expired {
         return AdmissionDecision::AwaitAbsentPeers;
     }

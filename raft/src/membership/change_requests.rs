@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::dynamic;
 use super::raft_membership::{self, Metrics, current_metrics};
 use super::voter_plan::{self, Candidate, Tenure};
+use crate::consensus::election;
 use crate::handles::RaftHandles;
 use crate::meta_properties::is_same_directory;
 use crate::node::Node;
@@ -71,7 +72,11 @@ pub(crate) async fn handle(node: &Node, handles: &RaftHandles, change: QuorumCha
         QuorumChange::RaiseMetadataVersion(version) => leader.require_version(version).await.map(|()| None),
         QuorumChange::CheckMetadataVersion(version) => leader.check_version_without(version, &[]).map(|()| None),
         QuorumChange::AddVoter(key) => leader.add_voter(key).await.map(|()| None),
-        QuorumChange::RemoveVoter(key) => leader.remove_voter(key).await.map(|()| None),
+        QuorumChange::RemoveVoter(key) => match leader.remove_voter(key).await {
+            // The request is repeated until it reaches the next leader.
+            Ok(()) if key.node_id == node.me.node_id => return Reply::NotLeader(None),
+            outcome => outcome.map(|()| None),
+        },
         QuorumChange::UnregisterBroker(broker_id) => leader.unregister_broker(broker_id).await.map(|()| None),
         QuorumChange::RemoveNodes { node_ids, may_lower_factor } => {
             leader.remove_nodes(node_ids, may_lower_factor).await.map(|()| None)
@@ -226,19 +231,29 @@ impl Leader<'_> {
         self.set_voters(&voters, (id, Member { is_demoted: true, ..member.clone() })).await
     }
 
-    /// Switches to dynamic membership, stores the `changed` member, and replaces the voters.
+    /// Switches to dynamic membership, stores the `changed` member, and replaces the voters. If that would remove this
+    /// node's own vote, it resigns instead (see `dynamic::reconcile`).
     async fn set_voters(&self, voters: &BTreeSet<RaftId>, (id, changed): (RaftId, Member)) -> Result<(), ApiError> {
         let candidates = self.candidates();
         let next: Vec<&Candidate> = candidates.iter().filter(|candidate| voters.contains(&candidate.id)).collect();
         voter_plan::check_majority_is_ready(&next).map_err(invalid)?;
         self.require_version_without(MetadataVersion::V3, &[changed.node_id]).await?;
         let mut members = dynamic::flagged_members(&self.metrics);
-        members.insert(id, Member { is_dynamic: true, ..changed });
+        let is_own_removal = !voters.contains(&self.handles.id);
+        members.insert(id, Member { is_dynamic: true, is_demoted: changed.is_demoted && !is_own_removal, ..changed });
         raft_membership::change(self.handles, || ChangeMembers::SetNodes(members.clone()))
             .await
             .map_err(outcome_unknown)?;
-        let changed = raft_membership::change(self.handles, || ChangeMembers::ReplaceAllVoters(voters.clone())).await;
-        changed.map(|()| raft_membership::log_voters(voters)).map_err(outcome_unknown)
+        if is_own_removal {
+            election::resign(self.node, self.handles).await;
+            return Ok(());
+        }
+        raft_membership::change(self.handles, || ChangeMembers::ReplaceAllVoters(voters.clone()))
+            .await
+            .map_err(outcome_unknown)?;
+        raft_membership::log_voters(voters);
+        raft_membership::warn_if_even(voters);
+        Ok(())
     }
 
     /// Checks that the quorum keeps a working majority without `node_ids` and the nodes that are already draining.

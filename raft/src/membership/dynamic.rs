@@ -109,7 +109,7 @@ pub(super) async fn reconcile(
         return Ok(ReconcileOutcome::Changed);
     }
     let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
-    if !voters.contains(&handles.id) {
+    if !voters.contains(&handles.id) || node.leader_lease.has_resigned(metrics.vote.leader_id) {
         election::resign(node, handles).await;
         return Ok(ReconcileOutcome::Waiting);
     }
@@ -117,8 +117,17 @@ pub(super) async fn reconcile(
         return Ok(ReconcileOutcome::Waiting);
     }
     match voter_plan::next_voters(&candidates(node, handles, metrics)) {
-        Ok(next_voters) if next_voters != voters => set_voters(node, handles, metrics, &next_voters).await,
-        Ok(_) => Ok(ReconcileOutcome::Waiting),
+        Ok(next_voters) if next_voters == voters => Ok(ReconcileOutcome::Waiting),
+        Ok(mut next_voters) => {
+            // A leader never removes its own vote. If it failed just after logging that change, it could not campaign,
+            // while the other voters might still need its vote and lack that entry. Its successor removes the vote.
+            next_voters.insert(handles.id);
+            if next_voters != voters {
+                return set_voters(node, handles, metrics, &next_voters).await;
+            }
+            election::resign(node, handles).await;
+            Ok(ReconcileOutcome::Waiting)
+        }
         Err(reason) => {
             let warning = format!("not changing the voters of the metadata quorum. {reason}");
             node.connections.warnings.warn(WarningSubject::Outbound(node.me.address.clone()), &warning);

@@ -32,43 +32,46 @@ pub(crate) async fn handle_join(node: &Node, handles: &RaftHandles, mut member: 
         return Reply::Rejected(format!("node {} runs an older release than the cluster: upgrade it", member.node_id));
     }
     (member.is_dynamic, member.is_demoted) = (is_dynamic(&membership), newest.is_some_and(|(_, old)| old.is_demoted));
+    let (leader, role) = (Leader { node, handles, metrics }, node.role_of(&member).unwrap_or_default());
+    let (node_id, was_removed) =
+        (member.node_id, newest.is_none() && image.node_state(member.node_id).removal.is_some());
     let next_generation = match newest {
         Some((id, previous)) if *id == handles.id || node.connections.probe(previous).await.is_ok() => {
-            let node_id = member.node_id;
             return Reply::Rejected(format!(
                 "node.id={node_id} is in use by a running node: give each node a unique node.id"
             ));
         }
         Some((id, _)) => generation(*id) + 1,
-        None => match admit_new_node(&Leader { node, handles, metrics }, &mut member).await {
-            Ok(generation) => generation,
-            Err(reason) => return Reply::Rejected(reason),
-        },
+        // A removed node's generation is forgotten. The log index is higher, because each generation took a log entry.
+        None if was_removed => u32::try_from(leader.metrics.last_log_index.unwrap_or(0)).unwrap_or(u32::MAX / 2),
+        None => 0,
     };
-    let id = raft_id(member.node_id, next_generation);
-    match raft_membership::change(handles, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await {
+    let is_automatic = newest.is_none() && role.auto_join;
+    member.is_dynamic |= is_automatic;
+    let wants_replicas = is_automatic && role.is_broker && role.wants_replicas;
+    let record_join = || leader.propose(Command::ChangeNodes(NodeChange::Join { node_id, wants_replicas }));
+    let id = raft_id(node_id, next_generation);
+    // If this leader fails between the steps, the node must be able to try again. A removed node therefore stays recorded
+    // as removed until it is a member; the next leader would simply complete that removal once more.
+    let joined = async {
+        if is_automatic {
+            leader.require_version(MetadataVersion::V3).await.map_err(|error| error.message)?;
+        }
+        if is_automatic && !was_removed {
+            record_join().await.map_err(|error| error.message)?;
+        }
+        raft_membership::change(handles, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await?;
+        if was_removed {
+            record_join().await.map_err(|error| error.message)?;
+        }
+        Ok(())
+    };
+    match joined.await {
         Ok(()) => {
-            tracing::info!(node = member.node_id, generation = next_generation, "node joined the metadata quorum");
+            tracing::info!(node = node_id, generation = next_generation, "node joined the metadata quorum");
             node.membership_due.notify_one();
             Reply::Joined(id)
         }
-        Err(_) => node.not_leader(handles),
+        Err(reason) => Reply::Rejected(reason),
     }
-}
-
-/// Records a node whose ID no member has, and returns its generation.
-async fn admit_new_node(leader: &Leader<'_>, member: &mut Member) -> Result<u32, String> {
-    let (node_id, role) = (member.node_id, leader.node.role_of(member).unwrap_or_default());
-    let was_removed = leader.handles.published.image().node_state(node_id).removal.is_some();
-    if role.auto_join {
-        leader.require_version(MetadataVersion::V3).await.map_err(|error| error.message)?;
-        member.is_dynamic = true;
-    }
-    if role.auto_join || was_removed {
-        let join = NodeChange::Join { node_id, wants_replicas: role.auto_join && role.is_broker };
-        leader.propose(Command::ChangeNodes(join)).await.map_err(|error| error.message)?;
-    }
-    // A removed node's generation is forgotten. The log index is higher, because each generation took a log entry.
-    let log_index = u32::try_from(leader.metrics.last_log_index.unwrap_or(0)).unwrap_or(u32::MAX / 2);
-    Ok(if was_removed { log_index } else { 0 })
 }

@@ -84,6 +84,9 @@ pub(super) async fn set_voters(
 pub(super) fn log_voters(voters: &BTreeSet<RaftId>) {
     let voters: BTreeSet<i32> = voters.iter().copied().map(node_id).collect();
     tracing::info!(voters = ?Vec::from_iter(&voters), "metadata quorum voters changed");
+}
+
+pub(super) fn warn_if_even(voters: &BTreeSet<RaftId>) {
     if voters.len().is_multiple_of(2) {
         tracing::warn!(
             "the metadata quorum has {} voters, which tolerate no more failures than {}; add or remove one",

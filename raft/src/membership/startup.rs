@@ -69,7 +69,12 @@ impl Node {
         }
         if is_dynamic(&summary.membership) {
             self.expects_dynamic_membership.store(true, Ordering::Relaxed);
-            if !self.is_relocated(&summary.membership) {
+            if self.is_relocated(&summary.membership) {
+                tracing::warn!(
+                    "this node has a new address and is configured with no member's address, so it does not contact the \
+                     members in its log; if it belongs to that cluster, start it with --join and a running node's address"
+                );
+            } else {
                 self.connections.trust_addresses(summary.membership.nodes().map(|(_, member)| member));
             }
         }

@@ -20,6 +20,8 @@ pub struct StoredMembers {
     pub is_standalone: bool,
     /// Whether the log determines the voters, so that the configured list need not name them.
     pub is_dynamic: bool,
+    /// The hosts and ports of all members' controller listeners.
+    pub addresses: Vec<(String, u16)>,
     /// The host and port of this node's controller listener when it last ran.
     pub own_address: Option<(String, u16)>,
 }
@@ -45,6 +47,11 @@ pub async fn stored_members(config: QuorumConfig) -> Result<Option<StoredMembers
     let own = membership.nodes().filter(|(_, member)| member.node_id == own_id).last();
     Ok(Some(StoredMembers {
         is_dynamic: membership.nodes().any(|(_, member)| member.is_dynamic),
+        addresses: membership
+            .nodes()
+            .filter_map(|(_, member)| member.address.clone())
+            .map(|address| (address.host, address.port))
+            .collect(),
         own_address: own.and_then(|(_, member)| member.address.clone()).map(|address| (address.host, address.port)),
         voters: membership.voter_ids().map(node_id).collect(),
         observers: membership.learner_ids().map(node_id).collect(),

@@ -16,7 +16,7 @@ use tokio::time::sleep;
 
 use super::dynamic;
 use super::raft_membership::{
-    Metrics, ReconcileOutcome, change_if_current, current_metrics, has_caught_up, set_voters,
+    Metrics, ReconcileOutcome, change_if_current, current_metrics, has_caught_up, set_voters, warn_if_even,
 };
 use crate::handles::RaftHandles;
 use crate::node::Node;
@@ -36,7 +36,10 @@ pub(crate) async fn run(node: Arc<Node>, handles: RaftHandles, mut stop: watch::
             if metrics.wait_for(|metrics| metrics.state == ServerState::Leader).await.is_err() {
                 return;
             }
+            // Wait for a request in progress, which may have made only some of its changes.
+            let guard = node.membership_lock.lock().await;
             let Ok(current) = current_metrics(&handles).await else { return };
+            drop(guard);
             let leader_and_membership = (current.vote.leader_id, *current.membership_config.log_id());
             let outcome = reconcile(&node, &handles, &current).await.unwrap_or_else(|reason| {
                 tracing::debug!(reason, "metadata quorum membership change failed");
@@ -102,7 +105,9 @@ async fn reconcile(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Res
     }
     match listed_voters(node, handles, metrics, &members).await {
         Some(next_voters) if next_voters == *voters => Ok(ReconcileOutcome::Settled),
-        Some(next_voters) => set_voters(node, handles, metrics, &next_voters).await,
+        Some(next_voters) => {
+            set_voters(node, handles, metrics, &next_voters).await.inspect(|_| warn_if_even(&next_voters))
+        }
         None => Ok(ReconcileOutcome::Waiting),
     }
 }

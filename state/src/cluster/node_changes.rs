@@ -8,7 +8,7 @@ use super::api_error::ApiError;
 use super::command::CommandResult;
 use super::image::Image;
 use super::node_state::{Balancing, NodeChange, NodeState, Removal};
-use super::partition::{NO_LEADER, PartitionState};
+use super::partition::NO_LEADER;
 
 impl Image {
     /// The lifecycle state of a node.
@@ -70,32 +70,38 @@ impl Image {
             let message = "No broker would remain. Add another broker first.";
             return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
         }
+        let receivers: Vec<i32> =
+            self.brokers.keys().filter(remains).copied().filter(|id| self.accepts_replicas(*id)).collect();
         for topic in self.topics() {
-            let is_stuck = |partition: &PartitionState| {
-                partition.leader == NO_LEADER && partition.replicas.iter().any(|id| node_ids.contains(id))
-            };
-            if let Some(index) = topic.partitions.iter().position(is_stuck) {
-                let message = format!(
-                    "Partition {}-{index} is offline, so its records cannot be copied. Start a broker that has a replica of \
-                     it, or delete the topic.",
-                    topic.name
-                );
-                return Err(ApiError::new(ErrorCode::INVALID_REQUEST, message));
+            for (index, partition) in topic.partitions.iter().enumerate() {
+                let (name, factor) = (&topic.name, partition.replication_factor());
+                let target = || partition.replicas.iter().filter(|id| !partition.removing.contains(id));
+                let departing = target().filter(|id| node_ids.contains(id) || self.is_draining(**id)).count();
+                let free = receivers.iter().filter(|id| target().all(|replica| replica != *id)).count();
+                let (error, message) = if partition.leader == NO_LEADER && target().any(|id| node_ids.contains(id)) {
+                    let remedy = "Start a broker that has a replica of it, or delete the topic.";
+                    (
+                        ErrorCode::INVALID_REQUEST,
+                        format!("Partition {name}-{index} is offline, so its records cannot be copied. {remedy}"),
+                    )
+                } else if factor > remaining && !may_lower_factor {
+                    let remedy = "Add a broker first, or accept fewer replicas with --lower-replication-factor.";
+                    let problem = format!(
+                        "Topic {name} has replication factor {factor}, but only {remaining} broker(s) would remain."
+                    );
+                    (ErrorCode::INVALID_REPLICATION_FACTOR, format!("{problem} {remedy}"))
+                } else if departing > free + factor.saturating_sub(remaining) {
+                    let message = format!(
+                        "Only cordoned brokers could take the replicas of {name}-{index}. Uncordon one, or add a broker."
+                    );
+                    (ErrorCode::INVALID_REPLICATION_FACTOR, message)
+                } else {
+                    continue;
+                };
+                return Err(ApiError::new(error, message));
             }
         }
-        let mut factors = self.topics().flat_map(|topic| {
-            topic.partitions.iter().map(move |partition| (&topic.name, partition.replication_factor()))
-        });
-        match factors.find(|(_, factor)| *factor > remaining && !may_lower_factor) {
-            None => Ok(()),
-            Some((topic, factor)) => Err(ApiError::new(
-                ErrorCode::INVALID_REPLICATION_FACTOR,
-                format!(
-                    "Topic {topic} has replication factor {factor}, but only {remaining} broker(s) would remain. Add a \
-                     broker first, or accept fewer replicas with --lower-replication-factor."
-                ),
-            )),
-        }
+        Ok(())
     }
 
     pub(super) fn change_nodes(&mut self, change: &NodeChange) -> CommandResult {

@@ -33,6 +33,13 @@ fn concurrent_removals_cannot_go_below_the_replication_factor() {
     assert_eq!(start_removal(&mut image, &[1], false), Err(ErrorCode::INVALID_REPLICATION_FACTOR));
     assert_eq!(start_removal(&mut image, &[0, 1, 3], true), Err(ErrorCode::INVALID_REQUEST));
     change(&mut image, NodeChange::CancelRemoval(vec![2])).unwrap();
+    change(&mut image, NodeChange::SetCordoned { broker_id: 3, is_cordoned: true }).unwrap();
+    assert_eq!(
+        start_removal(&mut image, &[1], true),
+        Err(ErrorCode::INVALID_REPLICATION_FACTOR),
+        "no broker takes its replica"
+    );
+    change(&mut image, NodeChange::SetCordoned { broker_id: 3, is_cordoned: false }).unwrap();
     assert_eq!(start_removal(&mut image, &[1], false), Ok(()));
 }
 

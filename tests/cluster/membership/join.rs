@@ -38,8 +38,10 @@ async fn one_node_grows_to_three_and_back_with_kills_in_the_middle() {
     nodes.node(1).kill();
     load.await_progress().await;
     [2, 3].into_iter().for_each(|id| nodes.node(id).kill());
+    nodes.node(3).settings.push("ottla.join=".to_owned());
     [2, 3].into_iter().for_each(|id| nodes.node(id).start());
     load.await_progress().await;
+    nodes.node(3).settings.pop();
     nodes.node(1).start();
     nodes.wait_until_healthy().await;
 

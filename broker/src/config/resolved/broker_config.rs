@@ -273,6 +273,7 @@ impl BrokerConfig {
             is_controller: self.roles() != Roles::Broker,
             is_listed: self.membership.as_ref().is_some_and(|membership| membership.own_node.is_some()),
             auto_join: self.join.is_automatic,
+            wants_replicas: self.join.balances_new_brokers,
             rejoins_after_removal: self.join.rejoins_after_removal,
         }
     }

@@ -5,8 +5,8 @@ use super::typed_reader::TypedReader;
 /// How this node joins and leaves a cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct JoinConfig {
-    /// Whether the node joins with `ottla.join` or `controller.quorum.auto.join.enable`, or was standalone until another node
-    /// joined it.
+    /// Whether the node joins with `ottla.join` or `controller.quorum.auto.join.enable`, or is a member without a configured
+    /// controller list.
     pub(crate) is_automatic: bool,
     /// `ottla.rejoin.after.removal`.
     pub(crate) rejoins_after_removal: bool,
@@ -19,7 +19,7 @@ impl TypedReader<'_> {
         let source = self.0.source();
         JoinConfig {
             is_automatic: source.is_joining()
-                || source.is_first_member
+                || source.lists_own_address
                 || self.flag("controller.quorum.auto.join.enable"),
             rejoins_after_removal: self.flag("ottla.rejoin.after.removal"),
             balances_new_brokers: self.flag("ottla.auto.balance.enable"),

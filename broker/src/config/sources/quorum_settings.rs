@@ -33,7 +33,7 @@ impl ConfigSource {
     }
 
     /// Whether `ottla.join` is set.
-    pub(in crate::config) fn is_joining(&self) -> bool {
+    pub(crate) fn is_joining(&self) -> bool {
         !self.list_setting(JOIN_KEY).is_empty()
     }
 

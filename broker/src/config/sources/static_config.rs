@@ -31,8 +31,8 @@ pub struct ConfigSource {
     pub(crate) discovered_controllers: Vec<MemberAddress>,
     /// The port of such a node's controller listener when it last ran.
     pub(in crate::config) stored_controller_port: Option<u16>,
-    /// Whether this node has no configured controller list, and was standalone until another node joined it.
-    pub(in crate::config) is_first_member: bool,
+    /// Whether this node has no configured controller list, and its data directory marks it as a cluster member.
+    pub(in crate::config) lists_own_address: bool,
     /// The accounts defined in the configuration.
     pub(in crate::config) accounts: Accounts,
     /// The entries of the JAAS file.

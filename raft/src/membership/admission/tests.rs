@@ -103,3 +103,15 @@ fn a_node_stops_if_the_controller_lacks_its_committed_entries() {
         );
     }
 }
+
+#[test]
+fn a_restored_sole_voter_with_dynamic_membership_waits_for_its_observers() {
+    let sole_voter = |node_id, health| {
+        let mut report = with_status(report(node_id, health, 5), |status| status.voters = vec![BTreeSet::from([1])]);
+        report.info.members.values_mut().for_each(|member| member.is_dynamic = true);
+        report
+    };
+    let (own, observer) = (|| sole_voter(1, LogHealth::Stale), |id| sole_voter(id, LogHealth::Intact));
+    assert!(matches!(decision(own(), &[], true), AdmissionDecision::Wait(_)));
+    assert!(matches!(decision(own(), &[observer(2), observer(3)], false), AdmissionDecision::Rebuild { .. }));
+}
