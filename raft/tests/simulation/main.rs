@@ -1,6 +1,6 @@
 //! Runs the production quorum code (openraft, the write-ahead log, admission, elections and membership) on a simulated
-//! network, disk and clock. Each seed determines one cluster and a sequence of faults; after every fault the cluster
-//! must heal without an operator.
+//! network, disk and clock. Each seed determines one cluster and a sequence of faults, every third seed with nodes
+//! that join and leave. After every fault the cluster must heal without an operator.
 //!
 //! `cargo xtask simulate` builds this test with the required flags, and `cargo xtask simulate --seed N` replays one
 //! seed exactly. `OTTLA_LOG=info` adds the logs of all nodes, openraft's included.
@@ -10,6 +10,7 @@
 
 mod disk;
 mod faults;
+mod membership;
 mod node;
 mod world;
 
@@ -18,12 +19,31 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use simdisk::env_number;
 use world::World;
 
-const SEEDS: u64 = 16;
+const SEEDS: u64 = 21;
 const FAULTS_PER_SEED: usize = 6;
+const CHANGES_PER_SEED: usize = 6;
 
 /// Runs one seed and returns the trace of events with their simulated times.
 fn run(seed: u64) -> Vec<String> {
-    let mut world = World::new(seed);
+    if seed % 3 == 2 { run_with_membership_changes(seed) } else { run_with_listed_voters(seed) }
+}
+
+fn run_with_membership_changes(seed: u64) -> Vec<String> {
+    let mut world = World::resizable(seed);
+    world.heal();
+    for _ in 0..CHANGES_PER_SEED {
+        membership::change(&mut world);
+        if world.voters.len() >= 3 && world.random.u8(..3) == 0 {
+            world.update_lists();
+            faults::inject(&mut world);
+            world.heal();
+        }
+    }
+    world.into_trace()
+}
+
+fn run_with_listed_voters(seed: u64) -> Vec<String> {
+    let mut world = World::listed(seed);
     world.heal();
     for _ in 0..FAULTS_PER_SEED {
         faults::inject(&mut world);

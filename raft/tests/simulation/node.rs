@@ -7,7 +7,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use raft::{MemberAddress, MultiNodeConfig, Quorum, QuorumConfig};
+use raft::{MemberAddress, MultiNodeConfig, NodeRole, Quorum, QuorumChange, QuorumConfig};
 use state::cluster::{Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -25,6 +25,10 @@ pub(crate) struct Machine {
     pub(crate) voter_hosts: Vec<String>,
     pub(crate) volume: Volume,
     pub(crate) process: Process,
+    /// Whether the node joins automatically, as with `--join`.
+    pub(crate) auto_join: bool,
+    /// A change that an operator wants to make through this node.
+    pub(crate) requested_change: Option<QuorumChange>,
     /// Asks the process to shut down cleanly.
     pub(crate) is_stopping: bool,
     pub(crate) wait_reason: watch::Sender<Option<String>>,
@@ -73,10 +77,26 @@ async fn serve(quorum: &Quorum, machine: &RefCell<Machine>, load: &RefCell<Workl
     tokio::select! {
         reason = quorum.failed() => return Process::Exited(reason),
         () = propose_forever(quorum, load) => {}
+        () = request_changes(quorum, machine) => {}
+        () = quorum.removed() => {
+            quorum.shutdown().await;
+            return Process::Exited("removed from the cluster".to_owned());
+        }
         () = stop_requested => {}
     }
     quorum.shutdown().await;
     Process::Off
+}
+
+async fn request_changes(quorum: &Quorum, machine: &RefCell<Machine>) {
+    loop {
+        let change = machine.borrow_mut().requested_change.take();
+        if let Some(change) = change {
+            // The test checks the effect of a change, and repeats it until then.
+            let _ = quorum.change(change).await;
+        }
+        sleep(Duration::from_millis(100)).await;
+    }
 }
 
 async fn propose_forever(quorum: &Quorum, load: &RefCell<Workload>) {
@@ -103,7 +123,7 @@ fn config(machine: &Machine) -> QuorumConfig {
         .collect();
     let advertised = (machine.host.clone(), PORT);
     let members = MultiNodeConfig {
-        role: raft::NodeRole::default(),
+        role: NodeRole { is_controller: true, auto_join: machine.auto_join, ..NodeRole::default() },
         sockets: Vec::new(),
         advertised,
         voters: nodes,

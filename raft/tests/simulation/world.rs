@@ -16,6 +16,8 @@ use crate::node::{self, Machine, Process, Workload, config_keys};
 
 /// The index of the spare machine, on which copies of other nodes are started.
 pub(crate) const SPARE: usize = 0;
+/// One more than the largest number of voters that a cluster chooses by itself.
+const RESIZABLE_NODES_MAX: usize = 6;
 const TICK_MS: u64 = 2;
 const CHECK_INTERVAL_MS: u64 = 50;
 const HEAL_TIMEOUT_MS: u64 = 120_000;
@@ -24,6 +26,7 @@ pub(crate) struct World {
     pub(crate) random: Rng,
     /// The node IDs of the voters. A node's ID is also its index in `machines`.
     pub(crate) voters: Vec<usize>,
+    /// The voters, followed by the observers.
     pub(crate) members: Vec<usize>,
     pub(crate) workload: Rc<RefCell<Workload>>,
     /// Backups from earlier in the cluster's history, by node.
@@ -37,10 +40,21 @@ pub(crate) struct World {
 }
 
 impl World {
-    pub(crate) fn new(seed: u64) -> World {
+    /// A cluster whose voters are those in the configured list.
+    pub(crate) fn listed(seed: u64) -> World {
+        World::new(seed, &[(3, 0), (3, 0), (3, 1), (5, 0)], false)
+    }
+
+    /// A cluster that nodes can join and leave.
+    pub(crate) fn resizable(seed: u64) -> World {
+        World::new(seed, &[(1, 0), (3, 0), (5, 0)], true)
+    }
+
+    /// `sizes` are the possible numbers of voters and observers at the start.
+    fn new(seed: u64, sizes: &[(usize, usize)], auto_join: bool) -> World {
         raft::simulated::seed(seed);
         let mut random = Rng::with_seed(seed);
-        let (voters, observers) = random.choice([(3, 0), (3, 0), (3, 1), (5, 0)]).unwrap();
+        let (voters, observers) = *random.choice(sizes).unwrap();
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .simulation_duration(Duration::from_secs(100_000))
@@ -50,13 +64,15 @@ impl World {
             .ephemeral_ports(10_000..=65_535)
             .build();
         let (workload, mut machines) = (Rc::<RefCell<Workload>>::default(), Vec::new());
-        for index in 0..=voters + observers {
+        for index in 0..=if auto_join { RESIZABLE_NODES_MAX } else { voters + observers } {
             let machine = Rc::new(RefCell::new(Machine {
                 node_id: index as i32,
                 host: format!("n{index}"),
                 voter_hosts: (1..=voters).map(|voter| format!("n{voter}")).collect(),
                 volume: Volume::new(random.u64(..)),
                 process: Process::Off,
+                auto_join,
+                requested_change: None,
                 is_stopping: false,
                 wait_reason: watch::Sender::new(None),
             }));
@@ -94,6 +110,19 @@ impl World {
         self.machines[node].borrow_mut()
     }
 
+    /// The machines on which a new node can start.
+    pub(crate) fn absent_machines(&self) -> Vec<usize> {
+        (1..self.machines.len()).filter(|node| !self.members.contains(node)).collect()
+    }
+
+    /// Gives every member the addresses of all members, which a node needs after it has lost its log.
+    pub(crate) fn update_lists(&mut self) {
+        let hosts: Vec<String> = self.members.iter().map(|node| format!("n{node}")).collect();
+        self.members.iter().for_each(|node| self.machine(*node).voter_hosts.clone_from(&hosts));
+        // A backup from before a membership change may not know any current member.
+        self.backups.clear();
+    }
+
     pub(crate) fn quorum(&self, node: usize) -> Option<Quorum> {
         match &self.machine(node).process {
             Process::Ready(quorum) => Some(quorum.clone()),
@@ -110,7 +139,7 @@ impl World {
 
     pub(crate) fn controller(&self) -> usize {
         let leader = self.members.iter().find_map(|node| self.quorum(*node)?.leader_id());
-        leader.map_or(1, |leader| leader as usize)
+        leader.map(|leader| leader as usize).filter(|leader| self.members.contains(leader)).unwrap_or(self.members[0])
     }
 
     pub(crate) fn start(&mut self, node: usize) {
@@ -212,8 +241,8 @@ impl World {
         }
     }
 
-    /// Ends all network and disk faults, starts the nodes that are down in random order, and checks that nothing is lost.
-    pub(crate) fn heal(&mut self) {
+    /// Ends all network and disk faults, and starts the nodes that are down, other than `lost`, in random order.
+    pub(crate) fn end_faults_except(&mut self, lost: Option<usize>) {
         let mut members = self.members.clone();
         self.random.shuffle(&mut members);
         for node in &members {
@@ -224,11 +253,21 @@ impl World {
             self.machine(*node).volume.set_flush_ms(1);
         }
         for node in members {
-            if matches!(self.machine(node).process, Process::Off) {
+            if matches!(self.machine(node).process, Process::Off) && Some(node) != lost {
                 self.start(node);
                 let delay_ms = self.random.choice([0, 0, 100, 1_000]).unwrap();
                 self.run_ms(delay_ms);
             }
+        }
+    }
+
+    /// Ends all faults, and checks that nothing is lost.
+    pub(crate) fn heal(&mut self) {
+        self.end_faults_except(None);
+        if self.machines[SPARE].borrow().auto_join {
+            // Until the cluster has settled, only the number of voters is known.
+            let count = self.members.len().min(5);
+            self.voters = self.members[..count - (1 - count % 2)].to_vec();
         }
         if !self.run_until(HEAL_TIMEOUT_MS, World::is_healed) {
             self.fail("the cluster does not heal");
@@ -243,6 +282,9 @@ impl World {
         }) {
             self.fail("an acknowledged change is lost");
         }
+        let status = self.quorum(self.members[0]).unwrap().status();
+        self.voters = status.voters.iter().map(|voter| voter.node_id as usize).collect();
+        self.members.sort_by_key(|node| (!self.voters.contains(node), *node));
         self.trace_event(&format!("healed with {} changes", acknowledged.len()));
     }
 
