@@ -33,8 +33,8 @@ func TestInjectedFaultsAreDetected(t *testing.T) {
 		{"- ALL", "- NET_RAW", "lacks capabilities.drop ALL"},
 		{"  name: kafka-kafka-bootstrap", "  name: kafka.kafka-bootstrap", "DNS-1035"},
 		{"app.kubernetes.io/version: \"0.1.0\"", "app.kubernetes.io/version: \"0 1\"", "labels"},
-		{"    app.kubernetes.io/component: broker\n---", "    app.kubernetes.io/component: brokers\n---", "selects the pods of 0 workloads"},
-		{"    app.kubernetes.io/component: broker\n---", "\n---", "selects the pods of 2 workloads"},
+		{"    app.kubernetes.io/component: broker\n---", "    app.kubernetes.io/component: brokers\n---", "selects the pods of 0 components"},
+		{"    app.kubernetes.io/component: broker\n---", "\n---", "selects the pods of 3 components"},
 	} {
 		broken := strings.Replace(string(text), fault.old, fault.new, 1)
 		if broken == string(text) {

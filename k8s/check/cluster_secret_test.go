@@ -98,3 +98,25 @@ func TestNoClusterSecretIsAddedWhereItCouldSplitTheCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestSingleBrokerGetsRandomCredentialsOnlyIfTheyCanBeKept(t *testing.T) {
+	changes := values{"listeners.client.protocol": "SASL_PLAINTEXT", "sasl.client.passwords": "given"}
+	online := renderSecured(t, nil, changes.with(values{"replicaCount": 1}))
+	if online.secret == "" || !strings.Contains(online.set, "OTTLA_CLUSTER_SECRET") {
+		t.Errorf("a single broker cannot admit others:\n%s", online.set)
+	}
+	offline := func() string {
+		overrides := map[string]any{}
+		for path, value := range changes {
+			set(overrides, path, value)
+		}
+		result, err := render(load(t), "kafka", "kafka", overrides)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return result.text(true)
+	}
+	if offline() != offline() {
+		t.Error("two offline renderings differ")
+	}
+}

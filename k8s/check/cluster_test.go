@@ -1,4 +1,4 @@
-// Tests upgrades and advertised listeners of multi-broker releases.
+// Tests the advertised listeners of multi-broker releases, and renders upgrades for the other tests.
 
 package main
 
@@ -15,12 +15,10 @@ import (
 	"helm.sh/helm/v3/pkg/engine"
 	apps "k8s.io/api/apps/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/dynamic/fake"
-	"sigs.k8s.io/yaml"
 )
 
 // fakeCluster serves the objects of an earlier installation, if any, to Helm's lookup function.
@@ -50,49 +48,6 @@ func load(t *testing.T) *chart.Chart {
 		t.Fatal(err)
 	}
 	return loaded
-}
-
-func TestUpgradeCannotChangeBrokerCount(t *testing.T) {
-	for _, step := range []struct {
-		from, to int
-		want     string
-	}{
-		{1, 1, ""},
-		{3, 3, ""},
-		{1, 3, "cannot change from 1 to 3 in a running release; run helm uninstall"},
-		{3, 1, "set it back to 3"},
-		{3, 5, "set it back to 3"},
-	} {
-		text, err := upgrade(t, load(t), nil, step.from)
-		if err != nil {
-			t.Fatal(err)
-		}
-		set := &unstructured.Unstructured{}
-		if err := yaml.Unmarshal([]byte(text), &set.Object); err != nil {
-			t.Fatal(err)
-		}
-		// A StatefulSet that was manually scaled to zero can still be upgraded.
-		if err := unstructured.SetNestedField(set.Object, int64(0), "spec", "replicas"); err != nil {
-			t.Fatal(err)
-		}
-		_, err = upgrade(t, load(t), fakeCluster{set}, step.to)
-		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) {
-			t.Errorf("from %d to %d: %v", step.from, step.to, err)
-		}
-	}
-}
-
-// TestReusedValuesFromOlderChart simulates helm upgrade --reuse-values, which keeps the old chart's defaults.
-func TestReusedValuesFromOlderChart(t *testing.T) {
-	loaded := load(t)
-	delete(loaded.Values["listeners"].(map[string]any), "controller")
-	delete(loaded.Values, "restartGuard")
-	delete(loaded.Values, "clusterSecret")
-	for _, brokers := range []int{1, 3} {
-		if _, err := upgrade(t, loaded, nil, brokers); err != nil {
-			t.Error(err)
-		}
-	}
 }
 
 // TestEachBrokerAdvertisesItsOwnAddresses runs the pod's start script with printenv in place of the broker.

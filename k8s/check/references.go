@@ -179,21 +179,27 @@ func (c *checker) selected(selector *metav1.LabelSelector) ([]workload, error) {
 	return matches, nil
 }
 
-// checkSelector requires exactly one matching workload: a selector that also matched the test pod would route clients to it.
+// checkSelector requires matching workloads of exactly one component, such as both pools of brokers. A selector that also matched
+// the test pod would route clients to it.
 func (c *checker) checkSelector(owner string, selector *metav1.LabelSelector) {
-	if matches, err := c.selected(selector); err != nil {
+	matches, err := c.selected(selector)
+	components := map[string]bool{}
+	for _, workload := range matches {
+		components[workload.labels["app.kubernetes.io/component"]] = true
+	}
+	if err != nil {
 		c.problem("%s: %v", owner, err)
-	} else if len(matches) != 1 {
-		c.problem("%s selects the pods of %d workloads", owner, len(matches))
+	} else if len(components) != 1 {
+		c.problem("%s selects the pods of %d components", owner, len(components))
 	}
 }
 
 func (c *checker) checkNamedPort(owner string, port *intstr.IntOrString, selector *metav1.LabelSelector) {
 	matches, _ := c.selected(selector)
-	if port == nil || port.Type != intstr.String || len(matches) != 1 {
+	if port == nil || port.Type != intstr.String || len(matches) == 0 {
 		return
 	}
-	if !slices.Contains(portNames(matches[0].spec), port.StrVal) {
+	if !slices.ContainsFunc(matches, func(match workload) bool { return slices.Contains(portNames(match.spec), port.StrVal) }) {
 		c.problem("%s: no container of %s has a port %s", owner, matches[0].name, port.StrVal)
 	}
 }

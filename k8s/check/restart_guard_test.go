@@ -80,31 +80,54 @@ func TestUpgradeIsRejectedIfItWouldStopSecondBroker(t *testing.T) {
 	}
 }
 
-// TestTerminatingBrokerWaitsForPeers runs the preStop hook of kafka-2 with a simulated clock and simulated probes.
-func TestTerminatingBrokerWaitsForPeers(t *testing.T) {
-	var set apps.StatefulSet
-	threeBrokers(t, &set)
-	pod := set.Spec.Template.Spec
-	hook := pod.Containers[0].Lifecycle.PreStop.Exec.Command
-	if grace := *pod.TerminationGracePeriodSeconds; grace != 630 {
-		t.Errorf("a grace period of %d s does not cover the wait and the shutdown", grace)
-	}
-	const simulated = `
+// simulatedProbes replaces the hook's clock and HTTP client. /restartz answers $STATUS from second $FROM until second $UNTIL.
+const simulatedProbes = `echo 0 >"$CLOCK"
+trap 'cat "$CLOCK"' EXIT
 date() { cat "$CLOCK"; }
 sleep() { echo $(( $(date) + $1 )) >"$CLOCK"; }
 timeout() { shift; "$@"; }
-wget() { case "$*" in *//$DOWN.kafka-headless.kafka.svc.cluster.local:8080/readyz) [ "$(date)" -ge "$UNTIL" ] ;; esac; }
+wget() {
+  case "$*" in
+    *//$POD_NAME.kafka-headless.kafka.svc.cluster.local:8080/readyz) $READY ;;
+    */restartz) [ "$(date)" -lt "$FROM" ] || [ "$(date)" -ge "$UNTIL" ] || { echo "wget: server returned error: HTTP/1.1 $STATUS" >&2; false; } ;;
+    *) false ;;
+  esac
+}
 `
-	for _, scenario := range []struct{ down, until, stopsAt string }{
-		{"none", "0", "3"},
-		{"kafka-0", "100", "103"},
-		{"kafka-1", "9999", "603"},
-		{"kafka-2", "9999", "3"},
-		{"*", "9999", "3"},
+
+// TestTerminatingBrokerWaitsUntilItCanStop runs the preStop hook of each pool's first pod.
+func TestTerminatingBrokerWaitsUntilItCanStop(t *testing.T) {
+	single, three, mixed := values{}, values{"replicaCount": 3}, values{"broker.replicaCount": 1}
+	for _, scenario := range []struct {
+		values       values
+		env, stopsAt string
+	}{
+		{three, "", "3"},
+		{three, "UNTIL=100", "103"},
+		{three, "UNTIL=9999", "603"},
+		{three, "UNTIL=9999 READY=false", "3"},
+		// An older image has no /restartz.
+		{three, "UNTIL=9999 STATUS=404", "3"},
+		{single, "", "0"},
+		{single, "UNTIL=100", "100"},
+		// The broker pool yields to a restart in the other pool that begins soon after.
+		{mixed, "", "10"},
+		{mixed, "FROM=5 UNTIL=20", "30"},
 	} {
-		clock := filepath.Join(t.TempDir(), "clock")
-		command := exec.Command(hook[0], hook[1], `echo 0 >"$CLOCK"`+simulated+hook[2]+"\ndate")
-		command.Env = append(os.Environ(), "POD_NAME=kafka-2", "CLOCK="+clock, "DOWN="+scenario.down, "UNTIL="+scenario.until)
+		var set *apps.StatefulSet
+		for _, object := range mustRender(t, nil, scenario.values).decoded {
+			if candidate, ok := object.(*apps.StatefulSet); ok {
+				set = candidate
+			}
+		}
+		pod := set.Spec.Template.Spec
+		if grace := *pod.TerminationGracePeriodSeconds; grace != 630 {
+			t.Errorf("a grace period of %d s does not cover the wait and the shutdown", grace)
+		}
+		hook := pod.Containers[0].Lifecycle.PreStop.Exec.Command
+		command := exec.Command(hook[0], hook[1], simulatedProbes+hook[2])
+		command.Env = append(os.Environ(), "POD_NAME="+set.Name+"-0", "CLOCK="+filepath.Join(t.TempDir(), "clock"))
+		command.Env = append(command.Env, strings.Fields("READY=true STATUS=503 FROM=0 UNTIL=0 "+scenario.env)...)
 		if output, err := command.CombinedOutput(); err != nil || strings.TrimSpace(string(output)) != scenario.stopsAt {
 			t.Errorf("%+v: %v %s", scenario, err, output)
 		}

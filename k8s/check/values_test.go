@@ -19,11 +19,11 @@ const chartDirectory = "../chart/ottla"
 // two enable nearly everything, so most values match early.
 var bases = []string{
 	"every-value", "secured", "default", "minikube-node-port", "load-balancer", "existing", "three-outside", "three-secured",
-	"three-sasl",
+	"three-sasl", "connect", "pools",
 }
 
-// generatedSecrets matches certificates and cluster secrets, which differ on every rendering.
-var generatedSecrets = regexp.MustCompile(`(?m)^ *((ca|tls)\.(crt|key): .{200,}|cluster-secret: .*)$`)
+// generatedSecrets matches certificates, cluster secrets and passwords, which differ on every rendering.
+var generatedSecrets = regexp.MustCompile(`(?m)^ *((ca|tls)\.(crt|key): .{200,}|cluster-secret: .*|(inter-broker|controller)-password: ".{32}")$`)
 
 // renderOutput returns everything that a value can affect: the manifests and notes, or the error.
 func renderOutput(t *testing.T, base string, changes map[string]any) string {
@@ -85,7 +85,7 @@ func TestEverySupportedValueHasAnEffect(t *testing.T) {
 	}
 	for path, kind := range paths {
 		hasEffect := false
-		for _, base := range bases {
+		for _, base := range basesFor(path) {
 			for _, value := range samples(kind) {
 				hasEffect = hasEffect || renderOutput(t, base, map[string]any{path: value}) != unchanged[base]
 			}
@@ -94,6 +94,14 @@ func TestEverySupportedValueHasAnEffect(t *testing.T) {
 			t.Errorf("%s is accepted and changes nothing", path)
 		}
 	}
+}
+
+// basesFor returns the bases in which a value can have an effect. Rendering the others would only take time.
+func basesFor(path string) []string {
+	if strings.HasPrefix(path, "kafkaConnect.") || strings.HasPrefix(path, "externalAccess.broker.") {
+		return []string{"connect", "pools"}
+	}
+	return bases
 }
 
 // samples returns values of a type, at least one of which differs from the base's value.

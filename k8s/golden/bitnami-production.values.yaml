@@ -1,4 +1,4 @@
-# helm: kafka --namespace kafka --set resources.requests.cpu=2 --set persistence.size=100Gi
+# helm: kafka --namespace kafka --set resources.requests.cpu=1 --set persistence.size=100Gi
 # Bitnami's production values, with one broker. The ZooKeeper and KRaft values have no effect.
 replicaCount: 1
 kraft:

@@ -26,6 +26,15 @@ spec:
     - ports:
         - port: tcp-client
         - port: registry
+    # Brokers only: without node authentication, any host that reaches this port can join the cluster.
+    - ports:
+        - port: tcp-controller
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: events
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
     # Health checks and metrics. The console requires authentication or kubectl port-forward.
     - ports:
         - port: http
@@ -258,6 +267,10 @@ spec:
       port: 19292
       targetPort: tcp-client
       appProtocol: tcp
+    - name: tcp-controller
+      port: 9093
+      targetPort: tcp-controller
+      appProtocol: tcp
   selector:
     app.kubernetes.io/name: events
     app.kubernetes.io/instance: kafka
@@ -361,6 +374,7 @@ spec:
         app.kubernetes.io/component: broker
         app.kubernetes.io/instance: kafka
         app.kubernetes.io/name: events
+        ottla/pool: controller
         sidecar.istio.io/inject: "true"
         team: data
       annotations:
@@ -426,6 +440,12 @@ spec:
             - --config
             - /etc/ottla/server.properties
           env:
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: 1@events-kafka-0.events-kafka-headless.events.svc.cluster.test:9093
+            - name: KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE
+              value: "true"
+            - name: OTTLA_REJOIN_AFTER_REMOVAL
+              value: "true"
             - name: KAFKA_ADVERTISED_LISTENERS
               value: CLIENT://events-kafka-0.events-kafka-headless.events.svc.cluster.test:19292
             - name: KAFKA_LOG_RETENTION_HOURS
@@ -435,6 +455,7 @@ spec:
             - secretRef: { name: secret }
           ports:
             - { name: tcp-client, containerPort: 19292 }
+            - { name: tcp-controller, containerPort: 9093 }
             - { name: http, containerPort: 18080 }
             - { name: registry, containerPort: 18081 }
           startupProbe:
@@ -519,7 +540,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: events-kafka-provisioning-608e0f06
+  name: events-kafka-provisioning-36d4ab79
   namespace: events
   labels:
     app.kubernetes.io/name: events
@@ -820,6 +841,46 @@ spec:
       app.kubernetes.io/instance: kafka
       app.kubernetes.io/component: metrics
 ---
+# Source: ottla/templates/scale-down.yaml
+# Lets the Job reach DNS and the brokers in a namespace that denies egress by default.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: events-kafka-scale-down
+  namespace: events
+  labels:
+    app.kubernetes.io/name: events
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    team: data
+    app.kubernetes.io/component: scale-down
+  annotations:
+    example.org/owner: data
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: "-1"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: events
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: scale-down
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        - { port: 53, protocol: UDP }
+        - { port: 53, protocol: TCP }
+        # OpenShift's DNS pods.
+        - { port: 5353, protocol: UDP }
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: events
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+---
 # Source: ottla/templates/tests/doctor.yaml
 # helm test: checks the release as a client would. The pod is kept until the next test, so that --logs can read it.
 apiVersion: v1
@@ -874,3 +935,112 @@ spec:
           drop:
           - ALL
         readOnlyRootFilesystem: true
+---
+# Source: ottla/templates/scale-down.yaml
+# Drains the pods that the upgrade would delete. Argo CD also runs it before the first sync, so it must start without any of
+# the release's other objects.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: events-kafka-scale-down
+  namespace: events
+  labels:
+    app.kubernetes.io/name: events
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: ottla-0.1.0
+    team: data
+    app.kubernetes.io/component: scale-down
+  annotations:
+    example.org/owner: data
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: scale-down
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: events
+        events-kafka-client: "true"
+        sidecar.istio.io/inject: "false"
+        team: data
+      annotations:
+        linkerd.io/inject: disabled
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      nodeSelector:
+        kubernetes.io/arch: amd64
+      tolerations:
+        - effect: NoSchedule
+          key: dedicated
+          operator: Equal
+          value: kafka
+      securityContext:
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: scale-down
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: OTTLA_BOOTSTRAP_SERVER
+              value: events-kafka-0.events-kafka-headless.events.svc.cluster.test:19292,events-kafka:9092
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              has_address() {
+                for attempt in 1 2 3 4 5; do
+                  case $(nslookup "$1.events-kafka-headless.events.svc.cluster.test" 2>&1) in
+                    *Name:*) return 0 ;;
+                    *NXDOMAIN* | *"No answer"*) return 1 ;;
+                  esac
+                  sleep 2
+                done
+                echo "cannot tell whether the pod $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+                exit 1
+              }
+              # find_surplus STATEFULSET COUNT FIRST_ID
+              find_surplus() {
+                for ordinal in $(echo "$members" | sed -n "s/.*\"host\": *\"$1-\([0-9]*\)[.]events-kafka-headless[.].*/\1/p"); do
+                  if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
+                done
+                ordinal=$2
+                while has_address "$1-$ordinal"; do
+                  ids="$ids $(( ordinal + $3 ))"
+                  ordinal=$(( ordinal + 1 ))
+                done
+              }
+              members=$(timeout 20 ottla cluster describe -o json) || true
+              ids=
+              find_surplus events-kafka 1 1
+              find_surplus events-kafka-broker 0 100
+              if [ -z "$ids" ]; then echo "no pods to drain"; exit 0; fi
+              ids=$(printf '%s\n' $ids | sort -nu | paste -sd, -)
+              if ottla cluster remove "$ids" --if-present --lower-replication-factor; then exit 0; fi
+              # The pods stay, so they must not leave the cluster later.
+              ottla cluster remove "$ids" --if-present --cancel || true
+              echo "cannot remove the nodes $ids, so no pod is deleted; correct the cause above and upgrade again" >&2
+              exit 1
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: { cpu: 50m, memory: 32Mi }
+            limits: { memory: 128Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }

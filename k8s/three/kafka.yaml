@@ -226,6 +226,7 @@ spec:
         app.kubernetes.io/component: broker
         app.kubernetes.io/instance: kafka
         app.kubernetes.io/name: kafka
+        ottla/pool: controller
       annotations:
         checksum/config: 8d1adc420aee11467a864e72d1fdee5feef68aaee3c050d78d546db9bd475f6f
     spec:
@@ -261,12 +262,8 @@ spec:
             - /bin/sh
             - -ec
             - |
-              case ${POD_NAME##*-} in
-              0) told=LOCAL://localhost:19092 ;;
-              1) told=LOCAL://localhost:19093 ;;
-              2) told=LOCAL://localhost:19094 ;;
-              esac
-              export KAFKA_ADVERTISED_LISTENERS="$KAFKA_ADVERTISED_LISTENERS,$told"
+              ordinal=${POD_NAME##*-}
+              KAFKA_ADVERTISED_LISTENERS=$KAFKA_ADVERTISED_LISTENERS,LOCAL://localhost:$(( ordinal + 19092 ))
               exec "$@"
             - sh
             - ottla
@@ -276,6 +273,10 @@ spec:
           env:
             - name: KAFKA_CONTROLLER_QUORUM_VOTERS
               value: 1@kafka-0.kafka-headless.kafka.svc.cluster.local:9093,2@kafka-1.kafka-headless.kafka.svc.cluster.local:9093,3@kafka-2.kafka-headless.kafka.svc.cluster.local:9093
+            - name: KAFKA_CONTROLLER_QUORUM_AUTO_JOIN_ENABLE
+              value: "true"
+            - name: OTTLA_REJOIN_AFTER_REMOVAL
+              value: "true"
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: KAFKA_ADVERTISED_LISTENERS
@@ -306,10 +307,14 @@ spec:
                 - /bin/sh
                 - -c
                 - |-
-                  ready() { timeout 2 wget -q -Y off -O /dev/null "http://$1.kafka-headless.kafka.svc.cluster.local:8080/readyz" 2>/dev/null; }
-                  all_ready() { for pod in kafka-0 kafka-1 kafka-2; do ready "$pod" || return 1; done; }
+                  get() { timeout 2 wget -q -Y off -O /dev/null "http://$POD_NAME.kafka-headless.kafka.svc.cluster.local:8080/$1" 2>&1; }
                   deadline=$(( $(date +%s) + 600 ))
-                  while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
+                  calm=0
+                  while get readyz > /dev/null && [ "$(date +%s)" -lt "$deadline" ]; do
+                    if get restartz | grep -q ' 503'; then calm=0; else calm=$(( calm + 1 )); fi
+                    if [ $calm -gt 0 ]; then break; fi
+                    sleep 1
+                  done
                   sleep 3
           resources:
             limits:
@@ -353,3 +358,132 @@ spec:
         resources:
           requests:
             storage: 8Gi
+---
+# Lets the Job reach DNS and the brokers in a namespace that denies egress by default.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: kafka-scale-down
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: scale-down
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: "-1"
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: kafka
+      app.kubernetes.io/instance: kafka
+      app.kubernetes.io/component: scale-down
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        - { port: 53, protocol: UDP }
+        - { port: 53, protocol: TCP }
+        # OpenShift's DNS pods.
+        - { port: 5353, protocol: UDP }
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: kafka
+              app.kubernetes.io/instance: kafka
+              app.kubernetes.io/component: broker
+---
+# Drains the pods that the upgrade would delete. Argo CD also runs it before the first sync, so it must start without any of
+# the release's other objects.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: kafka-scale-down
+  labels:
+    app.kubernetes.io/name: kafka
+    app.kubernetes.io/instance: kafka
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: scale-down
+  annotations:
+    helm.sh/hook: pre-upgrade,pre-rollback
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: scale-down
+        app.kubernetes.io/instance: kafka
+        app.kubernetes.io/name: kafka
+        kafka-client: "true"
+        sidecar.istio.io/inject: "false"
+      annotations:
+        linkerd.io/inject: disabled
+    spec:
+      restartPolicy: Never
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsGroup: 0
+        runAsNonRoot: true
+        runAsUser: 1001
+        seccompProfile:
+          type: RuntimeDefault
+      containers:
+        - name: scale-down
+          image: "ottla:0.1.0"
+          imagePullPolicy: IfNotPresent
+          env:
+            - name: OTTLA_BOOTSTRAP_SERVER
+              value: kafka-0.kafka-headless.kafka.svc.cluster.local:9092,kafka:9092
+          command:
+            - /bin/sh
+            - -ec
+            - |
+              has_address() {
+                for attempt in 1 2 3 4 5; do
+                  case $(nslookup "$1.kafka-headless.kafka.svc.cluster.local" 2>&1) in
+                    *Name:*) return 0 ;;
+                    *NXDOMAIN* | *"No answer"*) return 1 ;;
+                  esac
+                  sleep 2
+                done
+                echo "cannot tell whether the pod $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+                exit 1
+              }
+              # find_surplus STATEFULSET COUNT FIRST_ID
+              find_surplus() {
+                for ordinal in $(echo "$members" | sed -n "s/.*\"host\": *\"$1-\([0-9]*\)[.]kafka-headless[.].*/\1/p"); do
+                  if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
+                done
+                ordinal=$2
+                while has_address "$1-$ordinal"; do
+                  ids="$ids $(( ordinal + $3 ))"
+                  ordinal=$(( ordinal + 1 ))
+                done
+              }
+              members=$(timeout 20 ottla cluster describe -o json) || true
+              ids=
+              find_surplus kafka 3 1
+              find_surplus kafka-broker 0 100
+              if [ -z "$ids" ]; then echo "no pods to drain"; exit 0; fi
+              ids=$(printf '%s\n' $ids | sort -nu | paste -sd, -)
+              if ottla cluster remove "$ids" --if-present; then exit 0; fi
+              # The pods stay, so they must not leave the cluster later.
+              ottla cluster remove "$ids" --if-present --cancel || true
+              echo "cannot remove the nodes $ids, so no pod is deleted; correct the cause above and upgrade again" >&2
+              exit 1
+          terminationMessagePolicy: FallbackToLogsOnError
+          resources:
+            requests: { cpu: 50m, memory: 32Mi }
+            limits: { memory: 128Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }

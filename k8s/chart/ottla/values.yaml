@@ -30,7 +30,7 @@ image:
 
 # -- Broker ------------------------------------------------------------------------------------------------------------
 # Number of brokers; must be odd. Three tolerate the loss of one: topics get three replicas, and acks=all waits for two.
-# An upgrade cannot change this value.
+# An upgrade can change this value in both directions.
 replicaCount: 1
 # A 22-character ID from `kafka-storage.sh random-uuid`. If empty, the broker generates one and stores it with the data.
 clusterId: ""
@@ -51,10 +51,36 @@ command: []
 args: []
 
 # The broker sizes its buffers from the memory limit. There is no CPU limit, because throttling only adds latency; the
-# CPU request already decides the broker's share under contention.
+# CPU request already decides the broker's share under contention. A larger memory request also raises the default limit.
 resources:
   requests: { cpu: 100m, memory: 64Mi }
   limits: { memory: 64Mi }
+
+# -- Pools -------------------------------------------------------------------------------------------------------------
+# Top-level values apply to both pools. These can also be set for one pool, under controller or broker:
+#   resources, persistence, persistentVolumeClaimRetentionPolicy, config, overrideConfiguration, extraConfigYaml, extraConfig,
+#   existingConfigmap, extraEnvVars, extraEnvVarsCM, extraEnvVarsSecret, command, args, and the values in the section "Pod"
+#   except restartGuard and serviceAccount.
+# The pods <name>-0, <name>-1 and so on, with node IDs from 1. controller.replicaCount overrides replicaCount.
+controller:
+  # If true, these pods hold only metadata, and the broker pool serves the clients. An upgrade cannot change this value.
+  controllerOnly: false
+  # replicaCount: 3
+  # persistence: { size: 1Gi }
+# The pods <name>-broker-0, <name>-broker-1 and so on, with node IDs from 100. They are brokers that never vote.
+broker:
+  replicaCount: 0
+  # resources: { limits: { memory: 1Gi } }
+  # persistence: { size: 100Gi }
+  # nodeSelector: { disk: fast }
+# A hook Job that moves all data off the pods that an upgrade or a rollback would delete. If it fails, nothing is deleted.
+scaleDown:
+  # If false, run `ottla cluster remove` yourself before you lower a replica count.
+  enabled: true
+  # Lower the replication factor of topics that have more replicas than brokers remain. Implied if one broker remains.
+  lowerReplicationFactor: false
+  podLabels: {}
+  podAnnotations: {}
 
 # -- Listeners ---------------------------------------------------------------------------------------------------------
 listeners:
@@ -71,7 +97,7 @@ listeners:
     enabled: true
     containerPort: 19092
   # client, external and controller each take a protocol: PLAINTEXT (default), SSL, SASL_PLAINTEXT or SASL_SSL. external
-  # defaults to the protocol of client. controller applies only with several brokers.
+  # defaults to the protocol of client.
   #   client: { protocol: SASL_SSL }
   #   controller: { protocol: SASL_SSL }
 # Health checks, metrics and the console. Run `kubectl port-forward pod/<name>-0 8080` and open http://localhost:8080.
@@ -98,7 +124,7 @@ sasl:
   controller:
     user: controller_user
     password: ""
-  # A Secret with the key client-passwords and, for several brokers, inter-broker-password and controller-password.
+  # A Secret with the key client-passwords and, for more than one pod, inter-broker-password and controller-password.
   existingSecret: ""
 # The secret that brokers use to authenticate each other. The chart generates it if SASL, TLS or ACLs are enabled and
 # listeners.controller is PLAINTEXT, unless extraEnvVars, extraEnvVarsSecret, extraEnvVarsCM or the configuration may set one.
@@ -142,6 +168,7 @@ externalAccess:
     ports:
       external: 9094
     # One per broker, as in [30092, 30093, 30094]. Required for NodePort, because each broker advertises its port.
+    # This list and the two below may have spare entries, for brokers that you add later.
     nodePorts: []
     # The advertised host. With NodePort, defaults to the address of the node that runs the pod.
     domain: ""
@@ -150,6 +177,12 @@ externalAccess:
     loadBalancerIPs: []
     loadBalancerSourceRanges: []
     annotations: {}
+  # The addresses of the broker pool. With controller.controllerOnly, they default to those above.
+  broker:
+    service:
+      nodePorts: []
+      loadBalancerNames: []
+      loadBalancerIPs: []
 
 # -- Storage -----------------------------------------------------------------------------------------------------------
 persistence:
@@ -189,8 +222,8 @@ terminationGracePeriodSeconds: 30
 updateStrategy:
   type: RollingUpdate
 podManagementPolicy: Parallel
-# With several brokers, keeps a rollout from stopping one while another is down: helm upgrade fails, and a terminating
-# broker keeps serving until the others are ready. A preStop hook in lifecycleHooks replaces that wait.
+# Keeps a rollout from stopping one broker while another is down: helm upgrade fails, and a terminating broker keeps
+# serving until the cluster can do without it. A preStop hook in lifecycleHooks replaces that wait.
 restartGuard:
   enabled: true
   # Maximum wait. It is added to terminationGracePeriodSeconds.
@@ -268,6 +301,34 @@ provisioning:
   resources:
     requests: { cpu: 50m, memory: 32Mi }
     limits: { memory: 64Mi }
+
+# -- Kafka Connect -----------------------------------------------------------------------------------------------------
+# Kafka Connect workers, with their REST API at <name>-connect:8083. The console lists their connectors.
+kafkaConnect:
+  enabled: false
+  # Your image with Kafka Connect and its plugins, such as one based on apache/kafka or confluentinc/cp-kafka-connect.
+  image: ""
+  replicaCount: 1
+  # Starts a worker; the chart appends the path of the properties file. By default, the chart looks for connect-distributed.
+  command: []
+  # Worker settings, which override the chart's: {plugin.path: /opt/plugins}. They are stored in a ConfigMap, so pass
+  # secrets in extraEnvVars and refer to them with a config provider.
+  config: {}
+  # With SASL, the user that the workers authenticate as. Defaults to the first of sasl.client.users.
+  user: ""
+  # If the client listener requires certificates, a Secret with the workers' tls.crt and tls.key (PKCS #8, unencrypted).
+  certificateSecret: ""
+  extraEnvVars: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podLabels: {}
+  podAnnotations: {}
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  resources:
+    requests: { cpu: 250m, memory: 1Gi }
+    limits: { memory: 1Gi }
 
 # -- Disruption budget, network policy and monitoring ------------------------------------------------------------------
 pdb:

@@ -20,6 +20,10 @@ image:
   pullPolicy: string
   pullSecrets: list
 replicaCount: number
+# Any other value under controller is merged into the top level. broker also takes the values in ottla.poolKeys.
+controller: { controllerOnly: flag }
+broker: { replicaCount: number, minId: number }
+scaleDown: { enabled: flag, lowerReplicationFactor: flag, podLabels: map, podAnnotations: map }
 clusterId: string
 clusterSecret: { enabled: flag, existingSecret: string }
 kraft:
@@ -89,6 +93,8 @@ externalAccess:
     loadBalancerIPs: list
     loadBalancerSourceRanges: list
     annotations: map
+  broker:
+    service: { nodePorts: list, loadBalancerNames: list, loadBalancerIPs: list }
 persistence:
   enabled: flag
   size: string
@@ -166,4 +172,21 @@ provisioning:
   podAnnotations: map
   nodeSelector: map
   tolerations: list
+  resources: map
+kafkaConnect:
+  enabled: flag
+  image: string
+  replicaCount: number
+  command: list
+  config: map
+  user: string
+  certificateSecret: string
+  extraEnvVars: list
+  extraVolumes: list
+  extraVolumeMounts: list
+  podLabels: map
+  podAnnotations: map
+  nodeSelector: map
+  tolerations: list
+  affinity: map
   resources: map

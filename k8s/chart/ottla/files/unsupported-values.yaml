@@ -106,13 +106,13 @@ existingLog4j2ConfigMap:
 image.debug:
   remedy: "set config.ottla\\.log\\.level=debug instead"
 controllerOnly:
-  remedy: "every pod in this chart is both broker and controller; remove this value"
+  remedy: "set controller.controllerOnly instead"
 minId:
   remedy: "node IDs start at 1; remove this value, or for a single broker set config.node\\.id"
 brokerRackAssignment:
   remedy: "automatic rack assignment is not supported; remove this value, or for a single broker set config.broker\\.rack"
-broker:
-  remedy: "every pod in this chart is both broker and controller; move the values under broker to the top level"
+broker.pdb:
+  remedy: "one PodDisruptionBudget covers both pools; set pdb at the top level instead"
 volumePermissions:
   remedy: "podSecurityContext.fsGroup already makes the volume writable; remove this value"
 defaultInitContainers:
@@ -182,8 +182,10 @@ externalAccess.autoDiscovery:
   remedy: "the broker does not use the Kubernetes API; set externalAccess.service.nodePorts or loadBalancerNames instead"
 externalAccess.controller:
   remedy: "move the values under externalAccess.controller.service to externalAccess.service"
-externalAccess.broker:
-  remedy: "move the values under externalAccess.broker.service to externalAccess.service"
+externalAccess.broker.service.type:
+  remedy: "both pools use the same type; set externalAccess.service.type instead"
+externalAccess.broker.service.domain:
+  remedy: "both pools use the same domain; set externalAccess.service.domain instead"
 externalAccess.service.useHostIPs:
   note: "externalAccess.service.useHostIPs: with NodePort, brokers already advertise their node's address unless domain is set"
 externalAccess.service.port:
@@ -225,10 +227,8 @@ metrics.podMonitor:
   remedy: "use metrics.serviceMonitor instead"
 schemaRegistry:
   remedy: "the Schema Registry is built in, at <name>-schema-registry:8081; remove this value"
-kafkaConnect:
-  remedy: "the chart does not include Kafka Connect; deploy it separately with <name>:9092 as its bootstrap server"
 autoscaling:
-  remedy: "the number of brokers in a release is fixed; remove this value"
+  remedy: "an autoscaler would delete brokers without draining them; change replicaCount or broker.replicaCount instead"
 
 # Charts and resources of other vendors.
 statefulset:

@@ -14,26 +14,42 @@
 {{- end -}}
 {{- end }}
 
+{{/* The server.properties of a pool. */}}
 {{- define "ottla.properties" -}}
-listeners=CLIENT://:{{ int .Values.listeners.client.containerPort }}
-{{- if .Values.externalAccess.enabled }},EXTERNAL://:{{ int .Values.listeners.external.containerPort }}{{ end }}
-{{- if include "ottla.hasLocalListener" . }},LOCAL://127.0.0.1:{{ int .Values.listeners.local.containerPort }}{{ end }}
+{{- $listeners := list -}}
+{{- if .pool.hasBrokers -}}
+  {{- $listeners = append $listeners (printf "CLIENT://:%d" (int .Values.listeners.client.containerPort)) -}}
+  {{- if .Values.externalAccess.enabled }}{{ $listeners = append $listeners (printf "EXTERNAL://:%d" (int .Values.listeners.external.containerPort)) }}{{ end -}}
+  {{- if include "ottla.hasLocalListener" . }}{{ $listeners = append $listeners (printf "LOCAL://127.0.0.1:%d" (int .Values.listeners.local.containerPort)) }}{{ end -}}
+{{- end -}}
 {{- $protocols := list }}
 {{- range $name := list "client" "external" "local" }}
 {{- $protocols = append $protocols (printf "%s:%s" (upper $name) (include "ottla.protocol" (dict "root" $ "name" $name))) }}
 {{- end }}
 {{- $controllerProtocol := include "ottla.protocol" (dict "root" . "name" "controller") }}
-{{- if ne $controllerProtocol "PLAINTEXT" }}
-{{- $protocols = append $protocols (printf "CONTROLLER:%s" $controllerProtocol) }},CONTROLLER://:{{ include "ottla.controllerPort" . }}
-{{- end }}
+{{- if or (ne $controllerProtocol "PLAINTEXT") .pool.roles }}
+{{- $protocols = append $protocols (printf "CONTROLLER:%s" $controllerProtocol) }}
+{{- $listeners = append $listeners (printf "CONTROLLER://:%s" (include "ottla.controllerPort" .)) }}
+{{- end -}}
+listeners={{ join "," $listeners }}
 listener.security.protocol.map={{ join "," $protocols }}
 {{- include "ottla.securityProperties" . }}
 log.dirs=/var/lib/kafka/data
 ottla.http.listener=:{{ int .Values.http.containerPort }}
+{{- if .pool.hasBrokers }}
 ottla.registry.listener=:{{ int .Values.registry.containerPort }}
+{{- if .Values.kafkaConnect.enabled }}
+ottla.connect.urls=http://{{ include "ottla.connectName" . }}:8083
+{{- end }}
+{{- end }}
 {{- with default (.Values.kraft | default dict).clusterId .Values.clusterId }}
 ottla.cluster.id={{ . }}
 {{- end }}
+{{- include "ottla.userProperties" . }}
+{{- end }}
+
+{{/* The user's broker settings, each on a new line. */}}
+{{- define "ottla.userProperties" -}}
 {{- range $name, $key := .Files.Get "files/broker-keys.yaml" | fromYaml }}
 {{- $value := get $.Values $name }}
 {{- if not (has (toString $value) (list "" "<nil>")) }}
@@ -50,21 +66,21 @@ ottla.cluster.id={{ . }}
 {{- end }}
 {{- end }}
 
-{{/* Non-empty if the user set advertised.listeners, which then takes precedence over the chart's value. */}}
-{{- define "ottla.hasCustomAdvertisedListeners" -}}
+{{/* Non-empty if the chart sets advertised.listeners for a pool, which it does unless the user has. */}}
+{{- define "ottla.setsAdvertisedListeners" -}}
 {{- $isUserSet := regexMatch "(?m)^\\s*advertised\\.listeners" (.Values.extraConfig | default "") -}}
 {{- range $group := list "config" "extraConfigYaml" "overrideConfiguration" -}}
   {{- $isUserSet = or $isUserSet (hasKey (get $.Values $group | default dict) "advertised.listeners") -}}
 {{- end -}}
-{{- if $isUserSet }}true{{ end -}}
+{{- if and .pool.hasBrokers (not $isUserSet) (not .Values.existingConfigmap) }}yes{{ end -}}
 {{- end }}
 
-{{/* The pod's DNS name and, for a single broker, its external address. With more brokers, ottla.advertiseScript adds that. */}}
+{{/* The pod's DNS name and, for a single broker, its external address. With more brokers, ottla.startScript adds that. */}}
 {{- define "ottla.advertisedListeners" -}}
-{{- $isMultiBroker := include "ottla.isMultiBroker" . -}}
-{{- $pod := ternary "$(POD_NAME)" (printf "%s-0" (include "ottla.fullname" .)) (ne $isMultiBroker "") -}}
+{{- $isMultiNode := include "ottla.isMultiNode" . -}}
+{{- $pod := ternary "$(POD_NAME)" (printf "%s-0" (include "ottla.fullname" .)) (ne $isMultiNode "") -}}
 CLIENT://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values.listeners.client.containerPort }}
-{{- if and .Values.externalAccess.enabled (not $isMultiBroker) -}}
+{{- if and .Values.externalAccess.enabled (not $isMultiNode) -}}
 ,EXTERNAL://{{ include "ottla.externalAddress" (dict "root" . "ordinal" 0) }}
 {{- end -}}
 {{- end }}
@@ -79,4 +95,10 @@ CLIENT://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values
 {{- else -}}
 {{ $service.domain }}:{{ int $service.ports.external }}
 {{- end -}}
+{{- end }}
+
+{{/* The number of a pool's brokers that have an external address, including spare addresses. */}}
+{{- define "ottla.externalAddressCount" -}}
+{{- $service := .Values.externalAccess.service -}}
+{{ ternary $service.nodePorts (default $service.loadBalancerIPs $service.loadBalancerNames) (eq $service.type "NodePort") | len }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{/* Builds the parts of the broker's pod spec. */}}
+{{/* Builds the parts of a pool's pod spec. */}}
 
 {{/* The pod's scheduling, runtime and DNS settings, omitting empty ones. */}}
 {{- define "ottla.placement" -}}
@@ -12,7 +12,9 @@
 {{- end }}
 
 {{- define "ottla.affinity" -}}
-{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "ottla.podSelector" . | fromYaml)) -}}
+{{- /* A dedicated controller may share a node with a broker. */ -}}
+{{- $peers := include (ternary "ottla.poolSelector" "ottla.podSelector" .Values.layout.isControllerOnly) . | fromYaml -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $peers) -}}
 {{- if .Values.affinity -}}
 {{ toYaml .Values.affinity }}
 {{- else if eq .Values.podAntiAffinityPreset "hard" -}}
@@ -31,11 +33,11 @@ podAntiAffinity:
 image: {{ include "ottla.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 command:
-  {{- if and (include "ottla.isMultiBroker" .) (not .Values.existingConfigmap) (include "ottla.externalAdvertisedListeners" (dict "root" . "ordinal" 0)) }}
+  {{- with include "ottla.startScript" . }}
   - /bin/sh
   - -ec
   - |
-    {{- include "ottla.advertiseScript" . | nindent 4 }}
+    {{- . | nindent 4 }}
   - sh
   {{- end }}
   {{- if .Values.command }}
@@ -50,24 +52,17 @@ command:
 args:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.isMultiBroker" .) (include "ottla.securityEnv" . | trim) }}
+{{- if or .Values.extraEnvVars (not .Values.existingConfigmap) (include "ottla.hasControllerPort" .) (include "ottla.securityEnv" . | trim) }}
 env:
-  {{- if include "ottla.isMultiBroker" . }}
-  - name: KAFKA_CONTROLLER_QUORUM_VOTERS
-    value: {{ include "ottla.voters" . }}
-  - name: POD_NAME
-    valueFrom: { fieldRef: { fieldPath: metadata.name } }
-  {{- with include "ottla.clusterSecretRef" . | fromJson }}
-  - name: OTTLA_CLUSTER_SECRET
-    valueFrom: { secretKeyRef: { name: {{ .name }}, key: {{ .key }} } }
-  {{- end }}
+  {{- if include "ottla.hasControllerPort" . }}
+  {{- include "ottla.memberEnv" . | nindent 2 }}
   {{- end }}
   {{- if not .Values.existingConfigmap }}
   {{- if and .Values.externalAccess.enabled (contains "$(HOST_IP)" (include "ottla.externalAddress" (dict "root" . "ordinal" 0))) }}
   - name: HOST_IP
     valueFrom: { fieldRef: { fieldPath: status.hostIP } }
   {{- end }}
-  {{- if not (include "ottla.hasCustomAdvertisedListeners" .) }}
+  {{- if include "ottla.setsAdvertisedListeners" . }}
   - name: KAFKA_ADVERTISED_LISTENERS
     value: {{ include "ottla.advertisedListeners" . }}
   {{- end }}
@@ -89,15 +84,19 @@ envFrom:
   {{- end }}
 {{- end }}
 ports:
+  {{- if .pool.hasBrokers }}
   - { name: tcp-client, containerPort: {{ int .Values.listeners.client.containerPort }} }
-  {{- if include "ottla.isMultiBroker" . }}
+  {{- end }}
+  {{- if include "ottla.hasControllerPort" . }}
   - { name: tcp-controller, containerPort: {{ include "ottla.controllerPort" . }} }
   {{- end }}
   {{- if .Values.externalAccess.enabled }}
   - { name: tcp-external, containerPort: {{ int .Values.listeners.external.containerPort }} }
   {{- end }}
   - { name: http, containerPort: {{ int .Values.http.containerPort }} }
+  {{- if .pool.hasBrokers }}
   - { name: registry, containerPort: {{ int .Values.registry.containerPort }} }
+  {{- end }}
 {{- include "ottla.probe" (dict "name" "startupProbe" "custom" .Values.customStartupProbe "probe" .Values.startupProbe "path" "/livez") }}
 {{- include "ottla.probe" (dict "name" "livenessProbe" "custom" .Values.customLivenessProbe "probe" .Values.livenessProbe "path" "/livez") }}
 {{- include "ottla.probe" (dict "name" "readinessProbe" "custom" .Values.customReadinessProbe "probe" .Values.readinessProbe "path" "/readyz") }}
@@ -106,7 +105,7 @@ lifecycle:
   {{- toYaml . | nindent 2 }}
 {{- end }}
 resources:
-  {{- toYaml .Values.resources | nindent 2 }}
+  {{- include "ottla.resources" (dict "resources" .Values.resources "defaultLimit" "64Mi") | nindent 2 }}
 {{- if .Values.containerSecurityContext.enabled }}
 securityContext:
   {{- include "ottla.securityContext" (dict "root" . "context" .Values.containerSecurityContext) | nindent 2 }}
@@ -127,14 +126,33 @@ volumeMounts:
 until its timeout. With more than one broker, preStop therefore keeps the broker serving until the Services have dropped it. */}}
 {{- define "ottla.lifecycle" -}}
 {{- $hooks := deepCopy .Values.lifecycleHooks -}}
-{{- if and (include "ottla.isMultiBroker" .) (not (hasKey $hooks "preStop")) -}}
-  {{- $command := list "sleep" "3" -}}
-  {{- if ne (include "ottla.guardSeconds" .) "0" -}}
-    {{- $command = list "/bin/sh" "-c" (include "ottla.guardScript" .) -}}
-  {{- end -}}
-  {{- $_ := set $hooks "preStop" (dict "exec" (dict "command" $command)) -}}
+{{- if ne (include "ottla.guardSeconds" .) "0" -}}
+  {{- $_ := set $hooks "preStop" (dict "exec" (dict "command" (list "/bin/sh" "-c" (include "ottla.guardScript" .)))) -}}
+{{- else if and (include "ottla.isMultiNode" .) (not (hasKey $hooks "preStop")) -}}
+  {{- $_ := set $hooks "preStop" (dict "exec" (dict "command" (list "sleep" "3"))) -}}
 {{- end -}}
 {{- with $hooks }}{{ toYaml . }}{{ end -}}
+{{- end }}
+
+{{/*
+A container's resources. Kubernetes rejects a limit below the request, so the default memory limit rises to a larger request.
+Takes a dict: resources, defaultLimit.
+*/}}
+{{- define "ottla.resources" -}}
+{{- $resources := deepCopy (.resources | default dict) -}}
+{{- $request := get ($resources.requests | default dict) "memory" -}}
+{{- $limit := get ($resources.limits | default dict) "memory" -}}
+{{- if and (eq (toString $limit) .defaultLimit) (gt (include "ottla.bytes" $request | float64) (include "ottla.bytes" $limit | float64)) -}}
+  {{- $_ := set $resources.limits "memory" $request -}}
+{{- end -}}
+{{ toYaml $resources }}
+{{- end }}
+
+{{/* The number of bytes in a quantity such as 1.5Gi. */}}
+{{- define "ottla.bytes" -}}
+{{- $unit := regexFind "[kKMGT]i?$" (toString .) -}}
+{{- $factors := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{ mulf (trimSuffix $unit (toString .)) (get $factors $unit) }}
 {{- end }}
 
 {{- define "ottla.probe" -}}
@@ -158,7 +176,7 @@ until its timeout. With more than one broker, preStop therefore keeps the broker
   metadata:
     name: data
     labels:
-      {{- merge (include "ottla.podSelector" . | fromYaml) .Values.persistence.labels | toYaml | nindent 6 }}
+      {{- merge (include "ottla.statefulSetSelector" . | fromYaml) .Values.persistence.labels | toYaml | nindent 6 }}
     {{- with .Values.persistence.annotations }}
     annotations:
       {{- toYaml . | nindent 6 }}

@@ -3,7 +3,7 @@
 {{/* The default replication factor. The value 1 only suits a single broker, so it is raised to the broker count, up to 3. */}}
 {{- define "ottla.defaultReplicationFactor" -}}
 {{- $configured := int .Values.provisioning.replicationFactor -}}
-{{- ternary (min 3 (int .Values.replicaCount)) $configured (eq $configured 1) -}}
+{{- ternary (min 3 (int .Values.layout.brokers)) $configured (eq $configured 1) -}}
 {{- end }}
 
 {{/* The topics file for `ottla topic apply`. */}}
@@ -43,7 +43,7 @@ topics:
       {{- end -}}
     {{- end -}}
     {{- $replicas := default (include "ottla.defaultReplicationFactor" $) $topic.replicationFactor | int -}}
-    {{- $count := int $.Values.replicaCount -}}
+    {{- $count := int $.Values.layout.brokers -}}
     {{- if gt $replicas $count -}}
       {{- $brokers := ternary "broker" "brokers" (eq $count 1) -}}
       {{- $problems = append $problems (printf "provisioning.topics: %s cannot have %d replicas on %d %s; set replicationFactor to %d" $topic.name $replicas $count $brokers $count) -}}

@@ -6,41 +6,52 @@ StatefulSet controller goes from the highest ordinal to the lowest and waits onl
 It deletes pods instead of evicting them, so the PodDisruptionBudget does not apply either.
 */}}
 
-{{/* Non-empty if the guard is enabled. An upgrade may reuse the values of an older chart, which lack restartGuard. */}}
+{{/* Non-empty if the guard is enabled. A single pod needs it too, for its first restart after others have joined it. */}}
 {{- define "ottla.hasRestartGuard" -}}
-{{- if and (include "ottla.isMultiBroker" .) (dig "enabled" true (.Values.restartGuard | default dict)) }}yes{{ end -}}
+{{- if and (include "ottla.hasControllerPort" .) .Values.restartGuard.enabled }}yes{{ end -}}
 {{- end }}
 
 {{/* How long a terminating broker waits for the others; 0 without the chart's preStop hook. */}}
 {{- define "ottla.guardSeconds" -}}
 {{- if and (include "ottla.hasRestartGuard" .) (not (hasKey .Values.lifecycleHooks "preStop")) -}}
-{{ dig "maxWaitSeconds" 600 (.Values.restartGuard | default dict) | int | max 0 }}
+{{ .Values.restartGuard.maxWaitSeconds | int | max 0 }}
 {{- else -}}
 0
 {{- end -}}
 {{- end }}
 
 {{/*
-The preStop hook. A terminating broker keeps serving until every broker is ready. It does not wait if it is not ready itself,
-or if its own name no longer resolves, as after an uninstall. The last line gives the Services time to drop the pod.
-The image's busybox crashes on wget -T, hence timeout.
+The preStop hook. A terminating broker keeps serving while /restartz answers 503. It does not wait if it is not ready itself,
+as after its removal, or if its own name no longer resolves, as after an uninstall. The last line gives the Services time to
+drop the pod. The image's busybox crashes on wget -T, hence timeout.
+
+Two StatefulSets roll independently, so the broker pool yields: it waits until the answer has been 200 for longer than
+the other pool takes from one restart to the next.
 */}}
 {{- define "ottla.guardScript" -}}
-{{- $name := include "ottla.fullname" . -}}
-ready() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.podHost" (dict "root" . "pod" "$1") }}:{{ int .Values.http.containerPort }}/readyz" 2>/dev/null; }
-all_ready() { for pod in{{ range until (int .Values.replicaCount) }} {{ $name }}-{{ . }}{{ end }}; do ready "$pod" || return 1; done; }
+{{- $isMultiNode := include "ottla.isMultiNode" . -}}
+{{- $yields := eq .pool.kind "broker" -}}
+{{- $pod := ternary "$POD_NAME" (printf "%s-0" .pool.name) (ne $isMultiNode "") -}}
+get() { timeout 2 wget -q -Y off -O /dev/null "http://{{ include "ottla.podHost" (dict "root" . "pod" $pod) }}:{{ int .Values.http.containerPort }}/$1" 2>&1; }
 deadline=$(( $(date +%s) + {{ include "ottla.guardSeconds" . }} ))
-while ! all_ready && ready "$POD_NAME" && [ "$(date +%s)" -lt "$deadline" ]; do sleep 2; done
+calm=0
+while get readyz > /dev/null && [ "$(date +%s)" -lt "$deadline" ]; do
+  if get restartz | grep -q ' 503'; then calm=0; else calm=$(( calm + 1 )); fi
+  if [ $calm -gt {{ ternary 10 0 $yields }} ]; then {{ ternary "exit 0" "break" $yields }}; fi
+  sleep 1
+done
+{{- if $isMultiNode }}
 sleep 3
+{{- end }}
 {{- end }}
 
 {{/*
-A JSON list with a problem if a rollout would now restart a ready broker before it reaches one that is down. The reverse order
+A JSON list with a problem if a pool's rollout would now restart a ready broker before it reaches one that is down. The reverse order
 is safe, and is how a rollout that failed on its first pod is repaired.
 */}}
 {{- define "ottla.problems.rollout" -}}
 {{- $problems := list -}}
-{{- $name := include "ottla.fullname" . -}}
+{{- $name := .pool.name -}}
 {{- $namespace := include "ottla.namespace" . -}}
 {{- $count := int .Values.replicaCount -}}
 {{- if and (include "ottla.hasRestartGuard" .) (ne (toString .Values.updateStrategy.type) "OnDelete") -}}
@@ -58,7 +69,7 @@ is safe, and is how a rollout that failed on its first pod is repaired.
       {{- if or (not $isReady) (dig "metadata" "deletionTimestamp" "" $pod) -}}
         {{- $down = $podName -}}
       {{- else if and $down (ge $ordinal $partition) -}}
-        {{- $problems = list (printf "updateStrategy: %s is not ready, and a rolling update would restart %s first, leaving two brokers down. Repair %s first. If the repair requires this upgrade, add --set updateStrategy.type=OnDelete, delete that pod, wait until it is ready, then upgrade again with updateStrategy.type=RollingUpdate" $down $podName $down) -}}
+        {{- $problems = list (printf "%supdateStrategy: %s is not ready, and a rolling update would restart %s first, leaving two brokers down. Repair %s first. If the repair requires this upgrade, add --set updateStrategy.type=OnDelete, delete that pod, wait until it is ready, then upgrade again with updateStrategy.type=RollingUpdate" $.pool.prefix $down $podName $down) -}}
       {{- end -}}
     {{- end -}}
   {{- end -}}

@@ -10,7 +10,7 @@
 {{- else if eq .name "local" -}}
 {{- /* Loopback traffic does not leave the pod, so SASL without TLS is sufficient. */ -}}
 {{ ternary "SASL_PLAINTEXT" $client (eq $client "SASL_SSL") }}
-{{- else if include "ottla.isMultiBroker" .root -}}
+{{- else if include "ottla.hasControllerPort" .root -}}
 {{ dig "controller" "protocol" "" .root.Values.listeners | default "PLAINTEXT" | upper }}
 {{- else -}}
 PLAINTEXT
@@ -29,6 +29,10 @@ PLAINTEXT
 {{- end }}
 {{- define "ottla.hasSasl" -}}
 {{- if regexMatch "SASL" (include "ottla.protocols" .) }}yes{{ end -}}
+{{- end }}
+{{/* Takes a pool. A dedicated controller has only the controller listener. */}}
+{{- define "ottla.hasSaslListener" -}}
+{{- if and (include "ottla.hasSasl" .) (or .pool.hasBrokers (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "controller")))) }}yes{{ end -}}
 {{- end }}
 {{/* The port-forward listener is disabled with SSL, where clients authenticate by certificate and have none for localhost. */}}
 {{- define "ottla.hasLocalListener" -}}
@@ -50,17 +54,17 @@ PLAINTEXT
 
 {{/* Security settings other than listener.security.protocol.map. Empty if all listeners are PLAINTEXT. */}}
 {{- define "ottla.securityProperties" -}}
-{{- if include "ottla.hasSasl" . }}
+{{- if include "ottla.hasSaslListener" . }}
 sasl.enabled.mechanisms={{ .Values.sasl.enabledMechanisms | upper }}
 {{- end }}
-{{- if include "ottla.isMultiBroker" . }}
-{{- if regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client")) }}
+{{- if include "ottla.hasControllerPort" . }}
+{{- if and .pool.hasBrokers (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) }}
 sasl.mechanism.inter.broker.protocol={{ .Values.sasl.interBrokerMechanism | upper }}
 {{- end }}
 {{- if regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "controller")) }}
 sasl.mechanism.controller.protocol={{ .Values.sasl.controllerMechanism | upper }}
 {{- end }}
-{{- if ne (include "ottla.protocol" (dict "root" . "name" "controller")) "PLAINTEXT" }}
+{{- if or (ne (include "ottla.protocol" (dict "root" . "name" "controller")) "PLAINTEXT") .pool.roles }}
 controller.listener.names=CONTROLLER
 {{- end }}
 {{- if include "ottla.hasTls" . }}
@@ -71,7 +75,7 @@ ssl.endpoint.identification.algorithm={{ .Values.tls.endpointIdentificationAlgor
 {{- $protocol := include "ottla.protocol" (dict "root" $ "name" $name) }}
 {{- $listenerAuth := dig $name "sslClientAuth" "" $.Values.listeners }}
 {{- $auth := ternary (default $.Values.tls.sslClientAuth $listenerAuth) $listenerAuth (eq $protocol "SSL") }}
-{{- if and $auth (regexMatch "SSL" $protocol) (or (eq $name "client") $.Values.externalAccess.enabled) }}
+{{- if and $auth $.pool.hasBrokers (regexMatch "SSL" $protocol) (or (eq $name "client") $.Values.externalAccess.enabled) }}
 listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
 {{- end }}
 {{- end }}
@@ -80,23 +84,23 @@ listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
 {{/* The broker's environment variables for SASL credentials and keystore passwords. */}}
 {{- define "ottla.securityEnv" -}}
 {{- $secret := include "ottla.userSecret" . -}}
-{{- $isMultiBroker := include "ottla.isMultiBroker" . -}}
-{{- if include "ottla.hasSasl" . }}
+{{- $optional := include "ottla.optionalIfSingle" . -}}
+{{- if include "ottla.hasSaslListener" . }}
 - name: KAFKA_CLIENT_USERS
   value: {{ .Values.sasl.client.users | join "," | quote }}
 - name: KAFKA_CLIENT_PASSWORDS
   valueFrom: { secretKeyRef: { name: {{ $secret }}, key: client-passwords } }
-{{- if and $isMultiBroker (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) }}
+{{- if and (include "ottla.hasControllerPort" .) (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) }}
 - name: KAFKA_INTER_BROKER_USER
   value: {{ .Values.sasl.interbroker.user | quote }}
 - name: KAFKA_INTER_BROKER_PASSWORD
-  valueFrom: { secretKeyRef: { name: {{ $secret }}, key: inter-broker-password } }
+  valueFrom: { secretKeyRef: { name: {{ $secret }}, key: inter-broker-password{{ $optional }} } }
 {{- end }}
 {{- if regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "controller")) }}
 - name: KAFKA_CONTROLLER_USER
   value: {{ .Values.sasl.controller.user | quote }}
 - name: KAFKA_CONTROLLER_PASSWORD
-  valueFrom: { secretKeyRef: { name: {{ $secret }}, key: controller-password } }
+  valueFrom: { secretKeyRef: { name: {{ $secret }}, key: controller-password{{ $optional }} } }
 {{- end }}
 {{- end }}
 {{- include "ottla.storeEnv" . }}
@@ -114,14 +118,21 @@ listener.name.{{ $name }}.ssl.client.auth={{ $auth }}
 
 {{/* Shell commands that write the client configuration for the chart's own client pods. Empty for PLAINTEXT. */}}
 {{- define "ottla.clientSetup" -}}
-{{- $protocol := include "ottla.protocol" (dict "root" . "name" "client") -}}
+{{- $mechanism := .Values.sasl.enabledMechanisms | default "" | splitList "," | first -}}
+{{- $user := .Values.sasl.client.users | default list | first -}}
+{{- include "ottla.clientSetupAs" (dict "root" . "mechanism" $mechanism "user" $user "password" "${PASSWORDS%%[,;]*}") -}}
+{{- end }}
+
+{{/* Takes a dict: root, and the SASL mechanism, user and password, which is a shell expression. */}}
+{{- define "ottla.clientSetupAs" -}}
+{{- $protocol := include "ottla.protocol" (dict "root" .root "name" "client") -}}
 {{- if ne $protocol "PLAINTEXT" -}}
 say() { printf '%s=%s\n' "$1" "$(printf %s "$2" | sed 's/\\/&&/g')" >> /tmp/client.properties; }
 say security.protocol {{ $protocol }}
 {{- if regexMatch "SASL" $protocol }}
-say sasl.mechanism {{ .Values.sasl.enabledMechanisms | upper | splitList "," | first | trim }}
-say sasl.username {{ first .Values.sasl.client.users | toString | squote }}
-say sasl.password "${PASSWORDS%%[,;]*}"
+say sasl.mechanism {{ .mechanism | upper | trim }}
+say sasl.username {{ .user | toString | squote }}
+say sasl.password "{{ .password }}"
 {{- end }}
 {{- if regexMatch "SSL" $protocol }}
 cd /etc/kafka/secrets
@@ -209,7 +220,7 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
     {{- $problems = append $problems (printf "listeners.%s.protocol: %s is not valid; use one of %s" $name $protocol (join ", " $protocols)) -}}
   {{- end -}}
 {{- end -}}
-{{- if and (include "ottla.isMultiBroker" .) $interBrokerProtocol (ne $interBrokerProtocol (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
+{{- if and (include "ottla.isMultiNode" .) $interBrokerProtocol (ne $interBrokerProtocol (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
   {{- $problems = append $problems (printf "listeners.interbroker.protocol: inter-broker traffic uses the client listener; set this value to %s, or remove it" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
 {{- end -}}
 {{- if include "ottla.hasSasl" . -}}
@@ -221,7 +232,7 @@ export OTTLA_CLIENT_CONFIG=/tmp/client.properties
   {{- end -}}
 {{- end -}}
 {{- $broker := printf "User:%s" ($values.sasl.interbroker.user | default "") -}}
-{{- $needsSuperUser := and $values.authorizerClassName (include "ottla.isMultiBroker" .) (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
+{{- $needsSuperUser := and $values.authorizerClassName (include "ottla.isMultiNode" .) (regexMatch "SASL" (include "ottla.protocol" (dict "root" . "name" "client"))) -}}
 {{- if and $needsSuperUser (not (has $broker (splitList ";" (toString $values.superUsers)))) -}}
   {{- $problems = append $problems (printf "superUsers: replication would be denied by ACLs; add %s to this semicolon-separated list" $broker) -}}
 {{- end -}}

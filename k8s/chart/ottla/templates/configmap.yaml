@@ -1,9 +1,12 @@
 {{- include "ottla.prepare" . -}}
-{{- if not .Values.existingConfigmap -}}
+{{- range .Values.layout.pools }}
+{{- if not .Values.existingConfigmap }}
+---
 apiVersion: v1
 kind: ConfigMap
-{{ include "ottla.metadata" (dict "root" . "name" (include "ottla.fullname" .) "component" "broker") }}
+{{ include "ottla.metadata" (dict "root" . "name" .pool.name "component" "broker") }}
 data:
   server.properties: |
     {{- include "ottla.properties" . | nindent 4 }}
+{{- end }}
 {{- end }}

@@ -17,13 +17,13 @@ spec:
         - podSelector:
             matchLabels:
               {{ include "ottla.fullname" . }}-client: "true"
-        {{- if include "ottla.isMultiBroker" . }}
+        {{- if include "ottla.hasControllerPort" . }}
         - podSelector:
             matchLabels:
               {{- include "ottla.podSelector" . | nindent 14 }}
         {{- end }}
       {{- end }}
-    {{- if include "ottla.isMultiBroker" . }}
+    {{- if include "ottla.hasControllerPort" . }}
     # Brokers only: without node authentication, any host that reaches this port can join the cluster.
     - ports:
         - port: tcp-controller
@@ -49,12 +49,18 @@ spec:
     - ports:
         - { port: 53, protocol: UDP }
         - { port: 53, protocol: TCP }
-    {{- if include "ottla.isMultiBroker" . }}
+    {{- if include "ottla.hasControllerPort" . }}
     - to:
         - podSelector:
             matchLabels:
               {{- include "ottla.podSelector" . | nindent 14 }}
     {{- end }}
+    {{- end }}
+    {{- if and .Values.kafkaConnect.enabled (not .Values.networkPolicy.allowExternalEgress) }}
+    - to:
+        - podSelector:
+            matchLabels:
+              {{- include "ottla.connectSelector" . | nindent 14 }}
     {{- end }}
     {{- with .Values.networkPolicy.extraEgress }}
     {{- toYaml . | nindent 4 }}

@@ -18,8 +18,9 @@ kind: Job
 {{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning" $name) "component" "provisioning"
   "annotations" (dict "helm.sh/hook" "post-install,post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded")) }}
 {{- else }}
-{{- /* Jobs are immutable, so the name includes a hash of the topics. */}}
-{{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning-%s" $name (sha256sum $topics | trunc 8)) "component" "provisioning") }}
+{{- /* Jobs are immutable, so the name includes a hash of what changes most often. */}}
+{{- $hash := list $topics .Values.layout.brokers (include "ottla.image" .) (include "ottla.clientSetup" .) | toJson | sha256sum }}
+{{ include "ottla.metadata" (dict "root" . "name" (printf "%s-provisioning-%s" $name (trunc 8 $hash)) "component" "provisioning") }}
 {{- end }}
 spec:
   backoffLimit: 5
@@ -73,10 +74,10 @@ spec:
               {{- with include "ottla.clientSetup" . }}
               {{- . | nindent 14 }}
               {{- end }}
-              ottla cub kafka-ready -b {{ $bootstrap }} {{ int .Values.replicaCount }} 300
+              ottla cub kafka-ready -b {{ $bootstrap }} {{ int .Values.layout.brokers }} 300
               exec ottla topic apply -f /topics/topics.yaml
           resources:
-            {{- toYaml $provisioning.resources | nindent 12 }}
+            {{- include "ottla.resources" (dict "resources" $provisioning.resources "defaultLimit" "64Mi") | nindent 12 }}
           {{- if .Values.containerSecurityContext.enabled }}
           securityContext:
             {{- include "ottla.securityContext" (dict "root" . "context" .Values.containerSecurityContext) | nindent 12 }}

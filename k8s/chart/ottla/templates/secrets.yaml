@@ -21,14 +21,17 @@ type: Opaque
 data:
   client-passwords: {{ .Values.sasl.client.passwords | b64enc | default (join "," $passwords | b64enc) | quote }}
   client-users: {{ join "," .Values.sasl.client.users | b64enc | quote }}
-  {{- if include "ottla.isMultiBroker" . }}
-  inter-broker-password: {{ .Values.sasl.interbroker.password | b64enc | default (get $old "inter-broker-password") | default (randAlphaNum 24 | b64enc) | quote }}
-  controller-password: {{ .Values.sasl.controller.password | b64enc | default (get $old "controller-password") | default (randAlphaNum 24 | b64enc) | quote }}
+  {{- if include "ottla.hasControllerPort" . }}
+  {{- range $key, $password := dict "inter-broker-password" .Values.sasl.interbroker.password "controller-password" .Values.sasl.controller.password }}
+  {{- if or $password (include "ottla.generatesNodeCredentials" $) }}
+  {{ $key }}: {{ b64enc $password | default (get $old $key) | default (randAlphaNum 24 | b64enc) | quote }}
+  {{- end }}
+  {{- end }}
   {{- end }}
 {{- end }}
 {{- $clusterSecret := include "ottla.generatedClusterSecret" . }}
-{{- $isUsed := eq (include "ottla.clusterSecretRef" . | fromJson | dig "name" "") $clusterSecret }}
-{{- if and $isUsed (not (dig "existingSecret" "" (.Values.clusterSecret | default dict))) }}
+{{- $isUsed := eq (dig "name" "" .Values.layout.secretRef) $clusterSecret }}
+{{- if and $isUsed (not .Values.clusterSecret.existingSecret) }}
 ---
 # Authenticates the brokers to each other. Immutable, because a broker that restarted with another value could not rejoin.
 apiVersion: v1
@@ -61,10 +64,15 @@ data:
 {{- range $service := list $name (include "ottla.bootstrap" .) (printf "*.%s" (include "ottla.headless" .)) | uniq }}
 {{- $names = concat $names (list $service (printf "%s.%s" $service $namespace) (printf "%s.%s.svc" $service $namespace) (printf "%s.%s.svc.%s" $service $namespace $.Values.clusterDomain)) }}
 {{- end }}
-{{- $externalHosts := concat (list .Values.externalAccess.service.domain) .Values.externalAccess.service.loadBalancerNames }}
+{{- $externalHosts := list .Values.externalAccess.service.domain }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range $service := list .Values.externalAccess.service .Values.externalAccess.broker.service }}
+{{- $externalHosts = concat $externalHosts $service.loadBalancerNames }}
+{{- $addresses = concat $addresses $service.loadBalancerIPs }}
+{{- end }}
 {{- $names = concat $names (without $externalHosts "") | uniq }}
 {{- $ca := genCA (printf "%s-ca" $name) 3650 }}
-{{- $certificate := genSignedCert $name (concat (list "127.0.0.1") .Values.externalAccess.service.loadBalancerIPs) $names 3650 $ca }}
+{{- $certificate := genSignedCert $name $addresses $names 3650 $ca }}
 {{- $old = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $certificate.Cert) "tls.key" (b64enc $certificate.Key) }}
 {{- end }}
 ---

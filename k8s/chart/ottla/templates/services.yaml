@@ -12,7 +12,7 @@ spec:
       targetPort: tcp-client
       appProtocol: tcp
   selector:
-    {{- include "ottla.podSelector" $ | nindent 4 }}
+    {{- include "ottla.brokerSelector" $ | nindent 4 }}
 {{- end }}
 ---
 # Provides the advertised broker names. They resolve before a pod is ready, so that peers and tools can reach it.
@@ -28,7 +28,7 @@ spec:
       port: {{ int .Values.listeners.client.containerPort }}
       targetPort: tcp-client
       appProtocol: tcp
-    {{- if include "ottla.isMultiBroker" . }}
+    {{- if include "ottla.hasControllerPort" . }}
     - name: tcp-controller
       port: {{ include "ottla.controllerPort" . }}
       targetPort: tcp-controller
@@ -70,11 +70,12 @@ spec:
       targetPort: registry
       appProtocol: http
   selector:
-    {{- include "ottla.podSelector" . | nindent 4 }}
+    {{- include "ottla.brokerSelector" . | nindent 4 }}
+{{- range $pool := .Values.layout.pools }}
 {{- if .Values.externalAccess.enabled }}
 {{- $service := .Values.externalAccess.service }}
 {{- range $ordinal := until (int .Values.replicaCount) }}
-{{- $pod := printf "%s-%d" (include "ottla.fullname" $) $ordinal }}
+{{- $pod := printf "%s-%d" $pool.pool.name $ordinal }}
 ---
 apiVersion: v1
 kind: Service
@@ -101,5 +102,6 @@ spec:
   selector:
     {{- include "ottla.podSelector" $ | nindent 4 }}
     statefulset.kubernetes.io/pod-name: {{ $pod }}
+{{- end }}
 {{- end }}
 {{- end }}

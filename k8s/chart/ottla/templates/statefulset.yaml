@@ -1,5 +1,7 @@
 {{- include "ottla.prepare" . -}}
-{{- $name := include "ottla.fullname" . -}}
+{{- range .Values.layout.pools }}
+{{- $name := .pool.name }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "ottla.metadata" (dict "root" . "name" $name "component" "broker") }}
@@ -11,11 +13,11 @@ spec:
     {{- toYaml .Values.updateStrategy | nindent 4 }}
   selector:
     matchLabels:
-      {{- include "ottla.podSelector" . | nindent 6 }}
+      {{- include "ottla.statefulSetSelector" . | nindent 6 }}
   template:
     metadata:
       labels:
-        {{- merge (include "ottla.podSelector" . | fromYaml) .Values.podLabels .Values.commonLabels | toYaml | nindent 8 }}
+        {{- merge (include "ottla.poolSelector" . | fromYaml) .Values.podLabels .Values.commonLabels | toYaml | nindent 8 }}
       annotations:
         {{- if not .Values.existingConfigmap }}
         checksum/config: {{ include "ottla.properties" . | sha256sum }}
@@ -85,3 +87,4 @@ spec:
   volumeClaimTemplates:
     {{- include "ottla.volumeClaimTemplate" . | nindent 4 }}
   {{- end }}
+{{- end }}

@@ -1,0 +1,18 @@
+# The defaults of the values that older charts lack, for helm upgrade --reuse-values. They must equal those in values.yaml.
+controller: { controllerOnly: false }
+broker: { replicaCount: 0 }
+scaleDown: { enabled: true, lowerReplicationFactor: false, podLabels: {}, podAnnotations: {} }
+clusterSecret: { enabled: true, existingSecret: "" }
+restartGuard: { enabled: true, maxWaitSeconds: 600 }
+externalAccess:
+  broker:
+    service: { nodePorts: [], loadBalancerNames: [], loadBalancerIPs: [] }
+kafkaConnect:
+  enabled: false
+  replicaCount: 1
+  config: {}
+  podLabels: {}
+  podAnnotations: {}
+  resources:
+    requests: { cpu: 250m, memory: 1Gi }
+    limits: { memory: 1Gi }
