@@ -5,6 +5,7 @@
 //! error, so the figures do not include a client's retry backoff.
 
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -36,6 +37,8 @@ const PRODUCE_VERSION: i16 = 12;
 const RESTART_ROUNDS: usize = 2;
 /// How long the measurement continues after a node has started, so that it includes the creation of its journal.
 const SETTLE_DURATION: Duration = Duration::from_secs(4);
+/// Each partition starts with this many batches of 1 MB when nodes join, which makes 1 GB in total.
+const STORED_BATCHES: usize = 84;
 /// Leadership returns to a restarted node soon, so that its return is measured too.
 const SETTINGS: [&str; 2] = ["min.insync.replicas=2", "leader.imbalance.check.interval.seconds=1"];
 
@@ -44,6 +47,7 @@ const SETTINGS: [&str; 2] = ["min.insync.replicas=2", "leader.imbalance.check.in
 async fn measure_pauses() {
     let program = std::env::var_os("OTTLA_BIN").map_or_else(|| PathBuf::from(ottla_path()), PathBuf::from);
     rolling_restarts(Supervisor::new(3, &program, &SETTINGS)).await;
+    grow_and_shrink(Supervisor::new(5, &program, &[])).await;
 }
 
 async fn rolling_restarts(mut nodes: Supervisor) {
@@ -68,6 +72,55 @@ async fn rolling_restarts(mut nodes: Supervisor) {
         report(&format!("restart of node {id}, {role} ({phases})"), stopping.max(returning));
     }
     assert_eq!(nodes.restarts, 0, "no node exits on its own");
+}
+
+/// Grows a standalone node to three nodes and then five, and removes two of them again.
+async fn grow_and_shrink(mut nodes: Supervisor) {
+    // The first setting of each node is its list of voters.
+    let join = format!("ottla.join={}", nodes.node(1).client_address());
+    nodes.nodes.values_mut().for_each(|node| node.settings[0].clone_from(&join));
+    "controller.quorum.voters=".clone_into(&mut nodes.node(1).settings[0]);
+    let mut joiners = nodes.nodes.split_off(&2);
+    nodes.start_all();
+    nodes.wait_until_healthy().await;
+    create_topic(&nodes.client().await, TOPIC, PARTITIONS, -1).await;
+    let leader = Connection::connect(&nodes.node(1).client_address(), "pauses").await.unwrap();
+    let megabyte = batch(1000, 1000);
+    for partition in (0..PARTITIONS).flat_map(|partition| [partition; STORED_BATCHES]) {
+        assert!(send(&leader, partition, megabyte.clone()).await);
+    }
+    let producers = Producers::start(&mut nodes).await;
+
+    for (before, after) in [(1, 3), (3, 5)] {
+        let started = Instant::now();
+        for id in before + 1..=after {
+            nodes.nodes.insert(id, joiners.remove(&id).unwrap());
+            nodes.node(id).start();
+        }
+        nodes.wait_until("the replicas are spread and in sync", check_replicas_spread).await;
+        let procedure = format!("{before} to {after} nodes, in sync after {:.1} s", started.elapsed().as_secs_f64());
+        nodes.run_for(SETTLE_DURATION).await;
+        report(&procedure, producers.take_longest_gap(&mut nodes).await);
+    }
+
+    let (started, mut remove) = (Instant::now(), Command::new(&nodes.node(1).program));
+    let output = remove.args(["cluster", "remove", "4,5", "-b", &nodes.node(1).client_address()]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let procedure = format!("5 to 3 nodes, removed after {:.1} s", started.elapsed().as_secs_f64());
+    assert!(nodes.nodes.split_off(&4).values_mut().all(|removed| removed.wait().success()));
+    nodes.run_for(SETTLE_DURATION).await;
+    report(&procedure, producers.take_longest_gap(&mut nodes).await);
+    assert_eq!(nodes.restarts, 0, "no node exits on its own");
+}
+
+/// Checks that every partition has three in-sync replicas and no others, and that every node has its share of them.
+async fn check_replicas_spread(nodes: &Supervisor) -> Result<(), String> {
+    let metadata = request(&nodes.nodes[&1].client_address(), &metadata_request()).await?;
+    let partitions = || metadata.topics.iter().flat_map(|topic| &topic.partitions);
+    let share = 3 * PARTITIONS as usize / nodes.nodes.len();
+    let has_share = |id: &i32| partitions().filter(|found| found.replica_nodes.contains(id)).count() >= share;
+    let is_in_sync = partitions().all(|found| found.replica_nodes.len() == 3 && found.isr_nodes.len() == 3);
+    (is_in_sync && nodes.nodes.keys().all(has_share)).then_some(()).ok_or_else(|| format!("{:?}", metadata.topics))
 }
 
 fn report(procedure: &str, gap: Duration) {
