@@ -275,7 +275,7 @@ async fn join_cluster(
     let broker_epoch =
         if is_broker { register(&quorum, &config, listeners, &dir_set).await? } else { UNREGISTERED_EPOCH };
     if needs_session {
-        log_dirs::write_to_each(&dir_set, |log_dir| log_dir.record_boot_id())?;
+        dir_set.opened().try_for_each(|(_, log_dir)| log_dir.record_boot_id())?;
     }
     let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);

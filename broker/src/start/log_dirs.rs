@@ -76,11 +76,3 @@ pub(super) fn open(config: &BrokerConfig, quorum: &Quorum) -> Result<DirSet, Sto
     };
     DirSet::open(Arc::new(OsDisk), &dirs)
 }
-
-/// Runs `write` on each open directory, and stops at the first error.
-pub(super) fn write_to_each<'a>(
-    dir_set: &'a DirSet,
-    mut write: impl FnMut(&'a LogDir) -> Result<(), StorageError>,
-) -> Result<(), StorageError> {
-    dir_set.opened().try_for_each(|(_, log_dir)| write(log_dir))
-}

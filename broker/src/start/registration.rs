@@ -13,7 +13,6 @@ use storage::{LogDir, StorageError};
 use tracing::warn;
 
 use super::BrokerError;
-use super::log_dirs::write_to_each;
 use crate::cluster::{new_id, raise_metadata_version};
 use crate::config::BrokerConfig;
 use crate::replication::REPORTS_PER_COMMAND;
@@ -42,18 +41,7 @@ pub(super) async fn register(
     // Each start stores its incarnation id in the data directory. If the last registered id is missing there, the
     // directory is out of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
-    let mut incarnations = Vec::new();
-    if is_cluster_member {
-        write_to_each(dir_set, |log_dir| {
-            let stored = log_dir.incarnations()?;
-            record_attempt(log_dir, &stored, incarnation_id)?;
-            // A directory that was added or replaced has no history to be out of date with.
-            if !stored.is_empty() || log_dir.path() == config.data_dir() {
-                incarnations.push((stored, log_dir));
-            }
-            Ok(())
-        })?;
-    }
+    let incarnations = if is_cluster_member { record_attempts(config, dir_set, incarnation_id)? } else { Vec::new() };
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
         let image = quorum.image();
@@ -101,7 +89,7 @@ pub(super) async fn register(
                     .await?;
                 }
                 if is_cluster_member {
-                    write_to_each(dir_set, |log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
+                    dir_set.opened().try_for_each(|(_, log_dir)| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
                 }
                 return Ok(epoch);
@@ -115,14 +103,27 @@ pub(super) async fn register(
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
 }
 
-/// Stores the incarnation id before registering, because the process may die before it learns the outcome.
-///
-/// The stored list starts with the last id known to have registered, followed by the later attempts, oldest first. If it
-/// is full, this drops the oldest attempt, never its first entry.
-fn record_attempt(log_dir: &LogDir, stored: &[Uuid], incarnation_id: Uuid) -> Result<(), StorageError> {
-    let (registered, others) = stored.split_at(stored.len().min(1));
-    let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
-    log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())
+/// Stores the incarnation id in each directory before registering, because the process may die before it learns the
+/// outcome. Returns the ids that each directory had.
+fn record_attempts<'a>(
+    config: &BrokerConfig,
+    dir_set: &'a DirSet,
+    incarnation_id: Uuid,
+) -> Result<Vec<(Vec<Uuid>, &'a LogDir)>, StorageError> {
+    let mut incarnations = Vec::new();
+    for (_, log_dir) in dir_set.opened() {
+        let stored = log_dir.incarnations()?;
+        // The stored list starts with the last id known to have registered, followed by the later attempts, oldest
+        // first. If it is full, drop the oldest attempt, never its first entry.
+        let (registered, others) = stored.split_at(stored.len().min(1));
+        let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
+        log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
+        // A directory that was added or replaced has no history to be out of date with.
+        if !stored.is_empty() || log_dir.path() == config.data_dir() {
+            incarnations.push((stored, &**log_dir));
+        }
+    }
+    Ok(incarnations)
 }
 
 /// After a power loss, reports to the controller which of this broker's replicas may have lost records: the replicas of
