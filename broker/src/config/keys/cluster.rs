@@ -152,7 +152,6 @@ pub(crate) static CLUSTER_KEYS: &[Key] = &[
         "The maximum rate, in bytes per second, at which this broker copies replicas between its log directories. \
          `kafka-reassign-partitions --replica-alter-log-dirs-throttle` sets it, and `--verify` removes it.",
     )
-    .at_least(0)
     .cluster_wide(),
     Key::broker(
         "replica.fetch.backoff.ms",

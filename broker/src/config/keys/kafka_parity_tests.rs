@@ -30,6 +30,7 @@ const INTENDED_DIFFERENCES: &[(&str, &str)] = &[
     ("max.connections.per.ip.overrides", "Kafka validates it later"),
     ("node.id", "-1 was the default before Kafka 4.0"),
     ("process.roles", "the same range, worded differently"),
+    ("replica.alter.log.dirs.io.max.bytes.per.second", "earlier releases started with a negative number"),
     ("sasl.enabled.mechanisms", "SASL mechanisms are fixed at startup"),
     ("sasl.jaas.config", "secrets are not stored in the cluster metadata"),
     ("sasl.mechanism.inter.broker.protocol", "SASL mechanisms are fixed at startup"),

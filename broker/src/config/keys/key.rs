@@ -217,6 +217,10 @@ impl ConfigKey {
                 "Invalid {} {number}; it would block all connections, including those needed to revert it",
                 self.name
             )),
+            // Only a static value may be negative, which means no limit.
+            Value::Integer(number) if number < 0 && self.name == "replica.alter.log.dirs.io.max.bytes.per.second" => {
+                Err(self.invalid(&number, "Value must be at least 0"))
+            }
             value => Ok(value),
         }
     }
