@@ -66,7 +66,8 @@ fn describe_dir(context: &Context, position: usize, dir: &ListedDir) -> Describe
         topics: Vec::new(),
         total_bytes,
         usable_bytes,
-        is_cordoned: context.broker.config().log_dirs.is_cordoned(dir.path()),
+        // Tools plan no replicas for a broker whose directories are all cordoned, which suits one that is being removed.
+        is_cordoned: context.broker.config().log_dirs.is_cordoned(dir.path()) || context.broker.image().is_draining(context.broker.node_id()),
     }
 }
 

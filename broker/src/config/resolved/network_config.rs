@@ -241,10 +241,12 @@ impl TypedReader<'_> {
     ) -> Result<Option<UnresolvedHttpListener>, String> {
         let source = self.0.source();
         let (setting, authn_level) = (self.text(service.key), self.text("ottla.http.login"));
+        // A standalone node must not expose more because another node has joined it.
+        let has_no_cluster_setting = source.is_standalone() || source.lists_own_address;
         // With `ottla.users`, a standalone broker's default Kafka listener is open to other machines. Do not let the
         // HTTP listeners inherit that host: by default they stay on loopback.
         let stays_on_loopback =
-            source.accounts.enables_secure_defaults && source.is_standalone() && source.get("listeners").is_none();
+            source.accounts.enables_secure_defaults && has_no_cluster_setting && source.get("listeners").is_none();
         let loopback = kafka_listener
             .filter(|_| stays_on_loopback)
             .map(|kafka_listener| Listener::new(service.listener_name, "localhost", kafka_listener.port));
