@@ -43,7 +43,7 @@ persistence:
   annotations: { a: b }
   labels: { backup: "yes" }
   selector: { matchLabels: { disk: fast } }
-persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Retain }
+persistentVolumeClaimRetentionPolicy: { whenDeleted: Delete, whenScaled: Delete }
 podLabels: { sidecar.istio.io/inject: "true" }
 podAnnotations: { prometheus.io/scrape: "true" }
 nodeSelector: { kubernetes.io/arch: amd64 }

@@ -511,7 +511,7 @@ spec:
           name: more
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Delete
-    whenScaled: Retain
+    whenScaled: Delete
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -997,15 +997,15 @@ spec:
             - /bin/sh
             - -ec
             - |
-              has_address() {
+              resolves() {
                 for attempt in 1 2 3 4 5; do
-                  case $(nslookup "$1.events-kafka-headless.events.svc.cluster.test" 2>&1) in
+                  case $(nslookup "$1" 2>&1) in
                     *Name:*) return 0 ;;
                     *NXDOMAIN* | *"No answer"*) return 1 ;;
                   esac
                   sleep 2
                 done
-                echo "cannot tell whether the pod $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+                echo "cannot tell whether $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
                 exit 1
               }
               # find_surplus STATEFULSET COUNT FIRST_ID
@@ -1014,12 +1014,16 @@ spec:
                   if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
                 done
                 ordinal=$2
-                while has_address "$1-$ordinal"; do
+                while resolves "$1-$ordinal.events-kafka-headless.events.svc.cluster.test"; do
                   ids="$ids $(( ordinal + $3 ))"
                   ordinal=$(( ordinal + 1 ))
                 done
               }
               members=$(timeout 20 ottla cluster describe -o json) || true
+              if [ -z "$members" ] && resolves events-kafka.events.svc.cluster.test; then
+                echo "no broker responds, so volumes could be deleted without being drained; set persistentVolumeClaimRetentionPolicy.whenScaled=Retain for this upgrade" >&2
+                exit 1
+              fi
               ids=
               find_surplus events-kafka 1 1
               find_surplus events-kafka-broker 0 100

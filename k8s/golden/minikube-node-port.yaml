@@ -549,15 +549,15 @@ spec:
             - /bin/sh
             - -ec
             - |
-              has_address() {
+              resolves() {
                 for attempt in 1 2 3 4 5; do
-                  case $(nslookup "$1.kafka-headless.kafka.svc.cluster.local" 2>&1) in
+                  case $(nslookup "$1" 2>&1) in
                     *Name:*) return 0 ;;
                     *NXDOMAIN* | *"No answer"*) return 1 ;;
                   esac
                   sleep 2
                 done
-                echo "cannot tell whether the pod $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+                echo "cannot tell whether $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
                 exit 1
               }
               # find_surplus STATEFULSET COUNT FIRST_ID
@@ -566,7 +566,7 @@ spec:
                   if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
                 done
                 ordinal=$2
-                while has_address "$1-$ordinal"; do
+                while resolves "$1-$ordinal.kafka-headless.kafka.svc.cluster.local"; do
                   ids="$ids $(( ordinal + $3 ))"
                   ordinal=$(( ordinal + 1 ))
                 done

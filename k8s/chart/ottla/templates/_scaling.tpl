@@ -3,20 +3,21 @@
 {{/*
 The script of the scale-down hook. It cannot know the previous counts, because a rollback runs the hook of an old revision and
 some tools render the chart without a cluster. It therefore looks for surplus pods: in DNS, which has the pods that have an
-address, and among the cluster's members, which include those that do not. Without any, it succeeds whatever state the cluster is in.
+address, and among the cluster's members, which include those that do not. Without any, it succeeds whatever state the cluster is in,
+unless scaling down would delete volumes.
 */}}
 {{- define "ottla.scaleDownScript" -}}
 {{- $layout := .Values.layout -}}
 {{- $mayLower := or (eq (int $layout.brokers) 1) .Values.scaleDown.lowerReplicationFactor -}}
-has_address() {
+resolves() {
   for attempt in 1 2 3 4 5; do
-    case $(nslookup "{{ include "ottla.podHost" (dict "root" . "pod" "$1") }}" 2>&1) in
+    case $(nslookup "$1" 2>&1) in
       *Name:*) return 0 ;;
       *NXDOMAIN* | *"No answer"*) return 1 ;;
     esac
     sleep 2
   done
-  echo "cannot tell whether the pod $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
+  echo "cannot tell whether $1 exists, because DNS does not respond; repair DNS, or set scaleDown.enabled=false" >&2
   exit 1
 }
 # find_surplus STATEFULSET COUNT FIRST_ID
@@ -25,12 +26,20 @@ find_surplus() {
     if [ "$ordinal" -ge "$2" ]; then ids="$ids $(( ordinal + $3 ))"; fi
   done
   ordinal=$2
-  while has_address "$1-$ordinal"; do
+  while resolves "{{ include "ottla.podHost" (dict "root" . "pod" "$1-$ordinal") }}"; do
     ids="$ids $(( ordinal + $3 ))"
     ordinal=$(( ordinal + 1 ))
   done
 }
 members=$(timeout 20 ottla cluster describe -o json) || true
+{{- with .Values.persistentVolumeClaimRetentionPolicy }}
+{{- if and .enabled (eq (toString .whenScaled) "Delete") }}
+if [ -z "$members" ] && resolves {{ include "ottla.fullname" $ }}.{{ include "ottla.namespace" $ }}.svc.{{ $.Values.clusterDomain }}; then
+  echo "no broker responds, so volumes could be deleted without being drained; set persistentVolumeClaimRetentionPolicy.whenScaled=Retain for this upgrade" >&2
+  exit 1
+fi
+{{- end }}
+{{- end }}
 ids=
 find_surplus {{ include "ottla.fullname" . }} {{ $layout.controllers }} 1
 find_surplus {{ include "ottla.brokerPoolName" . }} {{ $layout.poolBrokers }} 100
