@@ -4,8 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use raft::MemberDescription;
-use state::cluster::{NO_LEADER, PartitionState};
+use state::cluster::{MetadataVersion, NO_LEADER, PartitionState};
 
 use crate::broker::Broker;
 use crate::config::Roles;
@@ -127,14 +126,17 @@ impl Health {
     pub(crate) async fn check_restartable(&self) -> Result<(), String> {
         self.check_ready()?;
         let Some(broker) = self.broker() else { return Err("shutting down".into()) };
-        let quorum = broker.cluster().quorum().describe().await.ok_or("there is no active controller")?;
         let (image, timeout) = (broker.image(), Duration::from_millis(broker.config().session_timeout_ms));
-        let is_down = |member: &&MemberDescription| {
-            member.idle_time.is_none_or(|idle| idle > timeout)
-                || image.broker(member.node_id).is_some() && !image.is_active(member.node_id)
+        let members = match broker.cluster().quorum().describe().await {
+            Some(quorum) => [quorum.voters, quorum.observers].concat(),
+            // A controller of the release with only version 1 cannot describe the quorum, but all its members are brokers.
+            None if image.metadata_version() == MetadataVersion::V1 => Vec::new(),
+            None => return Err("there is no active controller".into()),
         };
-        if let Some(member) = quorum.voters.iter().chain(&quorum.observers).find(is_down) {
-            return Err(format!("node {} is down, starting or stopping", member.node_id));
+        let unresponsive = members.iter().filter(|member| member.idle_time.is_none_or(|idle| idle > timeout));
+        let inactive = image.brokers().map(|broker| broker.broker_id).filter(|id| !image.is_active(*id));
+        if let Some(node_id) = unresponsive.map(|member| member.node_id).chain(inactive).next() {
+            return Err(format!("node {node_id} is down, starting or stopping"));
         }
         let partitions = image.topics().flat_map(|topic| &topic.partitions);
         let local = partitions.filter(|partition| partition.replicas.contains(&broker.node_id()));
