@@ -67,7 +67,8 @@ fn describe_dir(context: &Context, position: usize, dir: &ListedDir) -> Describe
         total_bytes,
         usable_bytes,
         // Tools plan no replicas for a broker whose directories are all cordoned, which suits one that is being removed.
-        is_cordoned: context.broker.config().log_dirs.is_cordoned(dir.path()) || context.broker.image().is_draining(context.broker.node_id()),
+        is_cordoned: context.broker.config().log_dirs.is_cordoned(dir.path())
+            || context.broker.image().is_draining(context.broker.node_id()),
     }
 }
 

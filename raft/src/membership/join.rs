@@ -33,8 +33,8 @@ pub(crate) async fn handle_join(node: &Node, handles: &RaftHandles, mut member: 
     }
     (member.is_dynamic, member.is_demoted) = (is_dynamic(&membership), newest.is_some_and(|(_, old)| old.is_demoted));
     let (leader, role) = (Leader { node, handles, metrics }, node.role_of(&member).unwrap_or_default());
-    let (node_id, was_removed) =
-        (member.node_id, newest.is_none() && image.node_state(member.node_id).removal.is_some());
+    let (node_id, state) = (member.node_id, image.node_state(member.node_id));
+    let was_removed = newest.is_none() && (state.removal.is_some() || state.is_readmitted);
     let next_generation = match newest {
         Some((id, previous)) if *id == handles.id || node.connections.probe(previous).await.is_ok() => {
             return Reply::Rejected(format!(
@@ -49,22 +49,16 @@ pub(crate) async fn handle_join(node: &Node, handles: &RaftHandles, mut member: 
     let is_automatic = newest.is_none() && role.auto_join;
     member.is_dynamic |= is_automatic;
     let wants_replicas = is_automatic && role.is_broker && role.wants_replicas;
-    let record_join = || leader.propose(Command::ChangeNodes(NodeChange::Join { node_id, wants_replicas }));
     let id = raft_id(node_id, next_generation);
-    // If this leader fails between the steps, the node must be able to try again. A removed node therefore stays recorded
-    // as removed until it is a member; the next leader would simply complete that removal once more.
     let joined = async {
         if is_automatic {
             leader.require_version(MetadataVersion::V3).await.map_err(|error| error.message)?;
         }
-        if is_automatic && !was_removed {
-            record_join().await.map_err(|error| error.message)?;
+        if is_automatic || was_removed {
+            let join = Command::ChangeNodes(NodeChange::Join { node_id, wants_replicas });
+            leader.propose(join).await.map_err(|error| error.message)?;
         }
-        raft_membership::change(handles, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await?;
-        if was_removed {
-            record_join().await.map_err(|error| error.message)?;
-        }
-        Ok(())
+        raft_membership::change(handles, || ChangeMembers::AddNodes(BTreeMap::from([(id, member.clone())]))).await
     };
     match joined.await {
         Ok(()) => {

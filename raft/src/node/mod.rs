@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::ServerState;
-use state::cluster::{Image, Removal};
+use state::cluster::{Image, NodeState, Removal};
 use storage::Disk;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -308,5 +308,6 @@ impl Node {
 
 fn removed_nodes(image: &Image, members: &BTreeMap<RaftId, Member>) -> BTreeMap<i32, Removal> {
     let is_gone = |id: i32| !image.is_draining(id) && members.values().all(|member| member.node_id != id);
-    image.node_states().filter(|(id, _)| is_gone(*id)).filter_map(|(id, state)| Some((id, state.removal?))).collect()
+    let removal = |state: NodeState| state.removal.or(state.is_readmitted.then_some(Removal::Unregistered));
+    image.node_states().filter(|(id, _)| is_gone(*id)).filter_map(|(id, state)| Some((id, removal(state)?))).collect()
 }

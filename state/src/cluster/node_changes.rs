@@ -109,7 +109,10 @@ impl Image {
             NodeChange::AllocateId { min_id } => return CommandResult::NodeId(self.allocate_node_id(*min_id)),
             NodeChange::Join { node_id, wants_replicas } => {
                 let balancing = wants_replicas.then_some(Balancing::Pending);
-                self.update_nodes(&[*node_id], |state| *state = NodeState { balancing, ..NodeState::default() })
+                self.update_nodes(&[*node_id], |state| {
+                    let is_readmitted = state.is_readmitted || state.removal.is_some();
+                    *state = NodeState { balancing, is_readmitted, ..NodeState::default() };
+                })
             }
             NodeChange::SetCordoned { broker_id, is_cordoned } => {
                 self.update_nodes(&[*broker_id], |state| state.is_cordoned = *is_cordoned)

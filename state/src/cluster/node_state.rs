@@ -14,6 +14,9 @@ pub struct NodeState {
     pub balancing: Option<Balancing>,
     /// Set from the start of a removal until a node joins with this ID again.
     pub removal: Option<Removal>,
+    /// Whether a node was admitted after an earlier one with its ID had left. If that join is interrupted before the node
+    /// is a member of the quorum, this shows that it may try again.
+    pub is_readmitted: bool,
 }
 
 /// The progress of giving a new broker its share of the replicas.
