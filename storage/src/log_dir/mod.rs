@@ -430,19 +430,22 @@ impl LogDir {
     pub fn checkpoint<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
         self.shared.state.check()?;
         self.shared.uncheckpointed_bytes.store(0, Ordering::Release);
-        let logs = logs.inspect(|log| {
+        // Update the restart points before taking the checkpoint lock. They need the log's writer lock, which a
+        // truncation holds while it waits for the checkpoint lock.
+        let logs: Vec<&PartitionLog> = logs.collect();
+        for log in &logs {
             if let Err(error) = log.update_restart_point() {
                 warn!(
                     partition = %log.partition(), %error,
                     "failed to write an index or producer snapshot; crash recovery will take longer"
                 );
             }
-        });
-        self.write_checkpoints(logs)
+        }
+        self.write_checkpoints(&logs)
     }
 
-    fn write_checkpoints<'a>(&self, logs: impl Iterator<Item = &'a PartitionLog>) -> Result<(), StorageError> {
-        let offsets = logs.filter(|log| !log.is_deleted()).map(|log| LogOffsets {
+    fn write_checkpoints(&self, logs: &[&PartitionLog]) -> Result<(), StorageError> {
+        let offsets = logs.iter().filter(|log| !log.is_deleted()).map(|log| LogOffsets {
             partition: log.partition(),
             flushed_offset: log.flushed_offset(),
             log_start_offset: log.log_start_offset(),
@@ -464,7 +467,7 @@ impl LogDir {
         let logs: Vec<&PartitionLog> = logs.filter(|log| !log.is_deleted()).collect();
         self.shared.state.check()?;
         self.shared.journal.shut_down()?;
-        self.write_checkpoints(logs.iter().copied())?;
+        self.write_checkpoints(&logs)?;
         let open = logs.iter().filter(|log| !log.is_closed_cleanly()).count();
         let needs_recovery = self.needs_recovery().len();
         if open + needs_recovery > 0 {

@@ -38,6 +38,7 @@ pub(crate) struct LogOffsets<'a> {
 /// The offset checkpoints of one log directory.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
+    /// Lock order: last, after the locks of any log and after the partition inventory's.
     tables: Mutex<CheckpointTables>,
 }
 
@@ -145,7 +146,8 @@ impl Checkpoints {
     /// without its recovery point, a log's next recovery would mistake corruption for a torn write.
     ///
     /// The `logs` iterator is consumed under the checkpoint lock, and must read each log's offsets only then. Offsets
-    /// that were read earlier could overwrite the lower offsets that a concurrent truncation stored.
+    /// that were read earlier could overwrite the lower offsets that a concurrent truncation stored. The iterator
+    /// must not take any lock.
     pub(crate) fn update<'a>(
         &self,
         disk: &dyn Disk,

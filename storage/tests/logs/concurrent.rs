@@ -2,8 +2,9 @@
 //! error.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
+use std::time::Duration;
 
 use fastrand::Rng;
 use protocol::records::batches;
@@ -100,6 +101,33 @@ fn concurrent_duplicate_batches_are_written_once() {
         assert_eq!((one.base_offset, other.base_offset), (i64::from(sequence), i64::from(sequence)));
     }
     assert_eq!(log.log_end_offset(), 500);
+}
+
+#[test]
+fn checkpoints_and_truncations_do_not_deadlock() {
+    let (finished, outcome) = mpsc::channel();
+    // This thread is not joined, so that a deadlock fails the test instead of hanging it.
+    thread::spawn(move || {
+        let (path, done) = (tempdir(), AtomicBool::new(false));
+        let limits = SharedLimits { restart_interval_bytes: 1, ..SharedLimits::default() };
+        let dir = LogDir::open(Arc::new(FaultyDisk::default()), path.path(), limits).unwrap();
+        let log = dir.open_log(&partition(0), topic_id(1), config()).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                while !done.load(Ordering::Relaxed) {
+                    dir.checkpoint(std::iter::once(&log)).unwrap();
+                }
+            });
+            let _stop = StopOnDrop(&done);
+            for _ in 0..300 {
+                append(&log, plain_batch(1, 0, &[0; 2_000])).unwrap();
+                append(&log, plain_batch(1, 0, &[0; 2_000])).unwrap();
+                log.truncate_to(log.log_end_offset() - 1).unwrap();
+            }
+        });
+        finished.send(()).unwrap();
+    });
+    outcome.recv_timeout(Duration::from_secs(60)).expect("[timeout] both threads finish");
 }
 
 /// Stops the other threads even if the writer panics, so that the test terminates.
