@@ -225,7 +225,7 @@ fn spawn_maintenance(broker: &Arc<Broker>, stopped: &watch::Receiver<bool>) {
         tokio::spawn(run_checkpointer(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
         tokio::spawn(run_journal(Arc::clone(partitions), Arc::clone(dir), stopped.clone()));
     }
-    if partitions.dirs().len() > 1 {
+    if partitions.dir_set().dirs().len() > 1 {
         tokio::spawn(run_dir_moves(Arc::clone(partitions), stopped.clone()));
     }
     tokio::spawn(run_scrubber(Arc::clone(partitions), stopped.clone()));
@@ -256,6 +256,7 @@ async fn join_cluster(
     let needs_session = is_broker && config.membership.is_some();
     let kafka_handler = KafkaHandler::default();
     let quorum_config = QuorumConfig { kafka_handler: kafka_handler.clone(), ..config.quorum(multi_node) };
+    let is_new_dir = !config.data_dir().join(METADATA_DIR).exists();
     let quorum = start_quorum(quorum_config, health).await?;
     if source.is_joining() {
         let (data_dir, address) = (config.data_dir().clone(), quorum.controller_address());
@@ -270,12 +271,12 @@ async fn join_cluster(
     let secret = config.membership.as_ref().and_then(|membership| membership.secret.as_ref());
     let peer_credentials = PeerCredentials::load(&config.inter_broker_security, secret.map(Secret::reveal))
         .map_err(BrokerError::Config)?;
-    let dir_set = log_dirs::open(&config, &quorum)?;
+    let dir_set = log_dirs::open(&config, &quorum, is_new_dir)?;
     let is_new = quorum.image().broker(node_id).is_none();
     let broker_epoch =
         if is_broker { register(&quorum, &config, listeners, &dir_set).await? } else { UNREGISTERED_EPOCH };
     if needs_session {
-        dir_set.opened().try_for_each(|(_, log_dir)| log_dir.record_boot_id())?;
+        dir_set.prepare_each(|_, log_dir| log_dir.record_boot_id())?;
     }
     let partitions = Arc::new(Partitions::new(node_id, dir_set, quorum.image(), config)?);
     partitions.set_broker_epoch(broker_epoch);

@@ -49,7 +49,8 @@ pub enum StorageError {
     },
     /// The log's files are inconsistent with its in-memory state. A restart repairs them.
     #[error(
-        "the log rejects writes because replacing its segments failed partway; check the disk and restart the broker"
+        "the log rejects writes because replacing or moving its segments failed partway; check the disk and restart the \
+         broker"
     )]
     Poisoned,
     /// Another process uses the directory.

@@ -133,6 +133,15 @@ pub(crate) fn replace_without_dir_sync(
     path: &Path,
     write: impl FnOnce(&mut BufWriter<FileWriter>) -> io::Result<()>,
 ) -> io::Result<()> {
+    disk.rename(&write_replacement(disk, path, write)?, path)
+}
+
+/// Writes and fsyncs the temporary file that is to replace `path`, and returns its path.
+pub(crate) fn write_replacement(
+    disk: &dyn Disk,
+    path: &Path,
+    write: impl FnOnce(&mut BufWriter<FileWriter>) -> io::Result<()>,
+) -> io::Result<PathBuf> {
     let mut temp_path = path.as_os_str().to_owned();
     temp_path.push(TEMP_SUFFIX);
     let temp_path = PathBuf::from(temp_path);
@@ -142,7 +151,7 @@ pub(crate) fn replace_without_dir_sync(
     write(&mut out)?;
     out.flush()?;
     file.sync()?;
-    disk.rename(&temp_path, path)
+    Ok(temp_path)
 }
 
 /// Replaces a file without an fsync. After a power failure the file may hold garbage or its old contents, so use this

@@ -63,6 +63,11 @@ pub fn raise(disk: &dyn Disk, dir: &Path, version: u32) -> io::Result<()> {
     update(disk, dir, |format| Format { version: format.version.max(version), ..format })
 }
 
+/// The version of the data directory `dir`.
+pub(crate) fn version(disk: &dyn Disk, dir: &Path) -> io::Result<u32> {
+    Ok(read(disk, dir)?.map_or(V1, |format| format.version))
+}
+
 /// Whether the directory must have a journal, so that a missing journal file means lost records.
 pub(crate) fn has_journal(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
     Ok(read(disk, dir)?.is_some_and(|format| format.has_journal))

@@ -235,3 +235,34 @@ async fn throttled_move_resumes_after_a_kill_and_can_be_cancelled() {
     assert_eq!(subdirs(&b, "orders"), ["orders-0"]);
     assert!(!a.join("orders-0").exists());
 }
+
+#[tokio::test]
+async fn only_directory_cannot_be_dropped_while_it_has_partitions() {
+    let (_root, [a, b, c]) = three_dirs();
+    let mut broker = BrokerProcess::start(&[&log_dirs_setting(&[&a])]);
+    create_with_record(&connect(&broker).await, &["orders"]).await;
+    assert!(broker.stop().success());
+    for dirs in [&[&b][..], &[&b, &c]] {
+        let log = refusal(&[&log_dirs_setting(dirs), &format!("metadata.log.dir={}", a.display())]);
+        assert!(log.contains("such as orders-0, but is not in log.dirs"), "{log}");
+    }
+    assert_eq!(read_values(&connect(&broker.restart()).await, "orders", 0).await, ["orders"]);
+}
+
+#[tokio::test]
+async fn damaged_journal_takes_only_its_directory_offline() {
+    let (_root, [a, b, _]) = three_dirs();
+    let mut broker = BrokerProcess::start(&[&log_dirs_setting(&[&a, &b])]);
+    create_with_record(&connect(&broker).await, &["in-a", "in-b"]).await;
+    assert!(broker.stop().success());
+    // The directory now claims a journal that it does not have.
+    fs::write(b.join("ottla-format"), "version=4\njournal=true\n").unwrap();
+    let mut broker = broker.restart();
+    broker.await_line(&["log directory offline", "ottla-journal.accept-loss"]);
+    let cluster = connect(&broker).await;
+    assert_offline(&cluster, "in-b").await;
+    send_once(&cluster, "in-a", b"more").await.unwrap();
+    assert!(broker.stop().success());
+    fs::write(b.join("ottla-journal.accept-loss"), "").unwrap();
+    assert_eq!(read_values(&connect(&broker.restart()).await, "in-b", 0).await, ["in-b"]);
+}

@@ -78,7 +78,7 @@ fn empty_read(target: &FetchTarget, resolved: PartitionRead) -> PartitionRead {
     match resolved.partition {
         // Read zero bytes only to check the offset again: it may have gone out of range since the first check.
         Some(partition) => {
-            let read = partition.log().read(target.fetch_offset, 0, target.fetch_offset, false);
+            let read = partition.read_log(|log| log.read(target.fetch_offset, 0, target.fetch_offset, false));
             let read = read.map_err(|error| fetch_error_code(&partition, &error));
             partition_read(partition, read.map(|_| bytes::Bytes::new()))
         }
@@ -136,7 +136,8 @@ impl DownConverter {
             let remaining_bytes = conversion.max_bytes.saturating_sub(set.len());
             // Read a batch even if it exceeds the remaining space, because its first messages may still fit.
             let at_least_one_batch = remaining_bytes > 0 || (at_least_one && set.is_empty());
-            let chunks = match partition.log().read(offset, remaining_bytes, high_watermark, at_least_one_batch) {
+            let read = partition.read_log(|log| log.read(offset, remaining_bytes, high_watermark, at_least_one_batch));
+            let chunks = match read {
                 Ok(read) => read.records,
                 Err(_) if !set.is_empty() => break,
                 Err(error) => return Err(fetch_error_code(partition, &error)),

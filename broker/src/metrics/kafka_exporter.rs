@@ -205,7 +205,7 @@ fn write_time_lag(view: &ScrapeView<'_>, positions: &[GroupPosition<'_>], out: &
 fn oldest_unconsumed_timestamp_ms(view: &ScrapeView<'_>, position: &GroupPosition<'_>) -> Option<i64> {
     let partition = view.broker.partitions().get_open(position.topic.id, position.index)?;
     let offset = position.committed.max(partition.log_start_offset());
-    let read = partition.log().read(offset, 1, partition.high_watermark(), true).ok()?;
+    let read = partition.read_log(|log| log.read(offset, 1, partition.high_watermark(), true)).ok()?;
     let batch = Batch::parse(read.records.chunks().first()?).ok()?;
     Some(if batch.base_offset() >= offset { batch.base_timestamp() } else { batch.max_timestamp() })
 }

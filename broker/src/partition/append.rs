@@ -178,10 +178,7 @@ fn append(
             return Err(AppendRejection::Log(AppendError::NotLeader));
         }
     }
-    let appended = {
-        let _pinned = partition.locations.pin();
-        write(partition.log()).map_err(AppendRejection::Log)?
-    };
+    let appended = partition.write_log(write).map_err(AppendRejection::Log)?;
     if !appended.duplicate {
         partition.dir().total_retention.record_append(size_bytes);
         partition.traffic.count(TrafficMetric::BytesIn, size_bytes as u64);

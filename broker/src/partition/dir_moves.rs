@@ -21,7 +21,7 @@ const STEP_MAX_BYTES: u64 = 8 << 20;
 const STEP_MIN_BYTES: u64 = 1 << 10;
 /// How often a throttled move checks whether its limit has changed, and how much of a second's allowance a step uses.
 const THROTTLE_INTERVAL: Duration = Duration::from_millis(250);
-/// The retry interval for moves whose replica or destination is offline.
+/// The retry interval for moves whose replica is offline.
 const BLOCKED_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the task that moves replicas shares with requests.
@@ -51,7 +51,7 @@ enum MoveError {
 }
 
 /// A move that is under way.
-struct Move {
+pub(super) struct Move {
     partition: Arc<Partition>,
     target: Arc<LocalDir>,
     future: Option<FutureLog>,
@@ -76,13 +76,43 @@ impl Partitions {
         })
     }
 
+    /// Cancels those of `moves` that are still requested. Blocks on the disk.
+    fn cancel_moves(&self, moves: &[(PartitionKey, usize)]) {
+        let _switching = lock(&self.moves.switching);
+        let requested = moves.iter().filter(|(key, target)| self.dir_set.move_target(*key) == Some(*target));
+        let homes: Vec<_> = requested.filter_map(|(key, _)| Some((*key, self.dir_set.dir_of(*key)?))).collect();
+        if let Err(error) = self.dir_set.request_moves(&homes) {
+            error!(replicas = homes.len(), %error, "failed to cancel replica moves; check the disk");
+        }
+    }
+
+    /// Cancels the moves to offline directories, which stay offline until a restart. Blocks on the disk.
+    fn cancel_moves_to_offline_dirs(&self) {
+        for (position, dir) in self.dir_set.dirs().iter().enumerate().filter(|(_, dir)| !dir.is_online()) {
+            let mut moves = self.dir_set.requested_moves();
+            moves.retain(|(_, target)| *target == position);
+            if !moves.is_empty() {
+                error!(
+                    replicas = moves.len(), to = %dir.path().display(),
+                    "cancelling replica moves: the destination is offline; repair it and request the moves again"
+                );
+                self.cancel_moves(&moves);
+            }
+        }
+    }
+
     /// Returns the first requested move that can run now. Blocks on the disk.
-    fn next_move(&self) -> Option<Move> {
+    pub(super) fn next_move(&self) -> Option<Move> {
+        // A move can be neither committed nor cancelled without the metadata directory.
+        if self.dir_set.is_read_only() {
+            return None;
+        }
+        self.cancel_moves_to_offline_dirs();
         self.dir_set.requested_moves().into_iter().find_map(|(key, position)| {
             let target = Arc::clone(self.dir_at(position).filter(|dir| dir.is_online())?);
             // A sole replica that has never been used is not open yet.
             let partition = self.get_open(key.0, key.1).or_else(|| self.open_one(key.0, key.1).ok())?;
-            partition.dir().is_online().then_some(Move { partition, target, future: None })
+            (!partition.is_offline()).then_some(Move { partition, target, future: None })
         })
     }
 
@@ -120,7 +150,12 @@ impl Partitions {
                 return Ok(false);
             }
             let _writes = partition.locations.block_writes();
-            self.dir_set.finish_move(log, future, |moved| partition.locations.push(moved, Arc::clone(target)))?;
+            let publish = |moved| partition.locations.push(moved, Arc::clone(target));
+            running.future = self.dir_set.finish_move(log, future, STEP_MAX_BYTES, publish)?;
+            if running.future.is_some() {
+                return Ok(true);
+            }
+            partition.on_moved();
         }
         let (from, to) = (source.log_dir.path().display(), target.log_dir.path().display());
         info!(%partition, %from, %to, size_bytes = log.size_bytes(), "replica moved to another log directory");
@@ -130,7 +165,7 @@ impl Partitions {
     }
 
     /// Runs one step, and returns the move if it continues. A move that fails is cancelled. Blocks on the disk.
-    fn run_step(&self, mut running: Move, max_bytes: u64) -> Option<Move> {
+    pub(super) fn run_step(&self, mut running: Move, max_bytes: u64) -> Option<Move> {
         let error = match self.is_wanted(&running).then(|| self.advance(&mut running, max_bytes))? {
             Ok(continues) => return continues.then_some(running),
             // The log was deleted, or the broker is shutting down and resumes the move at its next start.
@@ -142,9 +177,7 @@ impl Partitions {
             %partition, %to, %error,
             "failed to move a replica; it stays in its log directory; remove the cause and request the move again"
         );
-        if let Err(error) = self.request_moves(&[(partition.key(), partition.dir().position)]) {
-            error!(%partition, %error, "failed to cancel the move of a replica; check the disk");
-        }
+        self.cancel_moves(&[(partition.key(), running.target.position)]);
         None
     }
 }

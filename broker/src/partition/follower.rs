@@ -92,7 +92,7 @@ impl Partition {
     pub(crate) fn next_fetch(&self, leader: i32, replica: BrokerIncarnation) -> Option<FetchPosition> {
         let role = lock(&self.role);
         let Role::Follower { leader: followed, follower } = &*role else { return None };
-        // Do not fetch while the log directory is offline, because the contents of a failed disk are unknown.
+        // Do not fetch while the log rejects writes, because the contents of a failed disk are unknown.
         if *followed != leader || self.is_offline() {
             return None;
         }
@@ -208,6 +208,7 @@ impl Partition {
     /// which was moved aside during repair. The leader checks their epoch and offset with the next fetch. Returns
     /// whether there were any batches. Blocks on the disk.
     pub(crate) fn salvage(&self, position: &FetchPosition) -> Result<bool, AppendError> {
+        let _pinned = self.locations.pin();
         let batches = self.log().salvage_next_batches()?;
         let mut role = lock(&self.role);
         let Role::Follower { follower, .. } = &mut *role else { return Ok(false) };

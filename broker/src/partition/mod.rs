@@ -6,6 +6,8 @@ mod change_feed;
 mod checkpoints;
 mod cleaner;
 mod dir_moves;
+#[cfg(test)]
+mod dir_moves_tests;
 mod disk_space;
 mod disk_stall;
 mod expired_lease;
@@ -169,9 +171,29 @@ impl Partition {
         }
     }
 
-    /// The current log. A move to another directory closes it and replaces it with an identical one.
+    /// The current log. A move to another directory closes it and replaces it with an identical one, so use
+    /// [`Partition::write_log`] or [`Partition::read_log`] for anything that fails on a closed log.
     pub(crate) fn log(&self) -> &PartitionLog {
         &self.locations.current().log
+    }
+
+    /// Runs `write` on the current log, which does not move meanwhile. Waits for a move that is switching directories.
+    /// The caller must not hold the role lock, and calls must not be nested.
+    fn write_log<T>(&self, write: impl FnOnce(&PartitionLog) -> T) -> T {
+        let _pinned = self.locations.pin();
+        write(self.log())
+    }
+
+    /// Runs `read` on the current log, and again if the log has moved meanwhile. Reads therefore never wait for a move.
+    pub(crate) fn read_log<T>(&self, read: impl Fn(&PartitionLog) -> T) -> T {
+        loop {
+            let log = self.log();
+            let result = read(log);
+            // A move publishes the new log before it closes the old one.
+            if std::ptr::eq(log, self.log()) {
+                return result;
+            }
+        }
     }
 
     /// The directory of the current log.
@@ -342,9 +364,9 @@ impl Partition {
         self.request_flush(if immediately { FlushReason::Backlog } else { FlushReason::Periodic });
     }
 
-    /// Whether the log directory is offline and rejects writes.
+    /// Whether the log rejects writes until a restart, because it is poisoned or its directory is offline.
     pub(crate) fn is_offline(&self) -> bool {
-        self.log().dir_state().offline().is_some()
+        self.log().is_poisoned()
     }
 
     /// Requests a flush within the background flush interval.

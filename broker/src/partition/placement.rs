@@ -22,26 +22,31 @@ impl Partitions {
     /// directories of deleted topics, and marks the replicas of offline directories. Blocks on the disk.
     pub(super) fn find_existing_logs<'a>(&self, image: &'a Image) -> Result<Vec<PartitionRef<'a>>, StorageError> {
         let mut found = Vec::new();
-        for dir in self.dirs() {
-            self.resolve_journal_damage(dir)?;
-            found.push(scan(&dir.log_dir, image)?);
-        }
-        if self.dir_set.tracks_replicas() {
-            let replicas = self.local_replicas(image).chain(found.iter().flatten().copied()).map(replica);
-            let replicas: Vec<Replica> = replicas.collect::<BTreeSet<_>>().into_iter().collect();
-            self.dir_set.reconcile(&replicas, &|path| self.config().log_dirs.is_cordoned(path))?;
-            self.dirs().iter().for_each(|dir| dir.remove_deleted());
-            let keys = self.local_replicas(image).map(|(topic, index)| (topic.id, index));
-            for key in keys.filter(|key| self.dir_of(*key).is_none()) {
-                self.offline.insert(key, RepairStage::DirOffline);
+        for dir in self.opened_dirs() {
+            match self.resolve_journal_damage(dir).and_then(|()| scan(&dir.log_dir, image)) {
+                Ok(in_dir) => found.push((dir, in_dir)),
+                Err(error) => self.dir_set.fail_at_startup(dir.position, error)?,
             }
         }
+        if self.dir_set.tracks_replicas() {
+            let scanned = found.iter().flat_map(|(_, in_dir)| in_dir).copied();
+            let replicas = self.local_replicas(image).chain(scanned).map(replica);
+            let replicas: Vec<Replica> = replicas.collect::<BTreeSet<_>>().into_iter().collect();
+            self.dir_set.reconcile(&replicas, &|path| self.config().log_dirs.is_cordoned(path))?;
+            self.remove_deleted();
+        }
         let mut existing = Vec::new();
-        for (dir, mut found) in self.dirs().iter().zip(found) {
+        for (dir, mut found) in found.into_iter().filter(|(dir, _)| self.dir_at(dir.position).is_some()) {
             found.retain(|(topic, index)| self.dir_set.dir_of((topic.id, *index)) == Some(dir.position));
-            // Open the missing logs anyway, because the failure to open them reports the loss.
-            existing.extend(self.missing_logs(dir, image, &found)?);
-            existing.extend(found);
+            match self.missing_logs(dir, image, &found) {
+                // Open the missing logs anyway, because the failure to open them reports the loss.
+                Ok(missing) => existing.extend(missing.into_iter().chain(found)),
+                Err(error) => self.dir_set.fail_at_startup(dir.position, error)?,
+            }
+        }
+        let keys = self.local_replicas(image).map(|(topic, index)| (topic.id, index));
+        for key in keys.filter(|key| self.dir_of(*key).is_none()) {
+            self.offline.insert(key, RepairStage::DirOffline);
         }
         Ok(existing)
     }

@@ -240,23 +240,27 @@ fn read_partition(
         ReadLimits { read_committed: true, .. } => slice.last_stable_offset,
         _ => slice.high_watermark,
     };
-    let (log, offset) = (partition.log(), target.fetch_offset);
+    let offset = target.fetch_offset;
     // As in Kafka, only the topic's `compression.type` decides whether the records count as zstd. Inspecting the
     // batches would rule out zero-copy sends.
-    if !limits.allow_zstd && matches!(log.config().compression, Some((Codec::Zstd, _))) {
+    if !limits.allow_zstd && matches!(partition.log().config().compression, Some((Codec::Zstd, _))) {
         return Err(ErrorCode::UNSUPPORTED_COMPRESSION_TYPE);
     }
     let read = if cached_only {
         let read = if limits.read_committed { PartitionLog::try_read_committed } else { PartitionLog::try_read };
-        let Some(read) = read(log, offset, max_bytes, upper_bound, at_least_one) else { return Ok(None) };
+        let Some(read) = partition.read_log(|log| read(log, offset, max_bytes, upper_bound, at_least_one)) else {
+            return Ok(None);
+        };
         read.map(|read| (read, Vec::new()))
     } else {
-        let read = || log.read_zero_copy(offset, max_bytes, upper_bound, at_least_one);
-        if limits.read_committed {
-            log.read_committed(offset, upper_bound, read)
-        } else {
-            read().map(|read| (read, Vec::new()))
-        }
+        partition.read_log(|log| {
+            let read = || log.read_zero_copy(offset, max_bytes, upper_bound, at_least_one);
+            if limits.read_committed {
+                log.read_committed(offset, upper_bound, read)
+            } else {
+                read().map(|read| (read, Vec::new()))
+            }
+        })
     };
     let (read, aborted) = read.map_err(|error| partition.on_read_error(offset, &error))?;
     slice.readable_bytes = if read.hit_size_limit { read.records.len().max(max_bytes) } else { read.records.len() };
@@ -285,7 +289,7 @@ impl Partition {
     ) -> Result<Records, ReadError> {
         let partition = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
-            partition.log().read(offset, max_bytes, partition.log_end_offset(), true)
+            partition.read_log(|log| log.read(offset, max_bytes, log.log_end_offset(), true))
         });
         let read = read.await.unwrap_or(Err(ReadError::Closed));
         if matches!(read, Err(ReadError::Storage(StorageError::Corrupt { .. }))) {
@@ -328,10 +332,10 @@ impl Partition {
         let permit = TIMESTAMP_LOOKUPS.acquire().await;
         let looked_up = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            match timestamp {
-                Some(timestamp) => self.log().offset_for_timestamp(timestamp),
-                None => self.log().offset_of_max_timestamp(),
-            }
+            self.read_log(|log| match timestamp {
+                Some(timestamp) => log.offset_for_timestamp(timestamp),
+                None => log.offset_of_max_timestamp(),
+            })
         });
         looked_up.await.unwrap_or(Err(ReadError::Closed))
     }

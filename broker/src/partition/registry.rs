@@ -96,7 +96,8 @@ impl Partitions {
     /// Opens every log that has data, and sets aside those of deleted topics. Blocks on the disk.
     ///
     /// # Errors
-    /// Fails if a directory cannot be read, or its journal is damaged. A damaged log only takes its own partition offline.
+    /// Fails if a directory that the broker cannot start without is unreadable or has a damaged journal. Any other such
+    /// directory goes offline, and a damaged log only takes its own partition offline.
     pub(crate) fn open_existing(&self) -> Result<(), StorageError> {
         let mut applied = lock(&self.last_applied);
         let image = self.image.load_full();
@@ -172,6 +173,20 @@ impl Partitions {
     /// Whether the partition is offline because its log is damaged.
     pub(crate) fn is_damaged(&self, id: Uuid, index: i32) -> bool {
         self.offline.contains_key(&(id, index))
+    }
+
+    /// Whether the replica rejects writes: its directory is offline, or its log is damaged or poisoned.
+    pub(crate) fn is_unwritable(&self, key: PartitionKey) -> bool {
+        self.is_dir_offline(key)
+            || self.offline.contains_key(&key)
+            || self.get_open(key.0, key.1).is_some_and(|partition| partition.is_offline())
+    }
+
+    /// Whether [`Partitions::is_unwritable`] may be true for any replica.
+    pub(crate) fn may_have_unwritable(&self) -> bool {
+        self.dirs.iter().any(|dir| !dir.is_online())
+            || !self.offline.is_empty()
+            || self.open.iter().any(|partition| partition.is_offline())
     }
 
     fn leader(&self, topic: &Arc<Topic>, index: i32) -> Result<Arc<Partition>, ErrorCode> {
@@ -323,7 +338,7 @@ impl Partitions {
     pub(crate) fn close(&self) -> Result<(), StorageError> {
         // Wait for a move that is switching directories. Later ones fail, because their logs are closed.
         let _no_moves = lock(&self.moves.switching);
-        self.dirs.iter().map(|dir| self.close_dir(dir)).fold(Ok(()), Result::and)
+        self.opened_dirs().map(|dir| self.close_dir(dir)).fold(Ok(()), Result::and)
     }
 
     fn close_dir(&self, dir: &LocalDir) -> Result<(), StorageError> {
@@ -361,14 +376,19 @@ impl Partitions {
         &self.dir_set
     }
 
-    /// The directories that were opened at startup.
+    /// The directories that were opened at startup. Some may have gone offline since.
     pub(crate) fn dirs(&self) -> &[Arc<LocalDir>] {
         &self.dirs
     }
 
+    /// Like [`Partitions::dirs`], without the directories that failed before their logs were opened.
+    pub(super) fn opened_dirs(&self) -> impl Iterator<Item = &Arc<LocalDir>> {
+        self.dirs.iter().filter(|dir| self.dir_set.dirs()[dir.position].log_dir().is_some())
+    }
+
     /// The directory at `position` in `log.dirs`, unless it was offline at startup.
     pub(crate) fn dir_at(&self, position: usize) -> Option<&Arc<LocalDir>> {
-        self.dirs.iter().find(|dir| dir.position == position)
+        self.opened_dirs().find(|dir| dir.position == position)
     }
 
     /// The directory of a replica, unless it was offline at startup or the replica has not been placed.

@@ -245,6 +245,13 @@ impl Partition {
         self.log().set_high_watermark(high_watermark);
     }
 
+    /// Gives the log that a move has just published the leader's high watermark, which may have advanced meanwhile.
+    pub(super) fn on_moved(&self) {
+        if let Role::Leader(_) = &*lock(&self.role) {
+            self.log().set_high_watermark(self.high_watermark());
+        }
+    }
+
     /// Returns the log's offset range for the replication protocol. If the partition requires fsync, only flushed
     /// records count toward `acked_end`.
     pub(super) fn log_range(&self, last_epoch: i32) -> LogRange {
@@ -345,7 +352,7 @@ impl Partition {
     /// Deletes the records before `offset`; followers then do the same. Returns the new log start offset. Blocks on
     /// the disk.
     pub(crate) fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, StorageError> {
-        let start = self.log().advance_log_start_offset(offset, wall_ms())?;
+        let start = self.write_log(|log| log.advance_log_start_offset(offset, wall_ms()))?;
         if self.is_replicated() {
             self.advance_high_watermark();
             self.feeds.notify(self.key());

@@ -43,7 +43,7 @@ pub(crate) async fn begin_verifications(
     let count = requests.len();
     let verifications = disk_pool::run(writer_class, move || {
         let begin = |(partition, request): &(Arc<Partition>, VerificationRequest)| {
-            partition.log().begin_verification(*request, wall_ms())
+            partition.write_log(|log| log.begin_verification(*request, wall_ms()))
         };
         requests.iter().map(begin).collect()
     })
@@ -52,7 +52,7 @@ pub(crate) async fn begin_verifications(
 }
 
 fn write_marker(partition: &Arc<Partition>, marker: TxnMarker, leader_epoch: i32) -> MarkerAppendResult {
-    let appended = partition.log().append_marker(marker, leader_epoch, wall_ms())?;
+    let appended = partition.write_log(|log| log.append_marker(marker, leader_epoch, wall_ms()))?;
     let written =
         LeaderAppend { leader_epoch, end_offset: appended.last_offset + 1, new_bytes: 1, ends_transaction: true };
     // The coordinator forgets the transaction once its markers are acknowledged, and would not resend a lost one. So

@@ -53,12 +53,10 @@ pub(super) async fn resign_partitions(cluster: &Arc<Cluster>, partitions: &[Part
 /// The partitions that are unwritable here and that another replica can take over.
 fn unwritable_partitions(cluster: &Cluster) -> Vec<PartitionId> {
     let partitions = cluster.partitions();
-    if partitions.dirs().iter().all(|dir| dir.is_online()) && partitions.offline_count() == 0 {
+    if !partitions.may_have_unwritable() {
         return Vec::new();
     }
     let mut candidates = cluster.image().partitions_with_fallback(cluster.node_id());
-    candidates.retain(|id| {
-        partitions.is_dir_offline((id.topic_id, id.partition)) || partitions.is_damaged(id.topic_id, id.partition)
-    });
+    candidates.retain(|id| partitions.is_unwritable((id.topic_id, id.partition)));
     candidates
 }

@@ -48,7 +48,8 @@ async fn find_implausible(cluster: &Cluster, image: Arc<Image>) -> BTreeMap<Part
         for (topic, index, state) in leaderless_partitions(&image, node_id) {
             let Some(partition) = partitions.get_open(topic.id, index) else { continue };
             // Skip a log that cannot be read: the scrubber (the background checksum scan) reports those.
-            let Ok(Some(offset)) = partition.log().first_implausible_offset(state.leader_epoch) else { continue };
+            let checked = partition.read_log(|log| log.first_implausible_offset(state.leader_epoch));
+            let Ok(Some(offset)) = checked else { continue };
             // Discard the result if a leader was elected meanwhile, because the log may then have changed during the
             // check.
             if partition.leader_epoch() == state.leader_epoch {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use raft::{METADATA_DIR, Quorum};
+use state::cluster::MetadataVersion;
 use storage::dir_set::{DirSet, DirSetConfig};
 use storage::{LogDir, OsDisk, StorageError, format_version};
 
@@ -64,14 +65,17 @@ fn reject_foreign_data_dir(config: &BrokerConfig, path: &Path) -> Result<(), Bro
     }
 }
 
-/// Opens the log directories of the node that `quorum` identifies.
-pub(super) fn open(config: &BrokerConfig, quorum: &Quorum) -> Result<DirSet, StorageError> {
+/// Opens the log directories of the node that `quorum` identifies. `is_new_dir` tells whether this start has created
+/// the metadata log, so that no earlier release has used the directory.
+pub(super) fn open(config: &BrokerConfig, quorum: &Quorum, is_new_dir: bool) -> Result<DirSet, StorageError> {
+    let image = quorum.image();
     let dirs = DirSetConfig {
         paths: &config.log_dirs.paths,
         metadata_dir: config.data_dir(),
         cluster_id: quorum.cluster_id(),
         node_id: config.node_id,
         limits: config.shared_limits(),
+        may_roll_back: !is_new_dir && image.cluster_id().is_some() && image.metadata_version() < MetadataVersion::V3,
         new_id: &|| new_id().map_err(|_| io::Error::other("failed to generate random bytes")),
     };
     DirSet::open(Arc::new(OsDisk), &dirs)

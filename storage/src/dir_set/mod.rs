@@ -11,16 +11,19 @@ mod replica_table;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use protocol::Uuid;
+use tracing::error;
 
 use crate::disk::Disk;
+use crate::disk::fail_stop::{FailStopDisk, LogDirState};
 use crate::error::StorageError;
 use crate::log_dir::LogDir;
 use crate::mutex::lock;
 use crate::topic_partition::TopicPartition;
-use replica_table::{ReplicaEntry, ReplicaTable};
+use replica_table::{ReplicaEntry, ReplicaTable, WriteFailure};
 
 pub use opening::{DirSetConfig, IDENTITY_FILE, recorded_dirs};
 pub use replica_table::ReplicaKey;
@@ -49,11 +52,25 @@ pub struct ListedDir {
     path: PathBuf,
     /// The `directory.id`; zero if it is unknown or not needed.
     id: Uuid,
-    /// The open directory, or why it could not be opened.
-    opened: Result<Arc<LogDir>, String>,
+    /// `None` if the directory could not be opened.
+    log_dir: Option<Arc<LogDir>>,
+    /// Why the directory went offline at startup, before any of its logs was opened.
+    startup_failure: OnceLock<String>,
 }
 
 impl ListedDir {
+    fn new(path: &Path, id: Uuid, log_dir: Option<LogDir>) -> ListedDir {
+        ListedDir { path: path.to_owned(), id, log_dir: log_dir.map(Arc::new), startup_failure: OnceLock::new() }
+    }
+
+    fn fail_at_startup(&self, error: &StorageError) {
+        error!(dir = %self.path.display(), %error, "log directory offline; its replicas are unavailable");
+        self.startup_failure.get_or_init(|| error.to_string());
+        if let Some(log_dir) = &self.log_dir {
+            log_dir.state().reject_writes(&self.path, error);
+        }
+    }
+
     /// The path as configured.
     pub fn path(&self) -> &Path {
         &self.path
@@ -61,7 +78,7 @@ impl ListedDir {
 
     /// The directory, unless it was offline at startup.
     pub fn log_dir(&self) -> Option<&Arc<LogDir>> {
-        self.opened.as_ref().ok()
+        self.log_dir.as_ref().filter(|_| self.startup_failure.get().is_none())
     }
 
     /// Whether the directory accepts writes.
@@ -72,11 +89,11 @@ impl ListedDir {
     /// Says why the directory is offline, in a sentence that names it.
     pub fn offline_reason(&self) -> Option<String> {
         let path = self.path.display();
-        match &self.opened {
-            Ok(dir) => dir.state().offline().map(|reason| {
+        match self.log_dir() {
+            Some(dir) => dir.state().offline().map(|reason| {
                 format!("{path} rejects writes because flushing {} failed: {}", reason.path.display(), reason.error)
             }),
-            Err(error) => Some(format!("{path} could not be opened: {error}")),
+            None => self.startup_failure.get().map(|error| format!("{path} could not be opened: {error}")),
         }
     }
 }
@@ -93,25 +110,53 @@ pub struct DirSet {
 
 #[derive(Debug)]
 struct StoredTable {
-    disk: Arc<dyn Disk>,
+    disk: FailStopDisk,
+    /// Whether the metadata directory accepts writes.
+    state: Arc<LogDirState>,
     metadata_dir: PathBuf,
-    /// The durable contents. This lock is never held during I/O.
+    /// Whether the file exists.
+    exists: AtomicBool,
+    /// The durable contents, once the file exists. This lock is never held during I/O.
     current: Mutex<Arc<ReplicaTable>>,
     /// Serializes updates.
     writing: Mutex<()>,
 }
 
+impl StoredTable {
+    fn write(&self, table: &ReplicaTable) -> Result<(), WriteFailure> {
+        // If the disk was unmounted, the file would be written to its mount point, where no later start finds it.
+        self.state.check().map_err(|error| WriteFailure { error, may_be_stored: false })?;
+        table.write(&self.disk, &self.metadata_dir)?;
+        self.exists.store(true, Ordering::Release);
+        Ok(())
+    }
+}
+
 impl DirSet {
     /// Wraps the directory of a node that has no others.
     pub fn single(log_dir: LogDir) -> DirSet {
-        let dir = ListedDir { path: log_dir.path().to_owned(), id: Uuid::ZERO, opened: Ok(Arc::new(log_dir)) };
+        let dir = ListedDir::new(&PathBuf::from(log_dir.path()), Uuid::ZERO, Some(log_dir));
         DirSet { dirs: vec![dir], table: None, preferences: Mutex::default() }
     }
 
-    fn with_table(dirs: Vec<ListedDir>, disk: Arc<dyn Disk>, metadata_dir: &Path, table: ReplicaTable) -> DirSet {
-        let (metadata_dir, current) = (metadata_dir.to_owned(), Mutex::new(Arc::new(table)));
-        let table = Some(StoredTable { disk, metadata_dir, current, writing: Mutex::new(()) });
-        DirSet { dirs, table, preferences: Mutex::default() }
+    fn with_table(
+        dirs: Vec<ListedDir>,
+        disk: Arc<dyn Disk>,
+        metadata_dir: &Path,
+        table: ReplicaTable,
+        exists: bool,
+    ) -> DirSet {
+        let log_dir = dirs.iter().find(|dir| dir.path == metadata_dir).and_then(ListedDir::log_dir);
+        let state = log_dir.map(|log_dir| log_dir.shared_state()).unwrap_or_default();
+        let table = StoredTable {
+            disk: FailStopDisk::new(disk, Arc::clone(&state)),
+            state,
+            metadata_dir: metadata_dir.to_owned(),
+            exists: AtomicBool::new(exists),
+            current: Mutex::new(Arc::new(table)),
+            writing: Mutex::new(()),
+        };
+        DirSet { dirs, table: Some(table), preferences: Mutex::default() }
     }
 
     /// The directories, in the order of `log.dirs`.
@@ -122,6 +167,40 @@ impl DirSet {
     /// The directories that were opened at startup, with their positions.
     pub fn opened(&self) -> impl Iterator<Item = (usize, &Arc<LogDir>)> {
         self.dirs.iter().enumerate().filter_map(|(position, dir)| Some((position, dir.log_dir()?)))
+    }
+
+    /// Takes a directory offline because a step of the startup failed in it. It then counts as not opened. Call this
+    /// before opening any log.
+    ///
+    /// # Errors
+    /// Returns `error` if the node cannot start without the directory: it is the metadata directory or the last one,
+    /// or there is no record yet of the replicas that it holds.
+    pub fn fail_at_startup(&self, position: usize, error: StorageError) -> Result<(), StorageError> {
+        let dir = &self.dirs[position];
+        let is_dispensable =
+            |table: &StoredTable| table.exists.load(Ordering::Acquire) && table.metadata_dir != dir.path;
+        if !self.table.as_ref().is_some_and(is_dispensable) || self.opened().all(|(other, _)| other == position) {
+            return Err(error);
+        }
+        dir.fail_at_startup(&error);
+        Ok(())
+    }
+
+    /// Runs a step of the startup in each opened directory, and takes those offline in which it fails.
+    ///
+    /// # Errors
+    /// As for [`DirSet::fail_at_startup`].
+    pub fn prepare_each(
+        &self,
+        mut step: impl FnMut(usize, &LogDir) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        self.opened()
+            .try_for_each(|(position, dir)| step(position, dir).or_else(|error| self.fail_at_startup(position, error)))
+    }
+
+    /// Whether the metadata directory is offline, so that replicas can be neither placed nor moved.
+    pub fn is_read_only(&self) -> bool {
+        self.table.as_ref().is_some_and(|table| table.state.offline().is_some())
     }
 
     /// Whether the node has, or has had, more than one directory, so that replicas must be placed.
@@ -163,7 +242,8 @@ impl DirSet {
                     ReplicaEntry::new(self.dirs[placer.choose(preferred)].id)
                 });
             }
-        })
+        })?;
+        Ok(())
     }
 
     fn snapshot(&self) -> Arc<ReplicaTable> {
@@ -178,25 +258,25 @@ impl DirSet {
         self.dirs.iter().position(|dir| dir.id == id)
     }
 
-    /// Changes the table durably. After an error, the file may hold either version, and memory holds the old one.
-    fn update(&self, change: impl FnOnce(&mut ReplicaTable)) -> Result<(), StorageError> {
+    /// Changes the table durably. After an error, memory holds the old version.
+    fn update(&self, change: impl FnOnce(&mut ReplicaTable)) -> Result<(), WriteFailure> {
         let Some(stored) = &self.table else { return Ok(()) };
         let _writing = lock(&stored.writing);
         let before = self.snapshot();
         let mut table = (*before).clone();
         change(&mut table);
-        if table != *before {
-            table.write(&*stored.disk, &stored.metadata_dir)?;
+        if table != *before || !stored.exists.load(Ordering::Acquire) {
+            stored.write(&table)?;
             *lock(&stored.current) = Arc::new(table);
         }
         Ok(())
     }
 
-    /// Writes the table again, which undoes an update that failed.
-    fn rewrite(&self) -> Result<(), StorageError> {
+    /// Writes the table again, which undoes an update that failed. This is refused after a failed flush.
+    fn rewrite(&self) -> Result<(), WriteFailure> {
         let Some(stored) = &self.table else { return Ok(()) };
         let _writing = lock(&stored.writing);
-        self.snapshot().write(&*stored.disk, &stored.metadata_dir)
+        stored.write(&self.snapshot())
     }
 }
 
@@ -210,10 +290,10 @@ struct Placer {
 impl Placer {
     fn new(set: &DirSet, table: &ReplicaTable, is_cordoned: &dyn Fn(&Path) -> bool) -> Placer {
         let count = |id: Uuid| table.replicas.values().filter(|entry| entry.target.unwrap_or(entry.dir) == id).count();
-        let rank = |dir: &ListedDir| match dir.opened {
-            Ok(_) => (!dir.is_online(), is_cordoned(&dir.path), count(dir.id)),
+        let rank = |dir: &ListedDir| match dir.log_dir() {
+            Some(_) => (!dir.is_online(), is_cordoned(&dir.path), count(dir.id)),
             // The directory's ID may be unknown, so it must never be chosen.
-            Err(_) => (true, true, usize::MAX),
+            None => (true, true, usize::MAX),
         };
         Placer { ranks: set.dirs.iter().map(rank).collect() }
     }

@@ -27,7 +27,8 @@ impl DirSet {
                     entry.outdated = std::mem::replace(&mut entry.target, target).or(entry.outdated);
                 }
             }
-        })
+        })?;
+        Ok(())
     }
 
     /// The directory that a replica is being moved to.
@@ -45,14 +46,17 @@ impl DirSet {
     /// closed. Appends to `log` wait meanwhile. The caller must prevent the log's deletion and changes to its role, and
     /// to its requested move. Blocks on the disk.
     ///
+    /// If the copy lacks more than `max_bytes`, as after a compaction, nothing changes and it is returned to catch up.
+    ///
     /// # Errors
     /// The replica then stays in its directory.
     pub fn finish_move(
         &self,
         log: &PartitionLog,
         mut future: FutureLog,
+        max_bytes: u64,
         publish: impl FnOnce(PartitionLog),
-    ) -> Result<(), StorageError> {
+    ) -> Result<Option<FutureLog>, StorageError> {
         let (key, partition) = ((log.topic_id(), log.partition().index), log.partition());
         let dir = |position: Option<usize>| Some((self.dirs[position?].id, self.dirs[position?].log_dir()?));
         let (Some((source_id, source)), Some((target_id, target))) =
@@ -61,6 +65,9 @@ impl DirSet {
             return Err(StorageError::Closed);
         };
         let mut frozen = log.freeze()?;
+        if frozen.missing_bytes(&future) > max_bytes {
+            return Ok(Some(future));
+        }
         let has_files = frozen.copy_remainder(&mut future)?;
         let moved = target.adopt_future_log(log, has_files.then_some(&future));
         let discard_copy = || {
@@ -70,18 +77,19 @@ impl DirSet {
         };
         let moved = moved.inspect_err(|_| discard_copy())?;
         let entry = ReplicaEntry { dir: target_id, target: None, outdated: Some(source_id) };
-        if let Err(error) = self.update(|table| table.replicas.extend([(key, entry)])) {
-            match self.rewrite() {
-                Ok(()) => discard_copy(),
+        if let Err(failure) = self.update(|table| table.replicas.extend([(key, entry)])) {
+            if failure.may_be_stored && self.rewrite().is_err() {
                 // The next start may choose either copy, so they must stay identical.
-                Err(_) => log.poison(),
+                log.poison();
+            } else {
+                discard_copy();
             }
-            return Err(error);
+            return Err(failure.error);
         }
         frozen.hand_over(moved, publish);
         if let Err(error) = source.delete_partition_dir(partition) {
             warn!(%partition, %error, "failed to delete the old copy of a moved replica; it is deleted at the next start");
         }
-        Ok(())
+        Ok(None)
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use protocol::Uuid;
-use tracing::{error, info, warn};
+use tracing::{info, warn};
 
 use super::replica_table::{DirRecord, ReplicaTable, absolute};
 use super::{DirSet, ListedDir};
@@ -16,7 +16,8 @@ use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::file_io::{self, read_file, write_file};
 use crate::format_version;
-use crate::log_dir::LogDir;
+use crate::log_dir::{LogDir, parse_dir_name};
+use crate::metadata_files::partition_inventory::Inventory;
 
 /// The file that identifies a directory, in Kafka's format.
 pub const IDENTITY_FILE: &str = "meta.properties";
@@ -33,6 +34,8 @@ pub struct DirSetConfig<'a> {
     pub node_id: i32,
     /// The limits for all directories together.
     pub limits: SharedLimits,
+    /// Whether the upgrade to this release can still be rolled back, so that the directory's format must not rise.
+    pub may_roll_back: bool,
     /// Generates a random directory ID.
     pub new_id: &'a dyn Fn() -> io::Result<Uuid>,
 }
@@ -41,12 +44,15 @@ impl DirSet {
     /// Opens and locks the log directories. One that is unreadable or not mounted is offline.
     ///
     /// # Errors
-    /// Fails if a directory is in use, belongs to another node or is listed twice, or if the metadata directory or all
-    /// log directories are unusable.
+    /// Fails if a directory is in use, belongs to another node or is listed twice, if the metadata directory or all
+    /// log directories are unusable, or if the node cannot change from one directory to these.
     pub fn open(disk: Arc<dyn Disk>, config: &DirSetConfig<'_>) -> Result<DirSet, StorageError> {
         let stored = ReplicaTable::read(&*disk, config.metadata_dir)?;
         if stored.is_none() && config.paths == [config.metadata_dir] {
             return Ok(DirSet::single(LogDir::open(disk, config.metadata_dir, config.limits)?));
+        }
+        if stored.is_none() {
+            check_first_use(&*disk, config)?;
         }
         let opener = Opener { disk: &disk, config, table: stored.as_ref() };
         let identities: Vec<_> = config.paths.iter().map(|path| opener.read_identity(path)).collect();
@@ -59,32 +65,68 @@ impl DirSet {
         for (path, identity) in config.paths.iter().zip(identities) {
             let recorded = opener.recorded_at(path, &found_ids);
             let dir = match identity.and_then(|id| opener.open_dir(path, id, recorded.map(|(_, record)| record))) {
-                Ok((id, log_dir)) => ListedDir { path: path.clone(), id, opened: Ok(Arc::new(log_dir)) },
+                Ok((id, log_dir)) => ListedDir::new(path, id, Some(log_dir)),
                 // Without the table, it is unknown which replicas the directory holds.
                 Err(error) if stored.is_none() || path == config.metadata_dir => return Err(error),
                 Err(error @ StorageError::Locked { .. }) => return Err(error),
                 Err(error) => {
-                    error!(dir = %path.display(), %error, "log directory offline; its replicas are unavailable");
                     let id = opener.read_identity(path).ok().flatten().or(recorded.map(|(id, _)| id));
-                    ListedDir { path: path.clone(), id: id.unwrap_or(Uuid::ZERO), opened: Err(error.to_string()) }
+                    let dir = ListedDir::new(path, id.unwrap_or(Uuid::ZERO), None);
+                    dir.fail_at_startup(&error);
+                    dir
                 }
             };
             dirs.push(dir);
         }
-        if dirs.iter().all(|dir| dir.opened.is_err()) {
+        if dirs.iter().all(|dir| dir.log_dir().is_none()) {
             return Err(unusable(&config.paths[0], "no directory of log.dirs is online; check the disks".to_owned()));
         }
-        let set = DirSet::with_table(dirs, Arc::clone(&disk), config.metadata_dir, stored.unwrap_or_default());
-        set.update(|table| {
-            for dir in set.dirs.iter().filter(|dir| dir.opened.is_ok()) {
-                let mount_checksum = mount_checksum(&*disk, &dir.path);
-                table.dirs.insert(dir.id, DirRecord { path: absolute(&dir.path), mount_checksum });
-            }
-        })?;
+        let mut table = stored.clone().unwrap_or_default();
+        for dir in dirs.iter().filter(|dir| dir.log_dir().is_some()) {
+            let mount_checksum = mount_checksum(&*disk, &dir.path);
+            table.dirs.insert(dir.id, DirRecord { path: absolute(&dir.path), mount_checksum });
+        }
+        // `reconcile` writes the first table. One without replicas would tell the next start that there are none.
+        if stored.as_ref().is_some_and(|stored| *stored != table) {
+            table.write(&*disk, config.metadata_dir)?;
+        }
         // The file may have been renamed into place by a process that was killed before it flushed the directory.
         disk.sync_dir(config.metadata_dir).map_err(StorageError::io("flush", config.metadata_dir))?;
-        Ok(set)
+        Ok(DirSet::with_table(dirs, disk, config.metadata_dir, table, stored.is_some()))
     }
+}
+
+/// Checks that a node without a replica table, which has used only its metadata directory so far, may use others.
+fn check_first_use(disk: &dyn Disk, config: &DirSetConfig<'_>) -> Result<(), StorageError> {
+    let DirSetConfig { paths, metadata_dir, may_roll_back, .. } = *config;
+    let version = || format_version::version(disk, metadata_dir).map_err(StorageError::io("read", metadata_dir));
+    if may_roll_back && version()? < format_version::V4 {
+        let reason = "the upgrade is not finalized, and the previous release supports only one directory; start with \
+                      only this directory in log.dirs, run `kafka-features upgrade --feature ottla.metadata.version=3`, \
+                      and then add the others";
+        return Err(unusable(metadata_dir, reason.to_owned()));
+    }
+    if paths.iter().any(|path| path == metadata_dir) {
+        return Ok(());
+    }
+    let names = match disk.list(metadata_dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        listed => listed.map_err(StorageError::io("list", metadata_dir))?,
+    };
+    // A log directory inside the metadata directory may be named like a partition, such as `disk-1`.
+    let has_log_dir =
+        |name: &str| paths.iter().any(|path| absolute(path).starts_with(absolute(&metadata_dir.join(name))));
+    let present = names.iter().filter(|(name, is_dir)| *is_dir && !has_log_dir(name));
+    // The inventory also has the partitions whose directories are lost, which must not restart empty either.
+    let recorded = Inventory::open(disk, metadata_dir)?.partitions();
+    let Some(partition) = present.filter_map(|(name, _)| parse_dir_name(name)).chain(recorded).next() else {
+        return Ok(());
+    };
+    let reason = format!(
+        "it has partitions, such as {partition}, but is not in log.dirs; add it to log.dirs, and move its replicas with \
+         kafka-reassign-partitions before you remove it"
+    );
+    Err(unusable(metadata_dir, reason))
 }
 
 /// Returns the log directories that the stopped node with this metadata directory last used, for offline tools.

@@ -9,6 +9,7 @@ use tracing::{info, warn};
 use super::replica_table::{ReplicaEntry, ReplicaTable, absolute};
 use super::{DirSet, Placer, Replica};
 use crate::error::StorageError;
+use crate::log_dir::LogDir;
 
 /// The changes to the directories that go with the new table, by directory.
 #[derive(Default)]
@@ -21,13 +22,45 @@ struct Changes<'a> {
     stray: Vec<(usize, &'a Replica)>,
 }
 
+impl Changes<'_> {
+    /// Makes the changes that concern `dir`, which is at `position` in `log.dirs`.
+    fn apply(&self, position: usize, dir: &LogDir) -> Result<(), StorageError> {
+        let in_dir = |copies: &'_ [(usize, &Replica)]| -> Vec<_> {
+            copies.iter().filter(|(at, _)| *at == position).map(|(_, replica)| replica.partition.clone()).collect()
+        };
+        dir.remove_future_logs()?;
+        for partition in in_dir(&self.outdated) {
+            info!(%partition, dir = %dir.path().display(), "deleting the copy that an interrupted move left behind");
+            dir.delete_partition_dir(&partition)?;
+        }
+        for partition in in_dir(&self.stray) {
+            if let Some(aside) = dir.set_aside(&partition)? {
+                warn!(
+                    %partition, dir = %aside.display(),
+                    "stray partition directory set aside: the replica belongs to another log directory; remove it \
+                     if you do not need its records"
+                );
+            }
+        }
+        if let Some(lost) = self.lost.get(&position) {
+            warn!(
+                replicas = lost.len(), new_dir = %dir.path().display(),
+                "replicas lost: their log directory was replaced or removed from log.dirs"
+            );
+            dir.record_missing(lost.iter().map(|replica| (&replica.partition, replica.topic_id)))?;
+        }
+        Ok(())
+    }
+}
+
 impl DirSet {
     /// Gives each of `replicas` one directory and removes its other copies. A replica whose directory was replaced or
-    /// is no longer listed gets another one, in which [`crate::LogDir::is_missing`] reports it. Call this before opening
-    /// any log. Blocks on the disk.
+    /// is no longer listed gets another one, in which [`crate::LogDir::is_missing`] reports it. A directory that fails
+    /// goes offline. Call this before opening any log. Blocks on the disk.
     ///
     /// # Errors
-    /// An I/O error, or a partition that is in two directories of which the table names neither.
+    /// An I/O error in a directory that the node cannot start without, or a partition that is in two directories of
+    /// which the table names neither.
     pub fn reconcile(&self, replicas: &[Replica], is_cordoned: &dyn Fn(&Path) -> bool) -> Result<(), StorageError> {
         if !self.tracks_replicas() {
             return Ok(());
@@ -52,9 +85,27 @@ impl DirSet {
             table.replicas.insert(replica.key(), ReplicaEntry { outdated, ..ReplicaEntry::new(self.dirs[chosen].id) });
         }
         // The table forgets the losses and the outdated copies, so the directories must change first.
-        self.apply(&changes)?;
+        let opened_count = self.opened().count();
+        self.prepare_each(|position, dir| changes.apply(position, dir))?;
+        if self.opened().count() < opened_count {
+            // The new table may rely on changes that failed, so start over without their directory.
+            return self.reconcile(replicas, is_cordoned);
+        }
         self.remove_stale_references(&mut table);
-        self.update(|stored| *stored = table)
+        Ok(self.update(|stored| *stored = table)?)
+    }
+
+    /// Whether [`DirSet::reconcile`] may take the replica from one of the directories at `positions`, or cannot tell
+    /// where it was. Blocks on the disk.
+    pub fn may_be_in(&self, replica: &Replica, positions: &[usize]) -> bool {
+        let holds = |position: &usize| {
+            self.dirs[*position].log_dir().is_some_and(|dir| dir.holds(&replica.partition, replica.topic_id))
+        };
+        positions.iter().any(holds)
+            || match self.dir_of(replica.key()) {
+                Some(home) => positions.contains(&home),
+                None => !self.opened().any(|(position, _)| holds(&position)),
+            }
     }
 
     /// Returns the replica's new entry, or `None` if no listed directory has ever held it.
@@ -72,7 +123,7 @@ impl DirSet {
         };
         let (outdated, copies): (Vec<usize>, Vec<usize>) = holders.partition(is_outdated);
         let chosen = match (home, &copies[..]) {
-            (Some(home), _) if copies.contains(&home) || self.dirs[home].opened.is_err() => Some(home),
+            (Some(home), _) if copies.contains(&home) || self.dirs[home].log_dir().is_none() => Some(home),
             (_, []) => home.or_else(|| {
                 self.opened().find(|(_, dir)| dir.is_missing(partition, *topic_id)).map(|(position, _)| position)
             }),
@@ -100,43 +151,13 @@ impl DirSet {
         }))
     }
 
-    fn apply(&self, changes: &Changes<'_>) -> Result<(), StorageError> {
-        for (position, dir) in self.opened() {
-            let in_dir = |copies: &'_ [(usize, &Replica)]| -> Vec<_> {
-                copies.iter().filter(|(at, _)| *at == position).map(|(_, replica)| replica.partition.clone()).collect()
-            };
-            dir.remove_future_logs()?;
-            for partition in in_dir(&changes.outdated) {
-                info!(%partition, dir = %dir.path().display(), "deleting the copy that an interrupted move left behind");
-                dir.delete_partition_dir(&partition)?;
-            }
-            for partition in in_dir(&changes.stray) {
-                if let Some(aside) = dir.set_aside(&partition)? {
-                    warn!(
-                        %partition, dir = %aside.display(),
-                        "stray partition directory set aside: the replica belongs to another log directory; remove it \
-                         if you do not need its records"
-                    );
-                }
-            }
-            if let Some(lost) = changes.lost.get(&position) {
-                warn!(
-                    replicas = lost.len(), new_dir = %dir.path().display(),
-                    "replicas lost: their log directory was replaced or removed from log.dirs"
-                );
-                dir.record_missing(lost.iter().map(|replica| (&replica.partition, replica.topic_id)))?;
-            }
-        }
-        Ok(())
-    }
-
     /// Drops the directories that are no longer listed, the moves to them, and the outdated copies that are gone now.
     fn remove_stale_references(&self, table: &mut ReplicaTable) {
         table.dirs.retain(|id, _| self.position_of(*id).is_some());
         for entry in table.replicas.values_mut() {
             entry
                 .outdated
-                .take_if(|id| self.position_of(*id).is_some_and(|position| self.dirs[position].opened.is_ok()));
+                .take_if(|id| self.position_of(*id).is_some_and(|position| self.dirs[position].log_dir().is_some()));
             if entry.target.is_some_and(|target| self.position_of(target).is_none()) {
                 entry.outdated = entry.target.take();
             }

@@ -1,17 +1,19 @@
 //! The `ottla-replica-dirs` file: which log directory holds each replica of a node.
 //!
 //! A directory that is absent cannot tell what it held, so the file is stored beside the metadata log. A replica is
-//! recorded before its log is opened. A replica without an entry has therefore never had records on this node.
+//! recorded before its log is opened. A replica without an entry has therefore never had records on this node. For
+//! the same reason, the file is first written once all directories have been searched for replicas.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use protocol::Uuid;
 
 use crate::disk::Disk;
 use crate::error::StorageError;
-use crate::file_io::{read_file, write_file};
+use crate::file_io::{read_file, write_replacement};
 
 /// The file's name in the metadata directory.
 const FILE_NAME: &str = "ottla-replica-dirs";
@@ -59,6 +61,19 @@ pub(super) struct ReplicaTable {
     pub(super) replicas: BTreeMap<ReplicaKey, ReplicaEntry>,
 }
 
+/// A failed write of the file.
+pub(super) struct WriteFailure {
+    pub(super) error: StorageError,
+    /// Whether the next start may find the new contents.
+    pub(super) may_be_stored: bool,
+}
+
+impl From<WriteFailure> for StorageError {
+    fn from(failure: WriteFailure) -> StorageError {
+        failure.error
+    }
+}
+
 impl ReplicaTable {
     /// Reads the file in `metadata_dir`. Returns `None` if there is none.
     pub(super) fn read(disk: &dyn Disk, metadata_dir: &Path) -> Result<Option<ReplicaTable>, StorageError> {
@@ -70,9 +85,15 @@ impl ReplicaTable {
     }
 
     /// Replaces the file durably.
-    pub(super) fn write(&self, disk: &dyn Disk, metadata_dir: &Path) -> Result<(), StorageError> {
+    pub(super) fn write(&self, disk: &dyn Disk, metadata_dir: &Path) -> Result<(), WriteFailure> {
         let path = metadata_dir.join(FILE_NAME);
-        write_file(disk, &path, self.render().as_bytes()).map_err(StorageError::io("write", &path))
+        let failure =
+            |error, may_be_stored| WriteFailure { error: StorageError::io("write", &path)(error), may_be_stored };
+        let replacement = write_replacement(disk, &path, |out| out.write_all(self.render().as_bytes()));
+        let replacement = replacement.map_err(|error| failure(error, false))?;
+        disk.rename(&replacement, &path)
+            .and_then(|()| disk.sync_dir(metadata_dir))
+            .map_err(|error| failure(error, true))
     }
 
     fn render(&self) -> String {

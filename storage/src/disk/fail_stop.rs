@@ -67,15 +67,19 @@ impl LogDirState {
 
     /// Takes the directory offline because `path` could not be made durable.
     pub fn set_offline(&self, path: &Path, error: &dyn Display) {
-        let reason = OfflineReason { path: path.to_owned(), error: error.to_string() };
         // Only the first of several concurrent failures is logged.
-        if self.offline.set(reason).is_ok() {
+        if self.reject_writes(path, error) {
             error!(
                 path = %path.display(), %error,
                 "flush failed; the log directory is read-only until the broker restarts; check the disk (dmesg), then \
                  restart"
             );
         }
+    }
+
+    /// Like [`LogDirState::set_offline`], but logs nothing. Returns whether the directory was online.
+    pub(crate) fn reject_writes(&self, path: &Path, error: &dyn Display) -> bool {
+        self.offline.set(OfflineReason { path: path.to_owned(), error: error.to_string() }).is_ok()
     }
 }
 

@@ -40,6 +40,12 @@ struct SegmentCopy {
     has_indexes: bool,
 }
 
+impl SegmentCopy {
+    fn is_prefix_of(&self, view: &SegmentView) -> bool {
+        std::ptr::eq(self.source.as_ptr(), Arc::as_ptr(&view.segment)) && self.truncations == view.truncations
+    }
+}
+
 /// A segment as it was at one moment.
 struct SegmentView {
     segment: Arc<Segment>,
@@ -108,10 +114,8 @@ impl FutureLog {
 
     fn remove_outdated(&mut self, views: &[SegmentView]) -> Result<(), StorageError> {
         let is_valid = |base: i64, copy: &SegmentCopy| {
-            views.binary_search_by_key(&base, |view| view.segment.base_offset()).is_ok_and(|position| {
-                let view = &views[position];
-                std::ptr::eq(copy.source.as_ptr(), Arc::as_ptr(&view.segment)) && copy.truncations == view.truncations
-            })
+            let position = views.binary_search_by_key(&base, |view| view.segment.base_offset());
+            position.is_ok_and(|position| copy.is_prefix_of(&views[position]))
         };
         let outdated = self.copies.iter().filter(|(base, copy)| !is_valid(**base, copy));
         for base in outdated.map(|(base, _)| *base).collect::<Vec<_>>() {
@@ -214,7 +218,7 @@ fn copy_range(
     if range.is_empty() { Ok(()) } else { target.sync().map_err(StorageError::io("flush", to)) }
 }
 
-/// A flushed log that cannot change while this value exists. It stays readable.
+/// A log that cannot change while this value exists. It stays readable.
 pub(crate) struct FrozenLog<'a> {
     log: &'a PartitionLog,
     writer: MutexGuard<'a, WriterState>,
@@ -222,32 +226,40 @@ pub(crate) struct FrozenLog<'a> {
 }
 
 impl PartitionLog {
-    /// Holds off all changes, and completes the log's files as closing it would.
+    /// Holds off all changes.
     pub(crate) fn freeze(&self) -> Result<FrozenLog<'_>, StorageError> {
         let compacting = self.cleaner.abort();
-        let mut writer = lock(&self.writer);
+        let writer = lock(&self.writer);
         self.check_open()?;
-        self.flush()?;
-        {
-            let _flushing = lock(&self.flush_lock);
-            drop(self.suspend_journaling()?);
-        }
-        if writer.has_dir {
-            // The files are rewritten without fsync, so a clean shutdown must not take them for durable.
-            writer.was_opened_sealed = false;
-            self.complete_files_without_sync(&writer)?;
-        }
         Ok(FrozenLog { log: self, writer, _compacting: compacting })
     }
 }
 
 impl FrozenLog<'_> {
-    /// Makes `future` a complete and durable copy. Returns false if the log has no files.
+    /// The bytes of records that `future` lacks, including the segments that have to be copied again.
+    pub(crate) fn missing_bytes(&self, future: &FutureLog) -> u64 {
+        let missing = |view: &SegmentView| {
+            let copy = future.copies.get(&view.segment.base_offset()).filter(|copy| copy.is_prefix_of(view));
+            view.size_bytes.saturating_sub(copy.map_or(0, |copy| copy.copied_bytes))
+        };
+        segment_views(self.log).iter().map(missing).sum()
+    }
+
+    /// Completes the log's files as closing it would, and makes `future` a complete and durable copy. Returns false if
+    /// the log has no files.
     pub(crate) fn copy_remainder(&mut self, future: &mut FutureLog) -> Result<bool, StorageError> {
+        let (log, disk) = (self.log, &*self.log.shared.disk);
+        log.flush()?;
+        {
+            let _flushing = lock(&log.flush_lock);
+            drop(log.suspend_journaling()?);
+        }
         if !self.writer.has_dir {
             return Ok(false);
         }
-        let (log, disk) = (self.log, &*self.log.shared.disk);
+        // The files are rewritten without fsync, so a clean shutdown must not take them for durable.
+        self.writer.was_opened_sealed = false;
+        log.complete_files_without_sync(&self.writer)?;
         let views = segment_views(log);
         future.remove_outdated(&views)?;
         for view in &views {

@@ -242,14 +242,9 @@ impl PartitionLog {
     }
 
     /// Whether the log rejects writes until it is reopened, because a flush failed in its log directory or a segment
-    /// replacement failed partway.
+    /// replacement or a move failed partway.
     pub fn is_poisoned(&self) -> bool {
         self.check_writable().is_err()
-    }
-
-    /// Returns the log directory's state, which tells whether it accepts writes.
-    pub fn dir_state(&self) -> &LogDirState {
-        &self.shared.state
     }
 
     /// Bytes that were appended and are not flushed yet.

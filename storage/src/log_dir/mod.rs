@@ -211,6 +211,10 @@ impl LogDir {
         &self.shared.state
     }
 
+    pub(crate) fn shared_state(&self) -> Arc<LogDirState> {
+        Arc::clone(&self.shared.state)
+    }
+
     /// Returns the directory's journal.
     pub fn journal(&self) -> &Journal {
         &self.shared.journal

@@ -54,7 +54,7 @@ fn moves_survive_repeated_failures() {
     });
 }
 
-struct Unthrottled;
+pub(crate) struct Unthrottled;
 
 impl Throttler for Unthrottled {
     fn throttle(&self, _: u64, _: &dyn Fn() -> bool) -> bool {
@@ -107,6 +107,7 @@ impl Scenario {
             cluster_id: "cluster",
             node_id: 1,
             limits: SharedLimits::default(),
+            may_roll_back: false,
             new_id: &new_id,
         };
         let set = DirSet::open(Arc::new(self.disk.clone()), &dirs)?;
@@ -180,7 +181,7 @@ impl Scenario {
             }
             Some(copy) => {
                 let (before, mut moved) = (read_all(log, log.log_start_offset()), None);
-                set.finish_move(log, copy, |new| moved = Some(new))?;
+                set.finish_move(log, copy, u64::MAX, |new| moved = Some(new))?;
                 *log = moved.unwrap();
                 assert_eq!(read_all(log, log.log_start_offset()), before);
                 assert_eq!((set.dir_of(key()), set.move_target(key())), (Some(target), None));

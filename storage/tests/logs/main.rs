@@ -8,6 +8,7 @@ mod concurrent;
 mod crash_states;
 mod data_loss;
 mod dir_moves;
+mod dir_set;
 mod disk_errors;
 mod failed_fsync;
 mod follower_append;

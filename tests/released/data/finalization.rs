@@ -86,6 +86,24 @@ async fn single_node_keeps_its_format_until_the_operator_finalizes() {
 }
 
 #[test]
+fn second_log_directory_is_refused_until_the_upgrade_is_finalized() {
+    let mut broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
+    assert!(broker.stop().success());
+    let (data, second) = (broker.data_dir(), broker.data_dir().with_file_name("second"));
+    let both = format!("log.dirs={},{}", data.display(), second.display());
+    let settings = ["listeners=PLAINTEXT://127.0.0.1:0", "ottla.http.listener=none", &both];
+    let output = ottla().args(settings.iter().flat_map(|setting| ["--set", setting])).output().unwrap();
+    let log = String::from_utf8(output.stderr).unwrap();
+    assert!(!output.status.success() && log.contains("upgrade --feature ottla.metadata.version=3"), "{log}");
+    assert_eq!((format(&data), second.exists()), (2, false));
+
+    let broker = broker.restart();
+    features(&broker.address, "upgrade --feature ottla.metadata.version=3").unwrap();
+    let _broker = broker.restart_with(&[&both]);
+    assert_eq!(format(&second), 4);
+}
+
+#[test]
 fn upgrade_is_finalized_after_the_delay_unless_that_is_disabled() {
     let broker = start_from(FORMAT_2_RELEASE, "ottla.upgrade.finalize.delay.ms=-1");
     assert_eq!((finalized_level(&broker.address), format(&broker.data_dir())), (2, 2));
