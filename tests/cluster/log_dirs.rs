@@ -89,3 +89,30 @@ async fn leaders_and_followers_move_between_directories_under_load() {
         assert!(dirs.iter().all(|[_, b]| !b.join(&name).exists()));
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn directory_that_missed_a_run_is_reported_for_its_own_replicas_only() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut nodes, dirs) = start(&root);
+    let (cluster, mut load) = start_load(&nodes).await;
+    load.await_progress().await;
+    nodes.stop(2);
+    // The broker cannot record its incarnation while a directory has the temporary file's name.
+    let obstacle = dirs[1][1].join(".runs.tmp");
+    fs::create_dir(&obstacle).unwrap();
+    nodes.restart_all();
+    nodes.up[&2].await_line(&["log directory offline", ".runs"]);
+    load.await_progress().await;
+    let written = load.stop().await;
+    let described = describe(&nodes.client().await, 2).await;
+    let count = |position: usize| described[position].topics.iter().map(|topic| topic.partitions.len()).sum::<usize>();
+    assert!(count(0) > 0 && count(1) > 0, "{described:?}");
+
+    [1, 3, 2].into_iter().for_each(|id| nodes.stop(id));
+    fs::remove_dir(&obstacle).unwrap();
+    nodes.restart_all();
+    nodes.until_in_sync(1, TOPIC).await;
+    nodes.up[&2].await_line(&["log directory out of date", &format!("replicas={}", count(1))]);
+    assert!(!nodes.up[&2].log().contains("the data directory is an older copy"));
+    check_acknowledged(&cluster, TOPIC, &written).await;
+}

@@ -1,15 +1,17 @@
 //! Registers the broker with the cluster at startup, and reports any data loss since the broker last ran.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 
 use protocol::{ErrorCode, Uuid};
 use raft::Quorum;
 use state::cluster::{
     BrokerIncarnation, BrokerRegistration, Command, Listener, Loss, MetadataVersion, PartitionId, RegisterBroker,
-    ReplicaFinding, ReplicaReport,
+    ReplicaFinding, ReplicaReport, Topic,
 };
-use storage::dir_set::DirSet;
-use storage::{LogDir, StorageError};
+use storage::dir_set::{DirSet, Replica};
+use storage::{StorageError, TopicPartition};
 use tracing::warn;
 
 use super::BrokerError;
@@ -38,24 +40,27 @@ pub(super) async fn register(
     dir_set: &DirSet,
 ) -> Result<i64, BrokerError> {
     let incarnation_id = new_id().map_err(|_| io::Error::other("failed to generate random bytes"))?;
-    // Each start stores its incarnation id in the data directory. If the last registered id is missing there, the
-    // directory is out of date. A single node skips this, because no other replica depends on its records.
+    // Each start stores its incarnation id in the log directories. A directory that lacks the last registered id is out
+    // of date. A single node skips this, because no other replica depends on its records.
     let is_cluster_member = config.membership.is_some();
-    let incarnations = if is_cluster_member { record_attempts(config, dir_set, incarnation_id)? } else { Vec::new() };
+    let histories = if is_cluster_member { read_histories(config, dir_set)? } else { Histories::new() };
     let mut conflict = String::new();
     for _ in 0..ATTEMPTS_MAX {
         let image = quorum.image();
         let last = image.broker(config.node_id);
         let replaces_epoch = last.map_or(-1, |last| last.epoch);
-        let is_stale = is_cluster_member
-            && last.is_some_and(|last| {
-                last.directory_id == quorum.directory_id()
-                    && (quorum.was_restored()
-                        || incarnations.iter().any(|(stored, log_dir)| is_stale_data_dir(last, stored, log_dir)))
-            });
-        let lost_power = is_cluster_member && dir_set.opened().any(|(_, log_dir)| log_dir.lost_page_cache());
         let has_new_disk = last.is_some_and(|last| last.directory_id != quorum.directory_id());
-        if lost_power || is_stale || has_new_disk {
+        let last = last.filter(|_| is_cluster_member && !has_new_disk);
+        let is_stale_dir = |history: &DirHistory| last.is_some_and(|last| history.is_stale(last));
+        // A stale metadata directory affects all replicas, because it has the record of their directories.
+        let is_stale = last.is_some() && quorum.was_restored()
+            || histories.values().any(|history| history.is_metadata_dir && is_stale_dir(history));
+        let others = histories.iter().filter(|(_, history)| !history.is_metadata_dir && is_stale_dir(history));
+        let stale_dirs: Vec<usize> = others.map(|(position, _)| *position).collect();
+        record_attempt(dir_set, &histories, &stale_dirs, incarnation_id)?;
+        let lost_power = is_cluster_member && dir_set.opened().any(|(_, log_dir)| log_dir.lost_page_cache());
+        let has_partial_loss = lost_power || !stale_dirs.is_empty();
+        if has_partial_loss || is_stale || has_new_disk {
             // Only version 2 elects by comparing logs, and data safety outranks a rollback. While a member runs an
             // older release, this fails and the rules of version 1 apply.
             let _ = raise_metadata_version(quorum, MetadataVersion::V2, "this broker may have lost records").await;
@@ -69,7 +74,7 @@ pub(super) async fn register(
             rack: config.rack.clone(),
             fenced: config.membership.is_some(),
             replaces_epoch,
-            lost_records: lost_power && !reports_by_partition || is_stale,
+            lost_records: has_partial_loss && !reports_by_partition || is_stale,
         });
         let applied = quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
         match applied.into_broker_epoch() {
@@ -80,16 +85,17 @@ pub(super) async fn register(
                          records will be fetched from other brokers"
                     );
                 }
-                if lost_power && reports_by_partition {
-                    report_power_loss(
-                        quorum,
-                        config,
-                        BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch },
-                    )
-                    .await?;
+                if reports_by_partition {
+                    let replica = BrokerIncarnation { broker_id: config.node_id, broker_epoch: epoch };
+                    if lost_power {
+                        report_power_loss(quorum, config, replica).await?;
+                    }
+                    if !is_stale && !stale_dirs.is_empty() {
+                        report_stale_dirs(quorum, dir_set, &stale_dirs, replica).await?;
+                    }
                 }
                 if is_cluster_member {
-                    dir_set.opened().try_for_each(|(_, log_dir)| log_dir.record_incarnations(&[incarnation_id]))?;
+                    dir_set.prepare_each(|_, log_dir| log_dir.record_incarnations(&[incarnation_id]))?;
                     quorum.clear_restored_flag().await?;
                 }
                 return Ok(epoch);
@@ -103,27 +109,61 @@ pub(super) async fn register(
     Err(BrokerError::Rejected(format!("{conflict} Give each node a unique node.id.")))
 }
 
-/// Stores the incarnation id in each directory before registering, because the process may die before it learns the
-/// outcome. Returns the ids that each directory had.
-fn record_attempts<'a>(
-    config: &BrokerConfig,
-    dir_set: &'a DirSet,
-    incarnation_id: Uuid,
-) -> Result<Vec<(Vec<Uuid>, &'a LogDir)>, StorageError> {
-    let mut incarnations = Vec::new();
-    for (_, log_dir) in dir_set.opened() {
-        let stored = log_dir.incarnations()?;
-        // The stored list starts with the last id known to have registered, followed by the later attempts, oldest
-        // first. If it is full, drop the oldest attempt, never its first entry.
-        let (registered, others) = stored.split_at(stored.len().min(1));
-        let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
-        log_dir.record_incarnations(&[registered, others, &[incarnation_id]].concat())?;
-        // A directory that was added or replaced has no history to be out of date with.
-        if !stored.is_empty() || log_dir.path() == config.data_dir() {
-            incarnations.push((stored, &**log_dir));
-        }
+/// What a log directory recorded about the incarnations that used it before this one.
+struct DirHistory {
+    /// The last id known to have registered, followed by the later attempts, oldest first.
+    incarnations: Vec<Uuid>,
+    was_clean: bool,
+    is_metadata_dir: bool,
+}
+
+/// The histories by position in `log.dirs`.
+type Histories = BTreeMap<usize, DirHistory>;
+
+impl DirHistory {
+    /// Whether the directory is older than the broker's last registration with the controller, as a restored backup
+    /// is, or a disk that was absent for one run.
+    fn is_stale(&self, last: &BrokerRegistration) -> bool {
+        // Only the metadata directory can come from a release that stored no ids.
+        let predates_ids = self.is_metadata_dir && self.incarnations.is_empty();
+        let is_unknown = !predates_ids && !self.incarnations.contains(&last.incarnation_id);
+        // If the last run shut down cleanly but the directory lacks the clean shutdown marker, the directory may be a
+        // copy taken while the broker was running.
+        is_unknown || last.in_controlled_shutdown && !self.was_clean
     }
-    Ok(incarnations)
+}
+
+fn read_histories(config: &BrokerConfig, dir_set: &DirSet) -> Result<Histories, StorageError> {
+    let mut histories = Histories::new();
+    dir_set.prepare_each(|position, log_dir| {
+        let (incarnations, is_metadata_dir) = (log_dir.incarnations()?, log_dir.path() == config.data_dir());
+        // A directory that was added or replaced has no history to be out of date with.
+        if !incarnations.is_empty() || is_metadata_dir || !log_dir.partitions()?.is_empty() {
+            histories.insert(position, DirHistory { incarnations, was_clean: log_dir.was_clean(), is_metadata_dir });
+        }
+        Ok(())
+    })?;
+    Ok(histories)
+}
+
+/// Stores the incarnation id in the directories before registering, because the process may die before it learns the
+/// outcome.
+fn record_attempt(
+    dir_set: &DirSet,
+    histories: &Histories,
+    stale_dirs: &[usize],
+    incarnation_id: Uuid,
+) -> Result<(), StorageError> {
+    dir_set.prepare_each(|position, log_dir| {
+        let Some(DirHistory { incarnations, .. }) = histories.get(&position) else { return Ok(()) };
+        // If the list is full, drop the oldest attempt, never its first entry.
+        let (registered, others) = incarnations.split_at(incarnations.len().min(1));
+        let others = &others[others.len().saturating_sub(INCARNATIONS_MAX - 2)..];
+        // The replicas of a stale directory are reported after the registration. Without the id, the directory is
+        // still stale if the process dies in between.
+        let attempt = if stale_dirs.contains(&position) { &[][..] } else { &[incarnation_id] };
+        log_dir.record_incarnations(&[registered, others, attempt].concat())
+    })
 }
 
 /// After a power loss, reports to the controller which of this broker's replicas may have lost records: the replicas of
@@ -133,29 +173,60 @@ async fn report_power_loss(
     config: &BrokerConfig,
     replica: BrokerIncarnation,
 ) -> Result<(), BrokerError> {
-    let (image, mut reports) = (quorum.image(), Vec::new());
-    for topic in image.topics().filter(|topic| !config.topic_config(image.topic_configs(&topic.name)).fsync) {
-        let replicated = (0..).zip(&topic.partitions).filter(|(_, state)| !state.is_sole_replica(replica.broker_id));
-        let local = replicated.filter(|(_, state)| state.replicas.contains(&replica.broker_id));
-        reports.extend(local.map(|(partition, _)| ReplicaReport {
-            partition: PartitionId { topic_id: topic.id, partition },
-            finding: ReplicaFinding::Loss(Loss::Unflushed),
-        }));
+    let image = quorum.image();
+    let topics = image.topics().filter(|topic| !config.topic_config(image.topic_configs(&topic.name)).fsync);
+    let affected = topics.flat_map(|topic| replicated_partitions(topic, replica.broker_id)).collect();
+    report_loss(quorum, replica, affected, Loss::Unflushed).await
+}
+
+/// Reports to the controller that the replicas in the directories at `positions` may lack committed records.
+async fn report_stale_dirs(
+    quorum: &Quorum,
+    dir_set: &DirSet,
+    positions: &[usize],
+    replica: BrokerIncarnation,
+) -> Result<(), BrokerError> {
+    let image = quorum.image();
+    let mut affected: Vec<_> =
+        image.topics().flat_map(|topic| replicated_partitions(topic, replica.broker_id)).collect();
+    affected.retain(|local| dir_set.may_be_in(local, positions));
+    if !affected.is_empty() {
+        let dirs: Vec<_> = positions.iter().map(|at| dir_set.dirs()[*at].path().display().to_string()).collect();
+        warn!(
+            dirs = dirs.join(","),
+            replicas = affected.len(),
+            "log directory out of date: it was offline or is an older copy; missing records will be fetched from other \
+             brokers"
+        );
     }
-    for reports in reports.chunks(REPORTS_PER_COMMAND) {
-        let command = Command::ReportReplicas { replica, reports: reports.to_vec() };
+    report_loss(quorum, replica, affected, Loss::Partial).await
+}
+
+/// The broker's replicas of `topic`, except those of partitions that have no other.
+fn replicated_partitions(topic: &Topic, broker_id: i32) -> impl Iterator<Item = Replica> {
+    let replicated = (0..).zip(&topic.partitions).filter(move |(_, state)| !state.is_sole_replica(broker_id));
+    let local = replicated.filter(move |(_, state)| state.replicas.contains(&broker_id));
+    local.map(|(index, _)| Replica {
+        partition: TopicPartition { topic: Arc::clone(&topic.name), index },
+        topic_id: topic.id,
+    })
+}
+
+async fn report_loss(
+    quorum: &Quorum,
+    replica: BrokerIncarnation,
+    affected: Vec<Replica>,
+    loss: Loss,
+) -> Result<(), BrokerError> {
+    let report = |local: &Replica| ReplicaReport {
+        partition: PartitionId { topic_id: local.topic_id, partition: local.partition.index },
+        finding: ReplicaFinding::Loss(loss),
+    };
+    for chunk in affected.chunks(REPORTS_PER_COMMAND) {
+        let command = Command::ReportReplicas { replica, reports: chunk.iter().map(report).collect() };
         quorum.propose(command).await.map_err(|error| BrokerError::QuorumFailed(error.to_string()))?;
     }
     Ok(())
-}
-
-/// Whether the data directory is older than the broker's last registration with the controller, as a restored backup
-/// is.
-fn is_stale_data_dir(last: &BrokerRegistration, incarnations: &[Uuid], log_dir: &LogDir) -> bool {
-    let is_unknown = !incarnations.is_empty() && !incarnations.contains(&last.incarnation_id);
-    // If the last run shut down cleanly but the directory lacks the clean shutdown marker, the directory may be a copy
-    // taken while the broker was running.
-    is_unknown || last.in_controlled_shutdown && !log_dir.was_clean()
 }
 
 /// The `HOST:PORT` that clients use for a listener, for the startup log.
