@@ -78,7 +78,9 @@ impl Image {
                 let target = || partition.replicas.iter().filter(|id| !partition.removing.contains(id));
                 let departing = target().filter(|id| node_ids.contains(id) || self.is_draining(**id)).count();
                 let free = receivers.iter().filter(|id| target().all(|replica| replica != *id)).count();
-                let (error, message) = if partition.leader == NO_LEADER && target().any(|id| node_ids.contains(id)) {
+                // A replica that a reassignment is removing may still be the only one with the records.
+                let has_replica = partition.replicas.iter().any(|id| node_ids.contains(id));
+                let (error, message) = if partition.leader == NO_LEADER && has_replica {
                     let remedy = "Start a broker that has a replica of it, or delete the topic.";
                     (
                         ErrorCode::INVALID_REQUEST,

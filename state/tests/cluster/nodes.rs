@@ -61,11 +61,16 @@ fn broker_is_removed_only_without_replicas_and_stays_out_until_it_joins() {
 
 #[test]
 fn broker_with_the_last_replica_of_an_offline_partition_cannot_be_removed() {
-    let mut image = cluster_with_brokers(2);
-    create(&mut image, topic("t", 1, &[&[1]])).unwrap();
-    image
-        .apply(&Command::FenceBroker(BrokerIncarnation { broker_id: 1, broker_epoch: image.broker(1).unwrap().epoch }));
-    assert_eq!(start_removal(&mut image, &[1], true), Err(ErrorCode::INVALID_REQUEST));
+    for is_moving_away in [false, true] {
+        let mut image = cluster_with_brokers(2);
+        create(&mut image, topic("t", 1, &[&[1]])).unwrap();
+        if is_moving_away {
+            move_replicas(&mut image, &[1], &[0]).unwrap();
+        }
+        let broker_epoch = image.broker(1).unwrap().epoch;
+        image.apply(&Command::FenceBroker(BrokerIncarnation { broker_id: 1, broker_epoch }));
+        assert_eq!(start_removal(&mut image, &[1], true), Err(ErrorCode::INVALID_REQUEST), "{is_moving_away}");
+    }
 }
 
 #[test]
