@@ -1,7 +1,8 @@
 //! Detects that an earlier release has used the data directory since this release last did.
 //!
-//! Releases that read only format 1 do not maintain the segment manifests, the partition inventory or `secret-rollout`.
-//! After a rollback and a second upgrade, those files are out of date, and deleted segments would look like lost data.
+//! Releases that read only format 1 do not maintain the segment manifests, the partition inventory, `wal.checkpoint` or
+//! `secret-rollout`. After a rollback and a second upgrade, those files are out of date: deleted segments would look like
+//! lost data, and damage to the metadata that was logged meanwhile would look like a torn write.
 //! Such a release leaves no record of having run, but it removes all temporary files from the metadata directory when it
 //! starts. The marker is therefore named like a temporary file.
 
@@ -12,6 +13,7 @@ use storage::{Disk, LogDir, file_io};
 use crate::config::METADATA_DIR;
 use crate::error::RaftError;
 use crate::transport::secret_rollout::SecretRollout;
+use crate::wal::Checkpoint;
 
 pub(crate) const FILE_NAME: &str = "not-rolled-back.tmp";
 
@@ -24,6 +26,7 @@ pub(crate) fn discard_outdated_files(disk: &dyn Disk, data_dir: &Path) -> Result
         return Ok(());
     }
     LogDir::discard_file_records(disk, data_dir).map_err(RaftError::not_started)?;
+    Checkpoint::remove(disk, &dir)?;
     if SecretRollout::read_file(disk, &dir)?.is_some() {
         SecretRollout::remove_file(disk, &dir)?;
     }

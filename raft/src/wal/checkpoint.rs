@@ -45,6 +45,12 @@ impl Checkpoint {
         Ok(bytes.and_then(|bytes| disk_frame::decode_json(&bytes, KIND)))
     }
 
+    /// Durably removes the file, if it exists.
+    pub(crate) fn remove(disk: &dyn Disk, dir: &Path) -> Result<(), RaftError> {
+        let path = dir.join(FILE_NAME);
+        file_io::remove_if_exists(disk, &path).and_then(|()| disk.sync_dir(dir)).map_err(RaftError::io("remove", &path))
+    }
+
     /// Opens the file for [`Checkpoint::write`]. A new file is flushed once, so that after a power loss it cannot
     /// contain the old blocks of a deleted file.
     pub(super) fn open(&self, disk: &dyn Disk, dir: &Path, is_new: bool) -> Result<Arc<dyn DiskFile>, RaftError> {

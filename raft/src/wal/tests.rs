@@ -248,6 +248,29 @@ async fn a_later_commit_record_proves_damage_when_there_is_no_checkpoint() {
 }
 
 #[tokio::test]
+async fn damage_to_entries_that_an_earlier_release_logged_is_not_treated_as_a_torn_write() {
+    let data_dir = tempfile::tempdir().unwrap();
+    let dir = data_dir.path().join(crate::config::METADATA_DIR);
+    fs::create_dir(&dir).unwrap();
+    let mut wal = WalStore::open(Arc::new(OsDisk), dir.clone()).unwrap();
+    let mut checkpoints = Vec::new();
+    for index in 0..3 {
+        append(&mut wal, index..index + 1, 0).await;
+        wal.save_committed(Some(log_id(1, index))).await.unwrap();
+        wal.flush().await.unwrap();
+        checkpoints.push(fs::read(dir.join(CHECKPOINT)).unwrap());
+    }
+    let mut flipped = fs::read(last_file(&dir)).unwrap();
+    let position = flipped.windows(4).position(|bytes| bytes == b"\"2-\"").unwrap();
+    flipped[position] ^= 1;
+    // The earlier release appends entries without updating the checkpoint.
+    fs::remove_file(dir.join(CHECKPOINT)).unwrap();
+    fs::write(dir.join(CHECKPOINT), &checkpoints[0]).unwrap();
+    crate::release_marker::discard_outdated_files(&OsDisk, data_dir.path()).unwrap();
+    assert_rejected_unchanged(&dir, &flipped, "after a rollback");
+}
+
+#[tokio::test]
 async fn corrupt_record_before_the_last_file_fails_recovery() {
     let dir = tempfile::tempdir().unwrap();
     let mut wal = WalStore::open(Arc::new(OsDisk), dir.path().to_owned()).unwrap();
