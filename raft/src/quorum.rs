@@ -181,17 +181,6 @@ impl Quorum {
         outcome.into_items().into_iter().collect()
     }
 
-    /// Raises the metadata version to at least `version`.
-    ///
-    /// # Errors
-    /// `UNSUPPORTED_VERSION`, naming the member, if one does not support that version.
-    pub async fn raise_metadata_version(&self, version: MetadataVersion) -> Result<(), ApiError> {
-        if self.image().metadata_version() >= version {
-            return Ok(());
-        }
-        self.change(QuorumChange::RaiseMetadataVersion(version)).await
-    }
-
     /// Whether the metadata log, rather than the configured list of nodes, determines the voters.
     pub fn has_dynamic_membership(&self) -> bool {
         is_dynamic(&self.0.handles.membership())
@@ -245,6 +234,11 @@ impl Quorum {
     /// The id of the data directory. It never changes.
     pub fn directory_id(&self) -> Uuid {
         self.0.meta.directory_id
+    }
+
+    /// The random id of the last `ottla cluster recover` in the directory's history; empty if there was none.
+    pub fn recovery_id(&self) -> &str {
+        &self.0.meta.recovery.id
     }
 
     /// The leader of the quorum, which is the controller, if there is one.

@@ -6,8 +6,11 @@ use state::cluster::MetadataVersion;
 /// A requested change. Those that concern nodes raise the metadata version to 3 if necessary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum QuorumChange {
-    /// Raises the metadata version, if every member supports that version.
+    /// Raises the metadata version, if every member is running and supports that version.
     RaiseMetadataVersion(MetadataVersion),
+    /// Raises the metadata version because records are at risk without it. A member that is down is judged by the release
+    /// that it last ran, and can then no longer be rolled back.
+    RaiseMetadataVersionUrgently(MetadataVersion),
     /// Checks whether the metadata version could be raised, and changes nothing.
     CheckMetadataVersion(MetadataVersion),
     /// Makes an observer a voter (KIP-853).

@@ -17,19 +17,29 @@ use super::Cluster;
 /// How often the active controller checks whether all members run this release.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Raises the metadata version to at least `version`. `reason` is logged if this changes anything.
+/// Raises the metadata version to at least `version` in order to protect records. That outranks a rollback, so this does not
+/// wait for members that are down. `reason` is logged if this changes anything.
 ///
 /// # Errors
-/// If a member runs an older release, or there is no active controller.
+/// If a member last ran an older release, or there is no active controller.
 pub(crate) async fn raise_metadata_version(
     quorum: &Quorum,
+    version: MetadataVersion,
+    reason: &str,
+) -> Result<(), ApiError> {
+    raise(quorum, QuorumChange::RaiseMetadataVersionUrgently, version, reason).await
+}
+
+async fn raise(
+    quorum: &Quorum,
+    change: fn(MetadataVersion) -> QuorumChange,
     version: MetadataVersion,
     reason: &str,
 ) -> Result<(), ApiError> {
     if quorum.image().metadata_version() >= version {
         return Ok(());
     }
-    let raised = quorum.raise_metadata_version(version).await;
+    let raised = quorum.change(change(version)).await;
     match &raised {
         Ok(()) => info!(
             metadata_version = version.0,
@@ -41,27 +51,30 @@ pub(crate) async fn raise_metadata_version(
 }
 
 impl Cluster {
-    /// Like [`raise_metadata_version`], and applies the resulting image.
+    /// Raises the metadata version to at least `version`, and applies the resulting image.
+    ///
+    /// # Errors
+    /// If a member is down or runs an older release, or there is no active controller.
     pub(crate) async fn require_metadata_version(
         self: &Arc<Self>,
         version: MetadataVersion,
         reason: &str,
     ) -> Result<(), ApiError> {
         if self.image().metadata_version() < version {
-            raise_metadata_version(self.quorum(), version, reason).await?;
+            raise(self.quorum(), QuorumChange::RaiseMetadataVersion, version, reason).await?;
             self.apply_latest_image().await;
         }
         Ok(())
     }
 
-    /// Whether this node is the active controller, and every member last ran a release with the latest version.
+    /// Whether this node is the active controller, and every member is running a release with the latest version.
     async fn may_finalize(&self) -> bool {
         let check = QuorumChange::CheckMetadataVersion(MetadataVersion::LATEST);
         self.quorum().is_controller() && self.quorum().change(check).await.is_ok()
     }
 }
 
-/// Finalizes the upgrade once this node, as the active controller, has seen all members support the latest version for
+/// Finalizes the upgrade once this node, as the active controller, has seen all members run with the latest version for
 /// `ottla.upgrade.finalize.delay.ms`. Returns when the upgrade is finalized or `stop` changes.
 pub(crate) async fn finalize_after_delay(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let is_pending = || cluster.image().metadata_version() < MetadataVersion::LATEST;
@@ -78,9 +91,7 @@ pub(crate) async fn finalize_after_delay(cluster: Arc<Cluster>, mut stop: watch:
             supported_since = cluster.may_finalize().await.then(|| supported_since.unwrap_or_else(Instant::now));
             let delay = cluster.config().upgrade_finalize_delay();
             let is_due = supported_since.zip(delay).is_some_and(|(since, delay)| since.elapsed() >= delay);
-            // A broker that is down may be in the middle of being rolled back.
-            let image = cluster.image();
-            if is_due && image.brokers().all(|broker| image.is_active(broker.broker_id)) {
+            if is_due {
                 let reason = "ottla.upgrade.finalize.delay.ms has passed";
                 // A failure is retried in the next iteration.
                 let _ = cluster.require_metadata_version(MetadataVersion::LATEST, reason).await;

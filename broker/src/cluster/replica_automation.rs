@@ -77,7 +77,7 @@ impl Cluster {
         if image.broker(broker_id).is_none() || image.node_state(broker_id).is_cordoned == is_cordoned {
             return Ok(());
         }
-        self.quorum.raise_metadata_version(MetadataVersion::V3).await?;
+        self.require_metadata_version(MetadataVersion::V3, "this broker is cordoned").await?;
         self.propose_single(Command::ChangeNodes(NodeChange::SetCordoned { broker_id, is_cordoned })).await
     }
 

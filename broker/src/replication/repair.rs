@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::disk_failover::resign_partitions;
 use super::election_log_reports::LogReporter;
 use super::replica_reports::{partition_id, send_reports};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, raise_metadata_version};
 use crate::partition::{LeadershipTransfer, PartitionKey, Partitions, RepairStage};
 
 /// The interval between attempts while work is pending.
@@ -57,7 +57,9 @@ async fn enable_loss_reports(cluster: &Arc<Cluster>) {
     let mut damaged = offline.chain(partitions.corrupt_replicas());
     if damaged.any(|key| partition_state(&image, key).is_some_and(|state| state.replicas.len() > 1)) {
         // This fails while a member runs an older release, and is retried for as long as the replica needs repair.
-        let _ = cluster.require_metadata_version(MetadataVersion::V2, "a replica is lost or damaged").await;
+        if raise_metadata_version(cluster.quorum(), MetadataVersion::V2, "a replica is lost or damaged").await.is_ok() {
+            cluster.apply_latest_image().await;
+        }
     }
 }
 

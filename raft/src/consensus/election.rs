@@ -36,8 +36,8 @@ pub(crate) async fn on_leader_exit(node: &Node, handles: &RaftHandles) {
     }
 }
 
-/// Hands over the leadership, for which openraft has no operation: the other voters act as if this node had exited.
-pub(crate) async fn resign(node: &Node, handles: &RaftHandles) {
+/// Hands over the leadership, for which openraft has no operation: the `successors` act as if this node had exited.
+pub(crate) async fn resign(node: &Node, handles: &RaftHandles, successors: &BTreeSet<RaftId>) {
     let (vote, membership) = (handles.wal.vote(), handles.membership());
     if vote.leader_id.node_id != handles.id {
         return;
@@ -45,8 +45,7 @@ pub(crate) async fn resign(node: &Node, handles: &RaftHandles) {
     node.leader_lease.resign(vote.leader_id);
     // Give the successor time to win before this node campaigns again.
     node.elections.on_vote_granted(node.election_flush_allowance());
-    let voters =
-        membership.voter_ids().filter(|id| *id != handles.id).filter_map(|id| membership.membership().get_node(&id));
+    let voters = successors.iter().filter_map(|id| membership.membership().get_node(id));
     let limit = node.lease_duration;
     let call =
         |voter: &Member| node.connections.call(CallTarget::Member(voter.clone()), Request::Resigned(vote), limit);

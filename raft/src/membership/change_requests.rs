@@ -70,6 +70,9 @@ pub(crate) async fn handle(node: &Node, handles: &RaftHandles, change: QuorumCha
     let allocated_node_id = match change {
         QuorumChange::AllocateNodeId => leader.allocate_node_id().await.map(Some),
         QuorumChange::RaiseMetadataVersion(version) => leader.require_version(version).await.map(|()| None),
+        QuorumChange::RaiseMetadataVersionUrgently(version) => {
+            leader.raise_version(version, leader.check_last_releases(version, &[])).await.map(|()| None)
+        }
         QuorumChange::CheckMetadataVersion(version) => leader.check_version_without(version, &[]).map(|()| None),
         QuorumChange::AddVoter(key) => leader.add_voter(key).await.map(|()| None),
         QuorumChange::RemoveVoter(key) => match leader.remove_voter(key).await {
@@ -92,13 +95,13 @@ pub(crate) fn standalone_command(change: QuorumChange, status: &QuorumStatus) ->
     match change {
         QuorumChange::UnregisterBroker(broker_id) => Ok(Command::UnregisterBroker(broker_id)),
         // A standalone node has no connection to its observers, so it cannot find out which release they run.
-        QuorumChange::RaiseMetadataVersion(version) | QuorumChange::CheckMetadataVersion(version) => {
-            match status.observers.first() {
-                Some(observer) => Err(older_release(observer.node_id, version)),
-                None if version > MetadataVersion::LATEST => Err(older_release(status.node_id, version)),
-                None => Ok(Command::RaiseMetadataVersion(version)),
-            }
-        }
+        QuorumChange::RaiseMetadataVersion(version)
+        | QuorumChange::RaiseMetadataVersionUrgently(version)
+        | QuorumChange::CheckMetadataVersion(version) => match status.observers.first() {
+            Some(observer) => Err(older_release(observer.node_id, version)),
+            None if version > MetadataVersion::LATEST => Err(older_release(status.node_id, version)),
+            None => Ok(Command::RaiseMetadataVersion(version)),
+        },
         QuorumChange::RemoveNodes { node_ids, .. } if !node_ids.contains(&status.node_id) => {
             Err(unknown_node(node_ids.first().copied().unwrap_or(-1)))
         }
@@ -138,13 +141,18 @@ impl Leader<'_> {
         Ok(outcome.applied)
     }
 
-    /// Raises the metadata version to `version` unless a member lacks support for it. The `departing` nodes are not asked,
-    /// so that a node that is lost for good can be removed.
+    /// Raises the metadata version to `version` unless a member is down or lacks support for it. The `departing` nodes are
+    /// not asked while they are down, so that a node that is lost for good can be removed.
     async fn require_version_without(&self, version: MetadataVersion, departing: &[i32]) -> Result<(), ApiError> {
+        self.raise_version(version, self.check_version_without(version, departing)).await
+    }
+
+    /// Raises the metadata version if it is below `version`. Only in that case must `check` have passed.
+    async fn raise_version(&self, version: MetadataVersion, check: Result<(), ApiError>) -> Result<(), ApiError> {
         if self.handles.published.image().metadata_version() >= version {
             return Ok(());
         }
-        self.check_version_without(version, departing)?;
+        check?;
         self.propose(Command::RaiseMetadataVersion(version)).await?;
         tracing::info!(
             version = version.0,
@@ -154,11 +162,20 @@ impl Leader<'_> {
     }
 
     fn check_version_without(&self, version: MetadataVersion, departing: &[i32]) -> Result<(), ApiError> {
-        let is_asked = |id: RaftId, member: &Member| {
-            let is_down = || self.candidates().iter().any(|candidate| candidate.id == id && !candidate.is_ready);
-            id != self.handles.id && !(departing.contains(&member.node_id) && is_down())
-        };
-        let mut others = self.members().filter(|(id, member)| is_asked(**id, member));
+        let (image, responsive) =
+            (self.handles.published.image(), dynamic::responsive_members(self.node, self.handles));
+        let down = || self.members().filter(|(id, _)| !responsive.contains(id));
+        let is_departing = |id: i32| departing.contains(&id) || image.node_state(id).removal.is_some();
+        // The last handshake of a member that is down proves nothing, because it may be down for a rollback.
+        match down().find(|(_, member)| !is_departing(member.node_id)) {
+            Some((_, member)) => Err(older_release(member.node_id, version)),
+            None => self.check_last_releases(version, &down().map(|(id, _)| *id).collect::<Vec<_>>()),
+        }
+    }
+
+    /// Checks that all members but the `excluded` ones announced `version` in their last handshake.
+    fn check_last_releases(&self, version: MetadataVersion, excluded: &[RaftId]) -> Result<(), ApiError> {
+        let mut others = self.members().filter(|(id, _)| **id != self.handles.id && !excluded.contains(id));
         if let Some((_, older)) = others.find(|(_, member)| self.node.connections.metadata_version(member) < version) {
             return Err(older_release(older.node_id, version));
         }
@@ -232,7 +249,7 @@ impl Leader<'_> {
     }
 
     /// Switches to dynamic membership, stores the `changed` member, and replaces the voters. If that would remove this
-    /// node's own vote, it resigns instead (see `dynamic::reconcile`).
+    /// node's own vote, it resigns instead (see `voter_plan::next_step`).
     async fn set_voters(&self, voters: &BTreeSet<RaftId>, (id, changed): (RaftId, Member)) -> Result<(), ApiError> {
         let candidates = self.candidates();
         let next: Vec<&Candidate> = candidates.iter().filter(|candidate| voters.contains(&candidate.id)).collect();
@@ -245,7 +262,7 @@ impl Leader<'_> {
             .await
             .map_err(outcome_unknown)?;
         if is_own_removal {
-            election::resign(self.node, self.handles).await;
+            election::resign(self.node, self.handles, voters).await;
             return Ok(());
         }
         raft_membership::change(self.handles, || ChangeMembers::ReplaceAllVoters(voters.clone()))
@@ -286,8 +303,16 @@ impl Leader<'_> {
         self.handles.published.image().check_unregistration(broker_id)?;
         let is_controller_only = |member: &Member| self.node.role_of(member).is_some_and(|role| !role.is_broker);
         let stays = self.members().any(|(_, member)| member.node_id == broker_id && is_controller_only(member));
-        // While older releases are present, only the registration can be removed.
-        let leaves_quorum = !stays && self.require_version_without(MetadataVersion::V3, &[broker_id]).await.is_ok();
+        // While the upgrade cannot be finalized, only the registration can be removed.
+        let warn = |error: &ApiError| {
+            tracing::warn!(
+                node = broker_id,
+                reason = error.message,
+                "the unregistered broker stays in the metadata quorum; remove it with `ottla cluster remove`"
+            );
+        };
+        let leaves_quorum =
+            !stays && self.require_version_without(MetadataVersion::V3, &[broker_id]).await.inspect_err(warn).is_ok();
         let command = match leaves_quorum {
             true => Command::ChangeNodes(NodeChange::Unregister(broker_id)),
             false => Command::UnregisterBroker(broker_id),

@@ -9,20 +9,24 @@ use openraft::ChangeMembers;
 use state::cluster::{Command, Image, NodeChange, Removal};
 
 use super::raft_membership::{Metrics, ReconcileOutcome, change_if_current, has_caught_up, set_voters};
-use super::voter_plan::{self, Candidate, Promotion, Tenure};
+use super::voter_plan::{self, Candidate, Promotion, Step, Tenure};
 use crate::consensus::election;
 use crate::handles::RaftHandles;
 use crate::node::Node;
 use crate::transport::peer_warnings::WarningSubject;
 use crate::types::{Member, RaftId, node_id};
 
+/// Returns the leader and the members that have responded to it recently.
+pub(super) fn responsive_members(node: &Node, handles: &RaftHandles) -> BTreeSet<RaftId> {
+    let recent = node.leader_lease.idle_times().into_iter().filter(|(_, idle)| *idle < node.lease_duration);
+    recent.map(|(id, _)| id).chain([handles.id]).collect()
+}
+
 /// Describes the members to the voter planner.
 pub(super) fn candidates(node: &Node, handles: &RaftHandles, metrics: &Metrics) -> Vec<Candidate> {
-    let (image, idle_times) = (handles.published.image(), node.leader_lease.idle_times());
+    let (image, responsive) = (handles.published.image(), responsive_members(node, handles));
     let membership = &metrics.membership_config;
     let candidate = |(id, member): (&RaftId, &Member)| {
-        let is_leader = *id == handles.id;
-        let is_responsive = is_leader || idle_times.get(id).is_some_and(|idle| *idle < node.lease_duration);
         // A member that is replacing its node's earlier member gets that member's vote, and no other.
         let is_replacement = membership.nodes().any(|(other, _)| other != id && node_id(*other) == member.node_id);
         let promotion = match node.role_of(member) {
@@ -34,8 +38,8 @@ pub(super) fn candidates(node: &Node, handles: &RaftHandles, metrics: &Metrics) 
         Candidate {
             id: *id,
             is_voter: membership.voter_ids().any(|voter| voter == *id),
-            is_leader,
-            is_ready: is_responsive && has_caught_up(metrics, *id),
+            is_leader: *id == handles.id,
+            is_ready: responsive.contains(id) && has_caught_up(metrics, *id),
             promotion,
             tenure: tenure(&image, member.node_id),
         }
@@ -108,24 +112,20 @@ pub(super) async fn reconcile(
         change_if_current(node, handles, metrics, || ChangeMembers::SetNodes(flagged.clone())).await?;
         return Ok(ReconcileOutcome::Changed);
     }
-    let voters: BTreeSet<RaftId> = metrics.membership_config.voter_ids().collect();
-    if !voters.contains(&handles.id) || node.leader_lease.has_resigned(metrics.vote.leader_id) {
-        election::resign(node, handles).await;
-        return Ok(ReconcileOutcome::Waiting);
-    }
-    if !node.knows_its_members(handles) {
-        return Ok(ReconcileOutcome::Waiting);
-    }
-    match voter_plan::next_voters(&candidates(node, handles, metrics)) {
-        Ok(next_voters) if next_voters == voters => Ok(ReconcileOutcome::Waiting),
-        Ok(mut next_voters) => {
-            // A leader never removes its own vote. If it failed just after logging that change, it could not campaign,
-            // while the other voters might still need its vote and lack that entry. Its successor removes the vote.
-            next_voters.insert(handles.id);
-            if next_voters != voters {
-                return set_voters(node, handles, metrics, &next_voters).await;
-            }
-            election::resign(node, handles).await;
+    let members = candidates(node, handles, metrics);
+    let is_voter = metrics.membership_config.voter_ids().any(|id| id == handles.id);
+    let step = if !is_voter || node.leader_lease.has_resigned(metrics.vote.leader_id) {
+        Ok(Step::Resign)
+    } else if node.knows_its_members(handles) {
+        voter_plan::next_step(&members)
+    } else {
+        Ok(Step::Wait)
+    };
+    match step {
+        Ok(Step::Wait) => Ok(ReconcileOutcome::Waiting),
+        Ok(Step::SetVoters(voters)) => set_voters(node, handles, metrics, &voters).await,
+        Ok(Step::Resign) => {
+            election::resign(node, handles, &voter_plan::successors(&members)).await;
             Ok(ReconcileOutcome::Waiting)
         }
         Err(reason) => {

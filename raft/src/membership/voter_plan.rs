@@ -1,4 +1,4 @@
-//! Chooses the voters of a cluster with dynamic membership. The functions here are pure; `voters.rs` applies the result.
+//! Chooses the voters of a cluster with dynamic membership. The functions here are pure; `dynamic.rs` applies the result.
 
 use std::collections::BTreeSet;
 
@@ -69,6 +69,59 @@ pub(super) fn next_voters(members: &[Candidate]) -> Result<BTreeSet<RaftId>, Str
     Ok(ranked.iter().map(|member| member.id).collect())
 }
 
+/// The leader's next step toward [`next_voters`].
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Wait,
+    SetVoters(BTreeSet<RaftId>),
+    /// Hand the leadership to one of the [`successors`].
+    Resign,
+}
+
+/// Returns the leader's next step.
+///
+/// A leader never removes its own vote. If it failed just after logging that change, it could not campaign, while the
+/// other voters might still need its vote and lack that entry. Its successor removes the vote.
+///
+/// # Errors
+/// See [`next_voters`].
+pub(super) fn next_step(members: &[Candidate]) -> Result<Step, String> {
+    let voters: BTreeSet<RaftId> = members.iter().filter(|member| member.is_voter).map(|member| member.id).collect();
+    let mut next = next_voters(members)?;
+    let Some(leader) = members.iter().find(|member| member.is_leader && !next.contains(&member.id)) else {
+        return Ok(if next == voters { Step::Wait } else { Step::SetVoters(next) });
+    };
+    if electable_successors(members).is_some_and(|successors| !successors.is_disjoint(&next)) {
+        return Ok(Step::Resign);
+    }
+    // No successor can win among the current voters, so first change to a set in which one can.
+    next.insert(leader.id);
+    if next.len() == 2 && voters.len() > 2 {
+        // Two voters would not survive the failure of either.
+        let spare = members.iter().find(|member| member.is_voter && member.is_ready && !next.contains(&member.id));
+        next.extend(spare.map(|member| member.id));
+    }
+    Ok(if next == voters { Step::Resign } else { Step::SetVoters(next) })
+}
+
+/// Returns the voters that a resigning leader asks to campaign.
+pub(super) fn successors(members: &[Candidate]) -> BTreeSet<RaftId> {
+    let others = || members.iter().filter(|member| member.is_voter && !member.is_leader).map(|member| member.id);
+    electable_successors(members).unwrap_or_else(|| others().collect())
+}
+
+/// Returns the other ready voters that stay the longest, if they can win an election with the leader's vote. The remaining
+/// voters are not asked to campaign, because two departing voters could otherwise pass the leadership back and forth. They
+/// then still hold the leader's lease, and grant no vote.
+fn electable_successors(members: &[Candidate]) -> Option<BTreeSet<RaftId>> {
+    let voters = || members.iter().filter(|member| member.is_voter);
+    let ready = || voters().filter(|voter| voter.is_ready && !voter.is_leader);
+    let tenure = ready().map(|voter| voter.tenure).min()?;
+    let successors: BTreeSet<RaftId> = ready().filter(|voter| voter.tenure == tenure).map(|voter| voter.id).collect();
+    let votes = successors.len() + voters().filter(|voter| voter.is_leader).count();
+    (votes * 2 > voters().count()).then_some(successors)
+}
+
 /// Checks that the cluster can commit with `voters`.
 ///
 /// # Errors
@@ -92,9 +145,9 @@ pub(super) fn check_majority_is_ready(voters: &[&Candidate]) -> Result<(), Strin
 mod tests {
     use super::*;
 
-    /// Plans for members 1, 2, … that are described by one word each: `v` voter, `a` automatic observer, `r` replacement
+    /// Returns members 1, 2, … that are described by one word each: `v` voter, `a` automatic observer, `r` replacement
     /// or `b` broker-only, followed by `*` leader, `-` down, `d` draining or `x` leaving.
-    fn plan(members: &str) -> Result<Vec<RaftId>, String> {
+    fn parse(members: &str) -> Vec<Candidate> {
         let candidate = |(id, word): (RaftId, &str)| Candidate {
             id,
             is_voter: word.contains('v'),
@@ -111,7 +164,41 @@ mod tests {
                 _ => Tenure::Stays,
             },
         };
-        next_voters(&(1..).zip(members.split(' ')).map(candidate).collect::<Vec<_>>()).map(Vec::from_iter)
+        (1..).zip(members.split(' ')).map(candidate).collect()
+    }
+
+    fn plan(members: &str) -> Result<Vec<RaftId>, String> {
+        next_voters(&parse(members)).map(Vec::from_iter)
+    }
+
+    #[test]
+    fn departing_leader_resigns_first_if_a_remaining_voter_can_win() {
+        for (members, expected) in [
+            ("v*x v v", &[2, 3][..]),
+            ("v*x v v r", &[2, 3]),
+            ("v*x v v-", &[2]),
+            ("v vx v*x", &[1]),
+            ("v vd v*x", &[1]),
+            ("v v v vx v*x", &[1, 2, 3]),
+        ] {
+            assert_eq!(next_step(&parse(members)), Ok(Step::Resign), "{members}");
+            assert_eq!(Vec::from_iter(successors(&parse(members))), expected, "{members}");
+        }
+    }
+
+    #[test]
+    fn departing_leader_otherwise_first_changes_to_voters_that_can_replace_it() {
+        for (members, expected) in [
+            ("v*x a", &[1, 2][..]),
+            ("v*x vx vx a", &[1, 2, 4]),
+            ("v vx- vx vx v*x", &[1, 3, 5]),
+            ("v*x vx vx r r r", &[1, 4, 5, 6]),
+        ] {
+            let mut members = parse(members);
+            assert_eq!(next_step(&members), Ok(Step::SetVoters(expected.iter().copied().collect())));
+            members.iter_mut().for_each(|member| member.is_voter = expected.contains(&member.id));
+            assert_eq!(next_step(&members), Ok(Step::Resign), "{members:?}");
+        }
     }
 
     #[test]

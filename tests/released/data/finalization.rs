@@ -139,15 +139,31 @@ async fn segments_that_an_earlier_release_deleted_are_not_reported_as_lost() {
 async fn cluster_raises_its_version_to_repair_a_replica_and_on_request() {
     let mut nodes = three_nodes::start_from(&release(FORMAT_1_RELEASE).join(three_nodes::STOPPED));
     nodes.wait_until_healthy().await;
-    let follower = nodes.controller().await % 3 + 1;
+    let controller = nodes.controller().await;
+    let (follower, down) = (controller % 3 + 1, (controller + 1) % 3 + 1);
     let address = nodes.node(follower).client_address();
     features(&address, "upgrade --feature ottla.metadata.version=3 --dry-run").unwrap();
+    await_format(&mut nodes, 1).await;
+
+    // A node that is down may be in the middle of a rollback, so only a repair raises the version without it.
+    nodes.node(down).stop();
+    let is_refused = async |_: &Supervisor| {
+        let refusal = features(&address, "upgrade --feature ottla.metadata.version=3 --dry-run").err();
+        refusal.filter(|refusal| refusal.contains(&format!("Node {down} is down"))).ok_or("it is not".to_owned())
+    };
+    nodes.wait_until("finalization is refused", is_refused).await;
+    features(&address, "upgrade --feature ottla.metadata.version=3").unwrap_err();
     await_format(&mut nodes, 1).await;
 
     nodes.node(follower).stop();
     let replica = nodes.node(follower).data_dir.join(format!("{IDEMPOTENT_TOPIC}-0"));
     fs::remove_dir_all(&replica).unwrap();
     nodes.node(follower).start();
+    let is_raised = async |nodes: &Supervisor| {
+        (format(&nodes.nodes[&follower].data_dir) == 2).then_some(()).ok_or("it has not".to_owned())
+    };
+    nodes.wait_until("the repair has raised the version", is_raised).await;
+    nodes.node(down).start();
     await_format(&mut nodes, 2).await;
     nodes.wait_until_healthy().await;
     assert!(replica.exists());
