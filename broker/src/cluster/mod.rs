@@ -89,8 +89,8 @@ pub(crate) struct Cluster {
     producer_ids: ProducerIds,
     peers: Peers,
     join_requests: JoinRequests,
-    /// The broker that has claimed this standalone node for its cluster, if any.
-    fenced_by: watch::Sender<Option<IpAddr>>,
+    /// The broker that has claimed this standalone node for its cluster, and the node ID that this address has there.
+    fenced_by: watch::Sender<Option<(IpAddr, i32)>>,
     /// The last applied image. Locked while an image is applied, so that an older image never replaces a newer one.
     last_applied: Mutex<Option<Arc<Image>>>,
     applied_images: watch::Sender<Arc<Image>>,

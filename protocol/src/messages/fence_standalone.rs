@@ -2,19 +2,29 @@
 //!
 //! This API is Ottla's own. Its key is far above Kafka's, and brokers do not advertise it.
 
-use crate::ErrorCode;
+use bytes::Bytes;
+
 use crate::api::*;
+use crate::{ErrorCode, Uuid};
 
 api! {
     /// Stops a standalone node that has lost its membership together with its data directory.
     FenceStandalone = 10002, versions 0..=0;
 
     request FenceStandaloneRequest {
-        cluster_id: String,
+        /// The broker that is registered at this address, and its data directory.
         node_id: i32,
+        directory_id: Uuid,
+        /// Identifies the sender's last `ottla cluster recover`; empty if there was none.
+        recovery_id: String,
+        /// The HMAC of an earlier response's challenge under the cluster secret; empty at first.
+        proof: Bytes,
     }
 
     response FenceStandaloneResponse {
         error_code: ErrorCode,
+        error_message: Option<String> [nullable 0],
+        /// Set if the node requires a proof of the cluster secret.
+        challenge: Uuid,
     }
 }

@@ -114,25 +114,3 @@ async fn joining_requires_the_cluster_secret_and_an_empty_directory() {
     assert!(!joiner.wait().success() && joiner.log().contains("belongs to a standalone node"), "{}", joiner.log());
     until_quorum(&mut nodes, &[1], &[]).await;
 }
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn first_node_that_lost_its_disk_is_stopped_instead_of_serving_standalone() {
-    let (mut nodes, joiners) = prepare(3, 1, &[]);
-    nodes.start_all();
-    joiners.into_iter().for_each(|node| start(&mut nodes, node));
-    nodes.wait_until_healthy().await;
-    create_topic(&nodes.client().await, TOPIC, 1, 3).await;
-    let mut first = nodes.nodes.remove(&1).unwrap();
-    first.kill();
-    std::fs::remove_dir_all(&first.data_dir).unwrap();
-    for runs in 1..=2 {
-        first.start();
-        assert!(!first.wait().success());
-        assert_eq!(first.log().matches("has the ID and address of a broker in the cluster").count(), runs);
-    }
-    std::fs::remove_dir_all(&first.data_dir).unwrap();
-    first.settings.push(format!("ottla.join={}", nodes.node(3).client_address()));
-    start(&mut nodes, first);
-    nodes.wait_until_healthy().await;
-    until_replicas(&mut nodes, TOPIC, |replicas| replicas[0].len() == 3).await;
-}

@@ -2,6 +2,7 @@
 
 mod join;
 mod remove;
+mod stray_standalone;
 mod voters;
 
 use std::path::Path;
@@ -35,10 +36,15 @@ fn start(nodes: &mut Supervisor, mut node: Node) {
 
 /// Runs an `ottla` command against the nodes.
 fn run(nodes: &Supervisor, command_line: &str) -> CommandOutput {
+    run_through(["--bootstrap-server", &nodes.client_addresses().join(",")], command_line)
+}
+
+/// Runs an `ottla` command with the given bootstrap option and its value.
+fn run_through(bootstrap: [&str; 2], command_line: &str) -> CommandOutput {
     let mut command = Command::new(ottla_path());
     let mut words = command_line.split(' ');
     command.args(words.next().filter(|tool| tool.starts_with("kafka-")));
-    command.args(["--bootstrap-server", &nodes.client_addresses().join(",")]);
+    command.args(bootstrap);
     command.args(command_line.split(' ').skip(usize::from(command_line.starts_with("kafka-"))));
     let output = run_to_completion(command, "");
     let text = |bytes| String::from_utf8(bytes).unwrap();

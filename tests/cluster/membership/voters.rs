@@ -1,6 +1,6 @@
 //! Kafka's way to change a cluster: `kafka-metadata-quorum` (KIP-853) and `kafka-cluster unregister`.
 
-use super::{prepare, run_failing, run_ok, start, until_quorum};
+use super::{prepare, run_failing, run_ok, run_through, start, until_quorum};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unregistered_brokers_lose_their_votes() {
@@ -46,6 +46,17 @@ async fn controller_is_replaced_with_kafka_metadata_quorum() {
     until_quorum(&mut nodes, &[1, 2, 3], &[4]).await;
 
     let add = format!("kafka-metadata-quorum --command-config {} add-controller", config.display());
+    // Both changes also work through the controller listener of a node that is not the active controller.
+    let follower = nodes.controller().await % 3 + 1;
+    let listener = nodes.node(follower).controller_address();
+    let directory_id = nodes.node(follower).quorum().await.unwrap().observers[0].replica_directory_id;
+    let remove = format!("kafka-metadata-quorum remove-controller -i 4 --controller-directory-id={directory_id}");
+    for (command_line, voters, observers) in [(&add, &[1, 2, 3, 4][..], &[][..]), (&remove, &[1, 2, 3], &[4])] {
+        let output = run_through(["--bootstrap-controller", &listener], command_line);
+        assert_eq!(output.code, Some(0), "{command_line}: {output:?}");
+        until_quorum(&mut nodes, voters, observers).await;
+    }
+
     assert!(run_ok(&nodes, &add).ends_with(&format!("and endpoints: CONTROLLER://{address}\n")));
     until_quorum(&mut nodes, &[1, 2, 3, 4], &[]).await;
     run_failing(&nodes, &add, "DuplicateVoterException");
