@@ -1,6 +1,7 @@
 //! `--join`: finds the cluster's controllers through a broker or controller address, and gets a node ID if necessary.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{ClientError, Connection};
@@ -14,8 +15,9 @@ use tracing::{info, warn};
 
 use super::ports::outbound_only;
 use super::{BrokerError, prepare_certificates};
+use crate::authn::ListenerCertificates;
 use crate::cluster::PeerCredentials;
-use crate::config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, member_address};
+use crate::config::{BrokerConfig, DEFAULT_CONTROLLER_PORT, Membership, member_address};
 
 const CLIENT_ID: &str = "ottla-join";
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(50);
@@ -46,17 +48,13 @@ pub(super) async fn find_cluster(
             node_id: None,
         });
     }
-    let (certificates, needs_node_id) = (prepare_certificates(config).await?, config.lacks_node_id());
-    let contact = async |address: &MemberAddress| {
-        let multi_node = outbound_only(config, membership, &certificates)
-            .map_err(|error| ContactError::Refused(error.to_string()))?;
-        raft::contact_cluster(config.quorum(None), multi_node, address, needs_node_id).await
-    };
+    let certificates = prepare_certificates(config).await?;
+    let joiner = Joiner { config, membership, certificates, needs_node_id: config.lacks_node_id() };
     let (mut backoff, mut log_at) = (RETRY_BACKOFF_MIN, Instant::now() + FIRST_LOG_DELAY);
     loop {
         let mut problems = Vec::new();
         for seed in &membership.nodes {
-            match try_seed(config, seed, &contact).await {
+            match joiner.try_seed(seed).await {
                 Ok(contact) => {
                     info!(through = member_address(seed), assigned_node_id = contact.node_id, "found the cluster");
                     return Ok(contact);
@@ -78,28 +76,40 @@ pub(super) async fn find_cluster(
     }
 }
 
-/// Contacts the cluster through `seed`, which may be the address of a broker or of a controller listener. The likelier
-/// kind is tried first, because the other node logs a warning about the wrong protocol.
-async fn try_seed(
-    config: &BrokerConfig,
-    seed: &MemberAddress,
-    contact: &impl AsyncFn(&MemberAddress) -> Result<ClusterContact, ContactError>,
-) -> Result<ClusterContact, ContactError> {
-    let is_controller_port = seed.port == DEFAULT_CONTROLLER_PORT;
-    if is_controller_port && let outcome @ (Ok(_) | Err(ContactError::Refused(_))) = contact(seed).await {
-        return outcome;
-    }
-    let (controller, context) = match look_up_controller(config, seed, LOOKUP_TIMEOUT).await {
-        Ok(controller) => (controller.clone(), format!("its controller listener {}", member_address(&controller))),
-        Err(ContactError::Unavailable(reason)) if !is_controller_port => {
-            (seed.clone(), format!("{reason}; as a controller"))
+/// What a new node needs to contact a controller.
+struct Joiner<'a> {
+    config: &'a BrokerConfig,
+    membership: &'a Membership,
+    certificates: Vec<Arc<ListenerCertificates>>,
+    needs_node_id: bool,
+}
+
+impl Joiner<'_> {
+    /// Contacts the cluster through `seed`, which may be the address of a broker or of a controller listener. The
+    /// likelier kind is tried first, because the other node logs a warning about the wrong protocol.
+    async fn try_seed(&self, seed: &MemberAddress) -> Result<ClusterContact, ContactError> {
+        let is_controller_port = seed.port == DEFAULT_CONTROLLER_PORT;
+        if is_controller_port && let outcome @ (Ok(_) | Err(ContactError::Refused(_))) = self.contact(seed).await {
+            return outcome;
         }
-        Err(error) => return Err(error),
-    };
-    contact(&controller).await.map_err(|error| match error {
-        ContactError::Unavailable(reason) => ContactError::Unavailable(format!("{context}: {reason}")),
-        refused => refused,
-    })
+        let (controller, context) = match look_up_controller(self.config, seed, LOOKUP_TIMEOUT).await {
+            Ok(controller) => (controller.clone(), format!("its controller listener {}", member_address(&controller))),
+            Err(ContactError::Unavailable(reason)) if !is_controller_port => {
+                (seed.clone(), format!("{reason}; as a controller"))
+            }
+            Err(error) => return Err(error),
+        };
+        self.contact(&controller).await.map_err(|error| match error {
+            ContactError::Unavailable(reason) => ContactError::Unavailable(format!("{context}: {reason}")),
+            refused => refused,
+        })
+    }
+
+    async fn contact(&self, controller: &MemberAddress) -> Result<ClusterContact, ContactError> {
+        let multi_node = outbound_only(self.config, self.membership, &self.certificates)
+            .map_err(|error| ContactError::Refused(error.to_string()))?;
+        raft::contact_cluster(self.config.quorum(None), multi_node, controller, self.needs_node_id).await
+    }
 }
 
 fn refused(seed: &MemberAddress, reason: &str) -> BrokerError {
