@@ -14,7 +14,7 @@ mod membership;
 mod node;
 mod world;
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::process::{Command, Output};
 
 use simdisk::env_number;
 use world::World;
@@ -23,12 +23,12 @@ const SEEDS: u64 = 21;
 const FAULTS_PER_SEED: usize = 6;
 const CHANGES_PER_SEED: usize = 6;
 
-/// Runs one seed and returns the trace of events with their simulated times.
-fn run(seed: u64) -> Vec<String> {
+/// Runs one seed and prints its events with their simulated times.
+fn run(seed: u64) {
     if seed % 3 == 2 { run_with_membership_changes(seed) } else { run_with_listed_voters(seed) }
 }
 
-fn run_with_membership_changes(seed: u64) -> Vec<String> {
+fn run_with_membership_changes(seed: u64) {
     let mut world = World::resizable(seed);
     world.heal();
     for _ in 0..CHANGES_PER_SEED {
@@ -39,35 +39,54 @@ fn run_with_membership_changes(seed: u64) -> Vec<String> {
             world.heal();
         }
     }
-    world.into_trace()
 }
 
-fn run_with_listed_voters(seed: u64) -> Vec<String> {
+fn run_with_listed_voters(seed: u64) {
     let mut world = World::listed(seed);
     world.heal();
     for _ in 0..FAULTS_PER_SEED {
         faults::inject(&mut world);
         world.heal();
     }
-    world.into_trace()
+}
+
+/// Runs one seed in a new process, as `--seed` does. Tokio numbers tasks process-wide and drops a killed node's tasks in
+/// an order that depends on those numbers, so a seed that shares its process with others would not replay exactly.
+fn run_in_own_process(seed: u64) -> Output {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", "committed_metadata_survives_every_fault", "--nocapture"]);
+    command.env("OTTLA_SEED", seed.to_string()).output().unwrap()
 }
 
 #[test]
 fn committed_metadata_survives_every_fault() {
-    if let Some(level) = std::env::var("OTTLA_LOG").ok().and_then(|level| level.parse::<tracing::Level>().ok()) {
-        tracing_subscriber::fmt().without_time().with_max_level(level).init();
+    if let Some(seed) = env_number("OTTLA_SEED") {
+        if let Some(level) = std::env::var("OTTLA_LOG").ok().and_then(|level| level.parse::<tracing::Level>().ok()) {
+            tracing_subscriber::fmt().without_time().with_max_level(level).init();
+        }
+        return run(seed);
     }
-    let seeds = env_number("OTTLA_SEED").map_or(0..env_number("OTTLA_SEEDS").unwrap_or(SEEDS), |seed| seed..seed + 1);
-    let failed: Vec<String> = seeds
-        .filter(|seed| catch_unwind(AssertUnwindSafe(|| run(*seed))).is_err())
-        .map(|seed| format!("cargo xtask simulate --seed {seed}"))
-        .collect();
+    let mut failed = Vec::new();
+    for seed in 0..env_number("OTTLA_SEEDS").unwrap_or(SEEDS) {
+        let output = run_in_own_process(seed);
+        if !output.status.success() {
+            eprintln!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+            failed.push(format!("cargo xtask simulate --seed {seed}"));
+        }
+    }
     assert!(failed.is_empty(), "replay with:\n{}", failed.join("\n"));
 }
 
 #[test]
 fn a_seed_replays_exactly() {
-    if env_number("OTTLA_SEED").is_none() {
-        assert_eq!(run(1), run(1));
+    if env_number("OTTLA_SEED").is_some() {
+        return;
     }
+    let trace = || -> Vec<String> {
+        let stdout = String::from_utf8(run_in_own_process(1).stdout).unwrap();
+        stdout.lines().filter(|line| line.contains(" ms: ")).map(str::to_owned).collect()
+    };
+    let first = trace();
+    assert!(first.len() > FAULTS_PER_SEED, "{first:?}");
+    assert_eq!(first, trace());
 }

@@ -35,8 +35,6 @@ pub(crate) struct World {
     machines: Vec<Rc<RefCell<Machine>>>,
     /// The first metadata image seen at each log index. Every node must have the same image at that index.
     images: BTreeMap<u64, Image>,
-    trace: Vec<String>,
-    is_verbose: bool,
 }
 
 impl World {
@@ -89,21 +87,11 @@ impl World {
             sim,
             machines,
             images: BTreeMap::new(),
-            trace: Vec::new(),
-            is_verbose: simdisk::env_number("OTTLA_SEED").is_some(),
         }
     }
 
-    pub(crate) fn into_trace(self) -> Vec<String> {
-        self.trace
-    }
-
-    pub(crate) fn trace_event(&mut self, event: &str) {
-        let line = format!("{:>8} ms: {event}", self.sim.elapsed().as_millis());
-        if self.is_verbose {
-            println!("{line}");
-        }
-        self.trace.push(line);
+    pub(crate) fn trace_event(&self, event: &str) {
+        println!("{:>8} ms: {event}", self.sim.elapsed().as_millis());
     }
 
     pub(crate) fn machine(&self, node: usize) -> RefMut<'_, Machine> {
@@ -307,7 +295,6 @@ impl World {
             Process::Exited(reason) => format!("{node}: exited: {reason}"),
         };
         let nodes: Vec<String> = self.members.iter().map(describe).collect();
-        let recent = &self.trace[self.trace.len().saturating_sub(25)..];
-        panic!("{problem} at {:?}\n{}\n{}", self.sim.elapsed(), recent.join("\n"), nodes.join("\n"));
+        panic!("{problem} at {:?}\n{}", self.sim.elapsed(), nodes.join("\n"));
     }
 }
