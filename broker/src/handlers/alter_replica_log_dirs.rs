@@ -4,7 +4,6 @@
 //! For a replica that does not exist yet, the broker remembers the directory and returns an error, as Kafka does.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use protocol::ErrorCode;
 use protocol::messages::AlterReplicaLogDirsRequest;
@@ -29,7 +28,8 @@ pub(crate) async fn handle(context: Context, request: AlterReplicaLogDirsRequest
     let mut requested: BTreeMap<String, BTreeMap<i32, Option<usize>>> = BTreeMap::new();
     for dir in request.dirs {
         let mut listed = partitions.dir_set().dirs().iter();
-        let position = listed.position(|listed| absolute_dir(listed.path()) == Path::new(&dir.path));
+        // Compare the text, as Kafka does. Comparing paths would ignore a trailing slash.
+        let position = listed.position(|listed| absolute_dir(listed.path()).as_os_str() == &*dir.path);
         for topic in dir.topics.into_iter().filter(|topic| !topic.partitions.is_empty()) {
             requested
                 .entry(topic.name)
