@@ -40,6 +40,8 @@ fn small_read_only_container_with_arbitrary_user_serves_and_stops() {
     let rss_kib = status_kib(container.pid(), "VmRSS:");
     println!("resident when idle: {rss_kib} KiB");
     assert!(rss_kib <= 16 << 10, "{rss_kib} KiB when idle");
+    let anonymous_kib = status_kib(container.pid(), "RssAnon:");
+    assert!(anonymous_kib <= 4 << 10, "{anonymous_kib} KiB of heap and stacks when idle");
     container.round_trip("localhost:9092");
     assert_eq!(container.exec(&["ottla", "healthcheck"]).0, Some(0));
     assert_eq!(container.exec(&["ottla", "healthcheck", "-b", "localhost:1"]).0, Some(1));
