@@ -60,6 +60,8 @@ async fn create_sample(program: &Path, release: &Path, shutdown_kind: &str) {
     let mut command = Command::new(program);
     command.env("LD_PRELOAD", &clock).args(SETTINGS.iter().flat_map(|setting| ["--set", setting]));
     let mut broker = BrokerProcess::start_in_directory(with_lenient_settings(command), Arc::clone(&directory));
+    let is_in_the_future = broker.await_line(&["ready"]).starts_with("21");
+    assert!(is_in_the_future, "the sample would expire; OTTLA_BIN must be linked dynamically for the clock shim");
     let cluster = Cluster::connect(&broker.address, "released").await.unwrap();
     let acknowledged = populate::fill(&broker, &cluster).await.0;
     if shutdown_kind == STOPPED {
