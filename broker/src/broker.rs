@@ -11,13 +11,14 @@ use crate::clock::Clock;
 use crate::cluster::Cluster;
 use crate::config::BrokerConfig;
 use crate::conversion::Conversions;
-use crate::coordinator::{GroupCoordinators, TransactionCoordinators};
+use crate::coordinator::{GroupCoordinators, ShareCoordinators, TransactionCoordinators};
 use crate::fetch_session::SessionCache;
 use crate::memory::{ByteBudget, Memory};
 use crate::partition::Partitions;
 use crate::quota::{ConnectionLimiter, Quotas};
 use crate::replication::FollowerSessions;
 use crate::schema_registry::SchemaRegistry;
+use crate::share::{SharePartitions, ShareSessions};
 use crate::telemetry::Telemetry;
 
 /// Requests of unauthenticated clients have their own memory budget: the budget for other requests divided by this,
@@ -32,6 +33,8 @@ pub(crate) struct Broker {
     groups: Arc<GroupCoordinators>,
     transactions: Arc<TransactionCoordinators>,
     schema_registry: SchemaRegistry,
+    share_partitions: Arc<SharePartitions>,
+    share_sessions: Arc<ShareSessions>,
     fetch_sessions: SessionCache,
     follower_sessions: FollowerSessions,
     conversions: Conversions,
@@ -46,8 +49,12 @@ impl Broker {
         let clock = *cluster.partitions().clock();
         let config = Arc::clone(&cluster.config());
         let groups = GroupCoordinators::new(Arc::clone(&cluster), clock);
+        let share_partitions =
+            SharePartitions::new(Arc::clone(&cluster), ShareCoordinators::new(Arc::clone(&cluster), clock));
         Broker {
             clock,
+            share_sessions: ShareSessions::new(Arc::clone(&share_partitions)),
+            share_partitions,
             transactions: TransactionCoordinators::new(Arc::clone(&cluster), Arc::clone(&groups), clock),
             schema_registry: SchemaRegistry::new(Arc::clone(&cluster), Arc::clone(&groups)),
             groups,
@@ -100,6 +107,14 @@ impl Broker {
 
     pub(crate) fn schema_registry(&self) -> &SchemaRegistry {
         &self.schema_registry
+    }
+
+    pub(crate) fn share_partitions(&self) -> &Arc<SharePartitions> {
+        &self.share_partitions
+    }
+
+    pub(crate) fn share_sessions(&self) -> &Arc<ShareSessions> {
+        &self.share_sessions
     }
 
     pub(crate) fn fetch_sessions(&self) -> &SessionCache {

@@ -19,6 +19,7 @@ use crate::config::Listener;
 use crate::instruments::{ClientLatency, OpenConnectionGuard};
 use crate::principal::Principal;
 use crate::quota::{Mute, QuotaAccount, QuotaClient};
+use crate::share::ConnectionSessions;
 use crate::telemetry;
 
 /// The longest client id, software name or software version that a connection keeps.
@@ -94,6 +95,8 @@ pub(crate) struct ConnectionInfo {
     pub(crate) throttle: Arc<Mute>,
     /// The first client instance id seen in a telemetry request (KIP-714).
     client_instance_id: OnceLock<Uuid>,
+    /// Set once the client opens a share session.
+    pub(crate) share_sessions: OnceLock<ConnectionSessions>,
 }
 
 impl ConnectionInfo {
@@ -115,6 +118,7 @@ impl ConnectionInfo {
             produce_latency: OnceLock::new(),
             throttle: Arc::default(),
             client_instance_id: OnceLock::new(),
+            share_sessions: OnceLock::new(),
         }
     }
 

@@ -173,11 +173,19 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_deferred::<ConsumerGroupHeartbeatRequest, _, _>(0..=1, handlers::consumer_group_heartbeat::handle),
         async_deferred::<ConsumerGroupDescribeRequest, _, _>(0..=1, handlers::consumer_group_describe::handle),
         async_immediate::<DescribeTopicPartitionsRequest, _, _>(0..=0, handlers::describe_topic_partitions::handle),
+        async_deferred::<ShareGroupHeartbeatRequest, _, _>(1..=1, handlers::share::heartbeat::handle),
+        async_immediate::<ShareGroupDescribeRequest, _, _>(1..=1, handlers::share::describe::handle),
+        async_deferred::<ShareFetchRequest, _, _>(1..=2, handlers::share::fetch::handle),
+        async_deferred::<ShareAcknowledgeRequest, _, _>(1..=2, handlers::share::acknowledge::handle),
+        async_immediate::<DescribeShareGroupOffsetsRequest, _, _>(0..=1, handlers::share::describe_offsets::handle),
+        async_immediate::<AlterShareGroupOffsetsRequest, _, _>(0..=0, handlers::share::alter_offsets::handle),
+        async_immediate::<DeleteShareGroupOffsetsRequest, _, _>(0..=0, handlers::share::delete_offsets::handle),
         async_immediate::<AddRaftVoterRequest, _, _>(0..=1, handlers::raft_voters::add),
         async_immediate::<RemoveRaftVoterRequest, _, _>(0..=0, handlers::raft_voters::remove),
         async_immediate::<prepare_join::PrepareJoinRequest, _, _>(0..=0, handlers::prepare_join::handle),
         async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, handlers::remove_nodes::handle),
         async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=0, handlers::fence_standalone::handle),
+        async_deferred::<share_state::ShareStateRequest, _, _>(0..=0, handlers::share::state_operation::handle),
     ];
     routes.sort_by_key(|route| route.key);
     routes
@@ -380,11 +388,15 @@ impl InFlightRequest {
     }
 }
 
-/// Returns the bytes of records in a Fetch response that the encoder did not copy. The Fetch handler has already
+/// Returns the bytes of records in a Fetch or ShareFetch response that the encoder did not copy. The handler has already
 /// charged them to a memory budget.
 fn shared_record_bytes(response: &dyn Any) -> usize {
     let topics = response.downcast_ref::<FetchResponse>().map(|fetch| &fetch.responses[..]).unwrap_or_default();
     let records = topics.iter().flat_map(|topic| &topic.partitions).filter_map(|partition| partition.records.as_ref());
+    let share_topics =
+        response.downcast_ref::<ShareFetchResponse>().map(|fetch| &fetch.responses[..]).unwrap_or_default();
+    let records =
+        records.chain(share_topics.iter().flat_map(|topic| &topic.partitions).map(|partition| &partition.records));
     records.flat_map(|records| records.chunks()).map(Bytes::len).filter(|bytes| *bytes >= SHARED_MIN_BYTES).sum()
 }
 

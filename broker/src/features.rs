@@ -2,7 +2,7 @@
 //!
 //! Clients enable behavior based on these features, so a feature is listed only if all of that behavior works. Kafka's
 //! features have a single fixed level, because no other release in the cluster needs a lower one. Only Ottla's own
-//! metadata version changes, when an upgrade is finalized.
+//! metadata version changes, when an upgrade is finalized, and `share.version` with it.
 
 use std::ops::RangeInclusive;
 
@@ -13,9 +13,12 @@ pub(crate) use client::health::METADATA_VERSION_FEATURE as OTTLA_METADATA_VERSIO
 pub(crate) const KAFKA_METADATA_VERSION: &str = "metadata.version";
 /// The `metadata.version` level of Apache Kafka 4.3.
 pub(crate) const KAFKA_METADATA_LEVEL: i16 = 30;
+pub(crate) const SHARE_VERSION: &str = "share.version";
+/// The metadata version from which every broker can coordinate share groups.
+pub(crate) const SHARE_GROUPS_VERSION: MetadataVersion = MetadataVersion::V3;
 /// The other features that `kafka-features upgrade --release-version 4.3` sets to level 1.
 pub(crate) const OTHER_RELEASE_FEATURES: [&str; 3] =
-    ["eligible.leader.replicas.version", "share.version", "streams.version"];
+    ["eligible.leader.replicas.version", SHARE_VERSION, "streams.version"];
 
 pub(crate) struct Feature {
     pub(crate) name: &'static str,
@@ -39,6 +42,8 @@ pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
             levels: 1..=MetadataVersion::LATEST.0.cast_signed(),
             level: finalized.0.cast_signed(),
         },
+        // Share groups (KIP-932).
+        Feature { name: SHARE_VERSION, levels: 0..=1, level: i16::from(finalized >= SHARE_GROUPS_VERSION) },
         // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
         Feature { name: "transaction.version", levels: 0..=2, level: 2 },
     ]

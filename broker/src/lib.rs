@@ -36,6 +36,7 @@ mod replication;
 mod run;
 mod schema_registry;
 mod server;
+mod share;
 mod start;
 mod startup_log_lines;
 mod telemetry;

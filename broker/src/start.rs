@@ -302,11 +302,13 @@ async fn join_cluster(
     }
     broker.groups().start_existing();
     broker.transactions().start_existing();
+    let shares = Arc::clone(broker.share_partitions().coordinators());
+    shares.spawn_cleanup();
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));
         let (groups, transactions) = (Arc::clone(broker.groups()), Arc::clone(broker.transactions()));
-        tokio::spawn(track_leadership(groups, transactions, cluster.applied_images(), stopped.clone()));
+        tokio::spawn(track_leadership(groups, transactions, shares, cluster.applied_images(), stopped.clone()));
         tokio::spawn(metrics::count_elections(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(replicate_internal_topics(Arc::clone(&cluster), stopped.clone()));
         tokio::spawn(automate_replicas(Arc::clone(&cluster), stopped.clone()));

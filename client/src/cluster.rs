@@ -134,15 +134,17 @@ impl Cluster {
         id: i32,
         kind: ConnectionKind,
     ) -> Result<Arc<Connection>, ClientError> {
-        let address = self.state().addresses.get(&id).cloned();
-        match address {
-            Some(address) => self.connection(&address, kind).await,
-            None => Err(ClientError::Kafka {
-                what: format!("broker {id}"),
-                code: ErrorCode::LEADER_NOT_AVAILABLE,
-                message: None,
-            }),
-        }
+        self.connection(&self.require_address(id)?, kind).await
+    }
+
+    /// Opens a connection to a broker that nothing else uses.
+    pub(crate) async fn dedicated_connection(&self, id: i32) -> Result<Connection, ClientError> {
+        self.open(&self.require_address(id)?).await
+    }
+
+    fn require_address(&self, id: i32) -> Result<String, ClientError> {
+        let code = ErrorCode::LEADER_NOT_AVAILABLE;
+        self.address(id).ok_or_else(|| ClientError::Kafka { what: format!("broker {id}"), code, message: None })
     }
 
     /// Whether the latest metadata lists exactly one broker.

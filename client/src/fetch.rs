@@ -7,16 +7,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use protocol::messages::fetch::{AbortedTransaction, FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use protocol::records::{Batch, BatchError, TimestampType, batches};
+use protocol::records::{Batch, BatchError, Header, Record, TimestampType, batches};
 
 use crate::cluster::ConnectionKind;
 use crate::{ClientError, Cluster, TopicMetadata, TopicPartition};
 
 /// Byte limits per response and per partition. A larger batch is returned alone and in full (KIP-74).
-const FETCH_MAX_BYTES: i32 = 8 << 20;
+pub(crate) const FETCH_MAX_BYTES: i32 = 8 << 20;
 const PARTITION_MAX_BYTES: i32 = 1 << 20;
 /// The maximum decompressed size of a batch.
-const BATCH_MAX_BYTES: usize = 256 << 20;
+pub(crate) const BATCH_MAX_BYTES: usize = 256 << 20;
 /// The last version that identifies topics by name rather than by id (KIP-516).
 pub(crate) const LAST_NAME_VERSION: i16 = 12;
 /// The first version that supports `read_committed`.
@@ -178,24 +178,29 @@ fn decode_partition(
                 if record.offset < fetched.next_offset {
                     continue;
                 }
-                let header = |header: protocol::records::Header<'_>| {
-                    (String::from_utf8_lossy(header.key).into_owned(), header.value.map(Bytes::copy_from_slice))
-                };
-                fetched.records.push(FetchedRecord {
-                    topic: Arc::clone(&topic_partition.topic),
-                    partition: topic_partition.partition,
-                    offset: record.offset,
-                    timestamp_ms: record.timestamp,
-                    timestamp_type: batch.timestamp_type(),
-                    key: record.key.map(Bytes::copy_from_slice),
-                    value: record.value.map(Bytes::copy_from_slice),
-                    headers: record.headers.iter().map(header).collect(),
-                });
+                fetched.records.push(to_fetched(&topic_partition, &batch, &record));
             }
         }
         fetched.next_offset = fetched.next_offset.max(batch.next_offset());
     }
     Ok(fetched)
+}
+
+/// Copies a record out of its batch.
+pub(crate) fn to_fetched(topic_partition: &TopicPartition, batch: &Batch<'_>, record: &Record<'_>) -> FetchedRecord {
+    let header = |header: Header<'_>| {
+        (String::from_utf8_lossy(header.key).into_owned(), header.value.map(Bytes::copy_from_slice))
+    };
+    FetchedRecord {
+        topic: Arc::clone(&topic_partition.topic),
+        partition: topic_partition.partition,
+        offset: record.offset,
+        timestamp_ms: record.timestamp,
+        timestamp_type: batch.timestamp_type(),
+        key: record.key.map(Bytes::copy_from_slice),
+        value: record.value.map(Bytes::copy_from_slice),
+        headers: record.headers.iter().map(header).collect(),
+    }
 }
 
 /// Tracks aborted transactions while a consumer iterates over fetched batches.

@@ -5,8 +5,8 @@
 //! `security::ClientSecurity` configures TLS and SASL; the default is plaintext.
 //!
 //! The crate depends on the protocol, not on broker internals. Start at `cluster.rs`. The producers are in
-//! `producer.rs` and `transactional.rs`, the consumers in `consumer.rs` and `group.rs`, and the cluster health checks
-//! in `health/`.
+//! `producer.rs` and `transactional.rs`, the consumers in `consumer.rs`, `group.rs` and `share/`, and the cluster
+//! health checks in `health/`.
 
 mod api_versions;
 mod assignor;
@@ -33,6 +33,7 @@ mod offsets;
 mod partitioner;
 mod producer;
 mod retry;
+mod share;
 mod socket;
 mod topic_partition;
 mod transactional;
@@ -57,6 +58,7 @@ pub use offsets::{StartOffset, list_offsets};
 pub use partitioner::{partition_for_id, partition_for_key};
 pub use producer::{Acks, OutgoingRecord, ProduceAck, Producer};
 pub use retry::Retries;
+pub use share::{AcknowledgeType, AcquiredRecord, ShareConsumer};
 pub use socket::Socket;
 pub use topic_partition::TopicPartition;
 pub use transactional::TransactionalProducer;

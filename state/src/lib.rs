@@ -1,5 +1,5 @@
-//! The broker's pure state machines: cluster metadata, authorization, group and transaction coordination, broker
-//! liveness and partition replication.
+//! The broker's pure state machines: cluster metadata, authorization, group and transaction coordination, share
+//! partitions, broker liveness and partition replication.
 //!
 //! This crate does no I/O, reads no clock, uses no randomness and never iterates in a nondeterministic order. The same
 //! inputs always give the same outputs, so it can be tested by seeded simulation.
@@ -11,5 +11,6 @@ pub mod coordinator_trait;
 pub mod group;
 pub mod liveness;
 pub mod replica;
+pub mod share;
 mod string_table;
 pub mod transaction;

@@ -39,6 +39,7 @@ mod restore_from_backup;
 mod runbook;
 mod schema_registry;
 mod scrubber;
+mod share_groups;
 mod test_cluster;
 mod upgrade;
 mod workload;

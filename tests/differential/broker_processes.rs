@@ -13,14 +13,20 @@ use std::time::{Duration, Instant};
 const SETTINGS: &[&str] = &[
     "auto.create.topics.enable=false",
     "offsets.topic.num.partitions=1",
+    "share.coordinator.state.topic.num.partitions=1",
+    "share.coordinator.state.topic.replication.factor=1",
+    "share.coordinator.state.topic.min.isr=1",
     "group.initial.rebalance.delay.ms=20",
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found=true",
 ];
 /// Extra settings that make Kafka compute assignments immediately and synchronously, instead of once a second in the
 /// background.
-const KAFKA_SETTINGS: &[&str] =
-    &["group.consumer.assignment.interval.ms=0", "group.consumer.assignor.offload.enable=false"];
+const KAFKA_SETTINGS: &[&str] = &[
+    "group.consumer.assignment.interval.ms=0",
+    "group.consumer.assignor.offload.enable=false",
+    "group.share.assignor.offload.enable=false",
+];
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The two running brokers.

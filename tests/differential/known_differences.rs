@@ -87,7 +87,7 @@ const GENERAL: &[KnownDifference] = &[
         path: "features",
         kafka: "",
         ottla: "",
-        reason: "Ottla advertises only the features that it implements, which excludes share groups and others",
+        reason: "Ottla advertises only the features that it implements, which excludes streams groups and others",
     },
     KnownDifference {
         scenario: "",

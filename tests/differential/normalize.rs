@@ -2,8 +2,8 @@
 
 use std::any::Any;
 
-use protocol::messages::FetchResponse;
 use protocol::messages::describe_quorum::DescribeQuorumResponse;
+use protocol::messages::{FetchResponse, ShareFetchResponse};
 use protocol::records::batches;
 use protocol::wire::Records;
 
@@ -18,6 +18,11 @@ pub(crate) fn normalize_response<R: std::fmt::Debug + Any>(side: &BrokerClient, 
             if let Some(fetched) = (response as &dyn Any).downcast_ref::<FetchResponse>() {
                 let mut records = fetched.responses.iter().flat_map(|topic| &topic.partitions).map(|p| &p.records);
                 replace_records(&mut tree, &mut records);
+            }
+            if let Some(fetched) = (response as &dyn Any).downcast_ref::<ShareFetchResponse>() {
+                let partitions = fetched.responses.iter().flat_map(|topic| &topic.partitions);
+                let records: Vec<_> = partitions.map(|partition| Some(partition.records.clone())).collect();
+                replace_records(&mut tree, &mut records.iter());
             }
             let mut generated = Vec::new();
             let is_quorum = (response as &dyn Any).is::<DescribeQuorumResponse>();

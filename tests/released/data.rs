@@ -10,6 +10,7 @@ mod populate;
 mod rollback;
 mod sample;
 mod settings;
+mod share_groups;
 mod state_listing;
 mod three_nodes;
 

@@ -32,5 +32,6 @@ mod retention;
 mod schema_limits;
 mod schema_registry;
 mod security;
+mod share_groups;
 mod total_retention;
 mod transactions;

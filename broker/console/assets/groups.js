@@ -114,14 +114,15 @@ function summary(group) {
  * The offset and member tables.
  * @param {any} group
  */
-function groupTables({ members, partitions }) {
+function groupTables({ members, partitions, protocol }) {
+  const offsetTitle = protocol === "share" ? "#Start offset~" : "#Committed offset~";
   // If not all partitions fit, show those with the highest lag.
   const shown = partitions.length > MAX_ROWS ? partitions.toSorted((/** @type {any} */ a, /** @type {any} */ b) => (b.lag ?? -1) - (a.lag ?? -1)).slice(0, MAX_ROWS) : partitions;
   const membersById = new Map(members.map((/** @type {any} */ one) => [one.id, one]));
   return [
     el("h2", null, "Offsets"),
     partitions.length
-      ? table(["Topic", "#Partition", "#Committed offset~", "#End offset~", "#Lag", "#Time lag", "Consumer~"], shown.map((/** @type {any} */ one) => [
+      ? table(["Topic", "#Partition", offsetTitle, "#End offset~", "#Lag", "#Time lag", "Consumer~"], shown.map((/** @type {any} */ one) => [
         el("a", { href: `#/topics/${encode(one.topic)}` }, one.topic), one.partition, count(one.committed), count(one.next_offset), one.available === false ? lagText(one) : count(one.lag), age(one.behind_ms),
         one.member === null ? "–" : membersById.get(one.member)?.client_id,
       ]))

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use state::cluster::{
     Command, ConfigAlteration, ConfigChange, ConfigOperation, ConfigResource, Image, MetadataVersion, OFFSETS_TOPIC,
-    PartitionId, Reassignment, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic,
+    PartitionId, Reassignment, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic,
 };
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -50,16 +50,17 @@ impl Cluster {
     /// Proposes more replicas or a higher min ISR for the internal topics that need them. Returns whether any topic
     /// needed a change.
     async fn raise_internal_topic_replication(self: &Arc<Self>, image: &Image) -> bool {
-        let (offsets_replicas, transactions) = {
+        let (offsets_replicas, transactions, share_state) = {
             let config = self.config();
-            (config.offsets_topic_replication_factor, config.transactions_topic)
+            (config.offsets_topic_replication_factor, config.transactions_topic, config.share.state_topic)
         };
         let mut proposed = false;
-        // Only the transaction state topic has its own min ISR. The offsets and schemas topics follow the cluster's
+        // Only the two state topics have their own min ISR. The offsets and schemas topics follow the cluster's
         // min.insync.replicas.
         for (name, replicas, min_isr) in [
             (OFFSETS_TOPIC, offsets_replicas, None),
             (TRANSACTIONS_TOPIC, transactions.replication_factor, usize::try_from(transactions.min_isr).ok()),
+            (SHARE_STATE_TOPIC, share_state.replication_factor, usize::try_from(share_state.min_isr).ok()),
             (SCHEMAS_TOPIC, SCHEMAS_REPLICATION_FACTOR, None),
         ] {
             let Some(topic) = image.topic(name) else { continue };

@@ -11,6 +11,7 @@ mod join_requests;
 mod metadata_budget;
 mod partition_events;
 mod peer_credentials;
+mod peer_requests;
 mod peers;
 mod producer_ids;
 mod random_id;

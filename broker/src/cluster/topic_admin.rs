@@ -6,15 +6,16 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 use state::cluster::{
     ApiError, Command, ConfigAlteration, ConfigResource, Image, MetadataVersion, NewPartitions, NewTopic,
-    OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout, is_internal,
-    place_new_partitions, place_topic,
+    OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, Topic, TopicDefaults, TopicLayout,
+    is_internal, place_new_partitions, place_topic,
 };
 use tracing::{info, warn};
 
 use super::schemas_topic_guard::{check_schemas_cleanup_policy, default_schemas_cleanup_policy};
 use super::{Cluster, new_id};
 use crate::config::{
-    BrokerConfig, BrokerConfigChange, InitialTopic, no_effect_changes, validate_group_configs, validate_topic_configs,
+    BrokerConfig, BrokerConfigChange, InitialTopic, StateTopicConfig, no_effect_changes, validate_group_configs,
+    validate_topic_configs,
 };
 use crate::error::{no_controller_result, not_committed};
 use crate::telemetry::Subscription;
@@ -248,6 +249,18 @@ fn internal_topic_spec(
     config: &BrokerConfig,
     cap_replication_factor: impl Fn(i16, Option<&str>) -> i16,
 ) -> Option<(TopicLayout<'static>, BTreeMap<String, String>)> {
+    let state_topic = |topic: StateTopicConfig, factor_key| {
+        (
+            layout(topic.partitions, cap_replication_factor(topic.replication_factor, Some(factor_key))),
+            vec![
+                ("cleanup.policy", "compact".to_owned()),
+                ("compression.type", "uncompressed".to_owned()),
+                ("min.insync.replicas", topic.min_isr.to_string()),
+                ("segment.bytes", topic.segment_bytes.to_string()),
+                ("unclean.leader.election.enable", "false".to_owned()),
+            ],
+        )
+    };
     let (layout, configs) = match name {
         OFFSETS_TOPIC => (
             layout(
@@ -263,20 +276,8 @@ fn internal_topic_spec(
                 ("segment.bytes", config.offsets_topic_segment_bytes.to_string()),
             ],
         ),
-        TRANSACTIONS_TOPIC => {
-            let topic = config.transactions_topic;
-            let key = Some("transaction.state.log.replication.factor");
-            (
-                layout(topic.partitions, cap_replication_factor(topic.replication_factor, key)),
-                vec![
-                    ("cleanup.policy", "compact".to_owned()),
-                    ("compression.type", "uncompressed".to_owned()),
-                    ("min.insync.replicas", topic.min_isr.to_string()),
-                    ("segment.bytes", topic.segment_bytes.to_string()),
-                    ("unclean.leader.election.enable", "false".to_owned()),
-                ],
-            )
-        }
+        TRANSACTIONS_TOPIC => state_topic(config.transactions_topic, "transaction.state.log.replication.factor"),
+        SHARE_STATE_TOPIC => state_topic(config.share.state_topic, "share.coordinator.state.topic.replication.factor"),
         SCHEMAS_TOPIC => (
             layout(1, cap_replication_factor(SCHEMAS_REPLICATION_FACTOR, None)),
             // Never elect an unclean leader: losing schemas would make records undecodable and let their schema ids be

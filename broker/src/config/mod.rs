@@ -25,6 +25,7 @@ pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_default_broker, describe_new_topic, describe_topic,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
+pub(crate) use dynamic::share_group::{OffsetReset, ShareGroupSettings};
 pub(crate) use dynamic::validate::{
     BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
 };
@@ -39,6 +40,7 @@ pub(crate) use resolved::connect_clusters::ConnectClusters;
 pub(crate) use resolved::log_dirs::absolute as absolute_dir;
 pub(crate) use resolved::membership::Membership;
 pub(crate) use resolved::quota_windows::{QuotaWindows, SampleWindows};
+pub(crate) use resolved::subsystems::StateTopicConfig;
 pub(crate) use resolved::topic_config::{SchemaValidation, SubjectNameStrategy, TopicConfig};
 pub(crate) use security::authz::{AuthorizerConfig, DelegationTokenConfig};
 pub(crate) use security::cors::CorsConfig;

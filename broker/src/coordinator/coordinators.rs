@@ -1,4 +1,4 @@
-//! Manages this broker's group coordinators or its transaction coordinators: one for each partition of their internal
+//! Manages this broker's group, share or transaction coordinators: one for each partition of their internal
 //! topic that this broker leads.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ type StartFn<M> = dyn Fn(&Cluster, PartitionLeadership) -> CoordinatorHandle<M> 
 /// broker's leader epoch for its partition ends.
 pub(super) struct Coordinators<M: Machine> {
     cluster: Arc<Cluster>,
-    /// The internal topic that stores the coordinators' state: `__consumer_offsets` or `__transaction_state`.
+    /// The internal topic that stores the coordinators' state, such as `__consumer_offsets`.
     topic: &'static str,
     start: Box<StartFn<M>>,
     running: DashMap<PartitionKey, CoordinatorHandle<M>>,

@@ -184,6 +184,9 @@ fn log_rebalance(event: &RebalanceEvent) {
         RebalanceStage::EpochBumped(reason) => {
             info!(group, epoch, members, reason = reason.to_string(), "consumer group rebalance started");
         }
+        RebalanceStage::ShareEpochBumped(reason) => {
+            info!(group, epoch, members, reason = reason.to_string(), "share group rebalance started");
+        }
     }
 }
 

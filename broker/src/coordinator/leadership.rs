@@ -8,7 +8,7 @@ use state::cluster::{Change, Image, changes};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::{GroupCoordinators, TransactionCoordinators};
+use super::{GroupCoordinators, ShareCoordinators, TransactionCoordinators};
 
 /// The retry interval for coordinators that cannot start yet.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
@@ -17,14 +17,14 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) async fn track_leadership(
     groups: Arc<GroupCoordinators>,
     transactions: Arc<TransactionCoordinators>,
+    shares: Arc<ShareCoordinators>,
     mut images: watch::Receiver<Arc<Image>>,
     mut stop: watch::Receiver<bool>,
 ) {
     let mut image = Arc::clone(&images.borrow_and_update());
     loop {
-        // Use `&` rather than `&&`, so that the transaction coordinators are updated even if the first call returns
-        // false.
-        let all_started = groups.apply_image(&image) & transactions.apply_image(&image);
+        // Use `&` rather than `&&`, so that all coordinators are updated even if an earlier call returns false.
+        let all_started = groups.apply_image(&image) & transactions.apply_image(&image) & shares.apply_image(&image);
         tokio::select! {
             changed = images.changed() => if changed.is_err() { return },
             () = sleep(RETRY_BACKOFF), if !all_started => {}
@@ -34,6 +34,7 @@ pub(crate) async fn track_leadership(
         let deleted = deleted_topics(&image, &next);
         if !deleted.is_empty() {
             groups.spawn_offset_deletion(&deleted);
+            shares.spawn_cleanup();
         }
         image = next;
     }

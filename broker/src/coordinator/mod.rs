@@ -1,7 +1,8 @@
 //! Runs the coordinator state machines of the `state` crate on partitions of internal topics.
 //!
 //! `runtime.rs` drives a state machine and `handle.rs` provides its handles. `coordinators.rs` starts and stops
-//! coordinators as leadership changes. The rest of the broker uses `group.rs` and `transaction.rs`.
+//! coordinators as leadership changes. The rest of the broker uses `group.rs`, `share.rs` and
+//! `transaction.rs`.
 
 mod coordinators;
 mod group;
@@ -14,6 +15,7 @@ mod markers;
 mod partition_errors;
 mod pausable_clock;
 mod runtime;
+mod share;
 mod transaction;
 #[cfg(test)]
 mod transactional_tests;
@@ -28,5 +30,6 @@ pub(crate) use handle::{CoordinatorResponseFuture, TransactionalRequest};
 pub(crate) use leadership::track_leadership;
 pub(crate) use loading::LoadTimes;
 pub(crate) use partition_errors::{PartitionCodes, each_partition, same_code_for_all};
+pub(crate) use share::ShareCoordinators;
 pub(crate) use transaction::{TRANSACTION_LOAD_TIMES, TransactionCoordinators};
 pub(crate) use verification::{TxnProducer, TxnSupport};

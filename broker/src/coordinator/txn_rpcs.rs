@@ -2,16 +2,13 @@
 
 use std::sync::Arc;
 
-use client::ClientError;
 use protocol::ErrorCode;
-use protocol::api::Request;
 use protocol::messages::add_partitions_to_txn::{AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction};
 use protocol::messages::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic};
 use protocol::messages::{AddPartitionsToTxnRequest, WriteTxnMarkersRequest};
 use state::cluster::{Image, TRANSACTIONS_TOPIC};
 use state::transaction::{AddPartitionsRequest, Partitions};
 use storage::TxnMarker;
-use tracing::debug;
 
 use super::coordinators::leader_for_id;
 use super::partition_errors::{PartitionCodes, each_partition, same_code_for_all};
@@ -44,7 +41,7 @@ pub(super) async fn send_markers(
         transaction_version: marker.transaction_version,
     };
     let request = WriteTxnMarkersRequest { markers: vec![marker] };
-    let Ok(response) = send(&cluster, broker_id, LatencyClass::AwaitsCommit, &request, leads_any).await else {
+    let Ok(response) = cluster.send_to_peer(broker_id, LatencyClass::AwaitsCommit, &request, leads_any).await else {
         return Vec::new();
     };
     let topics = response.markers.into_iter().flat_map(|marker| marker.topics);
@@ -79,7 +76,7 @@ pub(super) async fn add_or_verify(
     let is_coordinator = move |image: &Image| {
         image.topic(TRANSACTIONS_TOPIC).and_then(|topic| leader_for_id(topic, &id)) == Some(broker_id)
     };
-    let response = match send(cluster, broker_id, LatencyClass::Immediate, &wire_request, is_coordinator).await {
+    let response = match cluster.send_to_peer(broker_id, LatencyClass::Immediate, &wire_request, is_coordinator).await {
         Ok(response) if response.error_code == ErrorCode::NONE => response,
         Ok(response) => return same_code_for_all(&request.partitions, response.error_code),
         Err(_) => return same_code_for_all(&request.partitions, ErrorCode::COORDINATOR_NOT_AVAILABLE),
@@ -90,29 +87,4 @@ pub(super) async fn add_or_verify(
         results.map(move |result| ((topic.name.clone(), result.partition_index), result.partition_error_code))
     };
     topics.flat_map(topic_codes).collect()
-}
-
-/// Sends a request to another broker. Gives up as soon as `is_still_target` says that, in the latest metadata image,
-/// the request no longer belongs on that broker. An unreachable broker thus blocks the caller only until leadership
-/// moves.
-async fn send<R: Request>(
-    cluster: &Cluster,
-    broker_id: i32,
-    latency_class: LatencyClass,
-    request: &R,
-    is_still_target: impl Fn(&Image) -> bool,
-) -> Result<R::Response, ClientError> {
-    let mut images = cluster.applied_images();
-    let response = async {
-        let connection = cluster.peers().shared(&cluster.image(), broker_id, latency_class).await?;
-        connection.send(request).await
-    };
-    let response = tokio::select! {
-        response = response => response,
-        _ = images.wait_for(|image| !is_still_target(image)) => {
-            Err(ClientError::NoBroker { reason: "leadership moved to another broker".to_owned() })
-        }
-    };
-    // An unreachable broker is routine, so log at debug level.
-    response.inspect_err(|error| debug!(broker_id, api = R::NAME, %error, "inter-broker request failed"))
 }

@@ -21,6 +21,8 @@ enum StateUsage {
     PerEntity(StateKind),
     /// The response holds a committed offset for each partition that the request lists, or all offsets of a group.
     Offsets,
+    /// The response holds a start offset for each partition that the request lists, or for all partitions of a group.
+    ShareOffsets,
     /// The response holds the producers of each partition that the request lists.
     Producers,
     /// The response holds every partition of every topic if the request's topic list is null.
@@ -48,25 +50,29 @@ const CONFIGS_BYTES: usize = 128 << 10;
 const NEW_TOPIC_BYTES: usize = 8 << 10;
 /// The memory for one partition or topic in a Metadata response, counting both the struct and its encoding.
 const METADATA_ITEM_BYTES: usize = 256;
+/// The memory to look up a share group's start offset in one partition.
+const SHARE_OFFSET_BYTES: usize = 512;
 /// The extra copies charged for ListGroups and ListTransactions, which copy their filters to the coordinators.
 const FILTER_COPIES: usize = 16;
 
 impl MemoryProfile {
+    fn unpaged(state_usage: StateUsage) -> MemoryProfile {
+        MemoryProfile::paged(&[], &[], state_usage)
+    }
+
+    fn paged(
+        request_lists: &'static [&'static str],
+        response_lists: &'static [&'static str],
+        state_usage: StateUsage,
+    ) -> MemoryProfile {
+        MemoryProfile { request_lists, response_lists, is_free_while_waiting: false, state_usage }
+    }
+
     pub(super) fn for_api(key: i16) -> MemoryProfile {
         const TOPICS: &[&str] = &["topics", "partitions"];
         const RESPONSES: &[&str] = &["responses", "partitions"];
         const ALL_METADATA: StateUsage = StateUsage::All(StateKind::Metadata);
-        let unpaged = |state_usage| MemoryProfile {
-            request_lists: &[],
-            response_lists: &[],
-            is_free_while_waiting: false,
-            state_usage,
-        };
-        let paged = |request_lists, response_lists, state_usage| MemoryProfile {
-            request_lists,
-            response_lists,
-            ..unpaged(state_usage)
-        };
+        let (unpaged, paged) = (MemoryProfile::unpaged, MemoryProfile::paged);
         match key {
             MetadataRequest::KEY => paged(&["topics"], &["topics"], StateUsage::Topics),
             DescribeConfigsRequest::KEY => paged(&["resources"], &["results"], StateUsage::PerItem(CONFIGS_BYTES)),
@@ -76,8 +82,12 @@ impl MemoryProfile {
                 &["groups", "topics", "partitions"],
                 StateUsage::Offsets,
             ),
-            DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY => {
+            DescribeGroupsRequest::KEY | ConsumerGroupDescribeRequest::KEY | ShareGroupDescribeRequest::KEY => {
                 paged(&["groups", "group_ids"], &["groups"], StateUsage::PerEntity(StateKind::Groups))
+            }
+            DescribeShareGroupOffsetsRequest::KEY => {
+                const LISTS: &[&str] = &["groups", "topics", "partitions"];
+                paged(LISTS, LISTS, StateUsage::ShareOffsets)
             }
             // DeleteGroups needs memory in proportion to the group, because it writes a tombstone for each of the
             // group's offsets.
@@ -143,6 +153,11 @@ impl MemoryProfile {
             StateUsage::Offsets => ResponseCosts {
                 item_bytes: 2 * context.broker.config().group.offset_metadata_max_bytes,
                 null_bytes: 2 * state.largest_bytes(StateKind::Groups),
+                ..zero
+            },
+            StateUsage::ShareOffsets => ResponseCosts {
+                item_bytes: SHARE_OFFSET_BYTES,
+                null_bytes: context.broker.image().partition_count() * SHARE_OFFSET_BYTES,
                 ..zero
             },
             // The 1 MiB cap covers a partition's maximum of 10,000 producers, at about 100 bytes each in the response.

@@ -81,7 +81,7 @@ fn finalized_features(features: &[Feature]) -> Vec<FinalizedFeatureKey> {
         max_version_level: feature.level,
         min_version_level: feature.level,
     };
-    features.iter().map(key).collect()
+    features.iter().filter(|feature| feature.level > 0).map(key).collect()
 }
 
 /// Builds the response to an unsupported ApiVersions version, whose body was not read. `supported` is the supported

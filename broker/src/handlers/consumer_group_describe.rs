@@ -16,7 +16,7 @@ const CLASSIC: i8 = 0;
 const CONSUMER: i8 = 1;
 
 /// Kafka's message for a group with topics that the client may not describe.
-const UNAUTHORIZED_TOPICS_MESSAGE: &str =
+pub(super) const UNAUTHORIZED_TOPICS_MESSAGE: &str =
     "The group has described topic(s) that the client is not authorized to describe.";
 
 pub(crate) async fn handle(

@@ -18,10 +18,13 @@ pub(crate) async fn handle(context: Context, request: DeleteGroupsRequest) -> Ha
     let mut seen = BTreeSet::new();
     for group_id in request.groups_names.into_iter().filter(|group_id| seen.insert(group_id.clone())) {
         let delete = GroupRequest::DeleteGroups(vec![group_id.clone()]);
-        let receiver = match context.check(Operation::Delete, Resource::group(&group_id)) {
-            Ok(()) => context.broker.groups().submit(&group_id, delete).await,
-            Err(code) => Err(code),
+        let receiver = async {
+            context.check(Operation::Delete, Resource::group(&group_id))?;
+            // A share group's delivery state goes first, so that a failed deletion can be repeated.
+            super::share::delete_offsets::delete_all(&context, &group_id).await?;
+            context.broker.groups().submit(&group_id, delete).await
         };
+        let receiver = receiver.await;
         pending.push((group_id, receiver));
     }
     HandlerOutcome::defer(async move {

@@ -150,6 +150,7 @@ async fn delete(context: &Context, results: &mut [DeletableTopicResult], to_dele
             let topics: Vec<(String, Uuid)> = named.collect();
             let names: Vec<&str> = topics.iter().map(|(name, _)| name.as_str()).collect();
             info!(topics = names.join(","), client_id = &*context.client_id, "topics deleted");
+            context.broker.share_partitions().coordinators().spawn_cleanup();
             context.broker.groups().delete_topic_offsets(topics).await;
         }
         Err(code) => {

@@ -50,7 +50,7 @@ const IMMEDIATE_MAX_BYTES: usize = 128 * 1024;
 /// A partition's records in a response are not counted against any memory budget if they hold at most this many bytes.
 const UNCHARGED_BYTES: usize = 8 * 1024;
 /// How long a fetch waits when there is no memory for a long poll. Without any wait the consumer would spin.
-const SHORT_WAIT: Duration = Duration::from_millis(20);
+pub(super) const SHORT_WAIT: Duration = Duration::from_millis(20);
 
 /// A fetch that may have to wait for data.
 enum PendingFetch {

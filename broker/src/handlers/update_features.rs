@@ -3,9 +3,9 @@
 //! v1 adds upgrade types and `validate_only`. v2 has one result for all features (KIP-1022).
 //!
 //! Raising `ottla.metadata.version` finalizes an upgrade. So does an upgrade to the current Kafka release's
-//! `metadata.version`, which is how Kafka's operators finalize. Every other feature has a single fixed level
-//! (`features.rs`): a request for that level is a no-op, and any other update is rejected, with Kafka's message where
-//! Kafka would also reject it.
+//! `metadata.version`, which is how Kafka's operators finalize, and enabling `share.version`. Every other feature has a
+//! single fixed level (`features.rs`): a request for that level is a no-op, and any other update is rejected, with Kafka's
+//! message where Kafka would also reject it.
 
 use protocol::ErrorCode;
 use protocol::messages::UpdateFeaturesRequest;
@@ -17,7 +17,8 @@ use tracing::info;
 
 use crate::context::Context;
 use crate::features::{
-    Feature, KAFKA_METADATA_LEVEL, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION, features,
+    Feature, KAFKA_METADATA_LEVEL, KAFKA_METADATA_VERSION, OTHER_RELEASE_FEATURES, OTTLA_METADATA_VERSION,
+    SHARE_GROUPS_VERSION, SHARE_VERSION, features,
 };
 
 const UPGRADE: i8 = 1;
@@ -54,6 +55,8 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
     let explicit = updates.iter().find(|update| update.feature == OTTLA_METADATA_VERSION);
     let explicit = explicit.map(|update| (update, MetadataVersion(update.max_version_level.cast_unsigned())));
     let target = explicit.or(release_upgrade.map(|update| (update, MetadataVersion::LATEST)));
+    let share_upgrade = updates.iter().find(|update| is_upgrade(update, SHARE_VERSION, 1));
+    let target = target.or(share_upgrade.map(|update| (update, SHARE_GROUPS_VERSION)));
     let Some((update, version)) = target.filter(|(_, version)| *version > finalized) else { return Ok(()) };
     let raised = match request.validate_only {
         true => cluster.quorum().change(QuorumChange::CheckMetadataVersion(version)).await,
@@ -104,7 +107,8 @@ fn rejection_reason(update: &FeatureUpdateKey, features: &[Feature], node_id: i3
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
     if known.name != OTTLA_METADATA_VERSION {
-        return (level != known.level).then(|| format!("This release only supports level {}.", known.level));
+        let is_accepted = level == known.level || is_upgrade(update, SHARE_VERSION, 1);
+        return (!is_accepted).then(|| format!("This release only supports level {}.", known.level));
     }
     if level < known.level {
         return Some(format!(

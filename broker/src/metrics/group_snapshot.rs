@@ -43,6 +43,8 @@ pub(super) struct GroupCounts {
     pub(super) classic_states: BTreeMap<&'static str, usize>,
     /// Consumer protocol groups by state.
     pub(super) consumer_states: BTreeMap<&'static str, usize>,
+    /// Share groups by state.
+    pub(super) share_states: BTreeMap<&'static str, usize>,
     /// The number of committed offsets.
     pub(super) offsets: usize,
     /// Offset commits, offset expirations, offset deletions, completed classic rebalances and consumer protocol
@@ -92,6 +94,11 @@ async fn count(broker: &Arc<Broker>) -> Option<(GroupCounts, GroupListing)> {
     for receiver in broker.groups().submit_to_all(|| GroupRequest::List(ListRequest::default())).await {
         let Some(GroupResponse::List(groups)) = await_response(Some(receiver)).await else { return None };
         for group in groups {
+            // A share group has no committed offsets to export.
+            if group.group_type == SHARE_GROUP_TYPE {
+                *counts.share_states.entry(group.state).or_default() += 1;
+                continue;
+            }
             let is_consumer = group.group_type == CONSUMER_GROUP_TYPE;
             let states = if is_consumer { &mut counts.consumer_states } else { &mut counts.classic_states };
             *states.entry(group.state).or_default() += 1;
@@ -161,6 +168,7 @@ fn view(described: Option<GroupResponse>, fetched: Option<GroupResponse>) -> Opt
 
 /// The group type of consumer protocol groups.
 const CONSUMER_GROUP_TYPE: &str = "consumer";
+const SHARE_GROUP_TYPE: &str = "share";
 
 type SubmittedRequest = Option<CoordinatorResponseFuture<GroupResponse>>;
 

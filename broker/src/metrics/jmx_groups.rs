@@ -1,4 +1,4 @@
-//! Metrics of classic and consumer protocol groups and their offsets, named after Kafka's MBeans.
+//! Metrics of groups and their offsets, named after Kafka's MBeans.
 
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
@@ -16,6 +16,8 @@ const LEGACY_PREFIX: &str = "kafka_coordinator_group_groupmetadatamanager";
 /// Kafka's state names for classic groups and for consumer protocol groups.
 const CLASSIC_STATES: [&str; 5] = ["PreparingRebalance", "CompletingRebalance", "Stable", "Dead", "Empty"];
 const CONSUMER_STATES: [&str; 5] = ["Empty", "Assigning", "Reconciling", "Stable", "Dead"];
+
+const SHARE_STATES: [&str; 3] = ["Empty", "Stable", "Dead"];
 
 /// Names and help texts of [`GroupCounts::totals`], in order.
 const METERS: [(&str, &str); 5] = [
@@ -67,12 +69,12 @@ fn write_counts(counts: &GroupCounts, out: &mut Exposition<'_>) {
     }
     let name = format!("{PREFIX}_group_count");
     out.family(&name, Gauge, "Groups that use this protocol.");
-    for (protocol, states) in [("classic", classic), ("consumer", consumer)] {
+    let mut protocols = vec![("classic", &CLASSIC_STATES[..], classic), ("consumer", &CONSUMER_STATES[..], consumer)];
+    protocols.extend((!counts.share_states.is_empty()).then_some(("share", &SHARE_STATES[..], &counts.share_states)));
+    for (protocol, _, states) in &protocols {
         out.sample(&name, &[("protocol", Text(protocol))], states.values().sum::<usize>());
     }
-    for (protocol, state_names, states) in
-        [("classic", &CLASSIC_STATES, classic), ("consumer", &CONSUMER_STATES, consumer)]
-    {
+    for (protocol, state_names, states) in protocols {
         let name = format!("{PREFIX}_{protocol}_group_count");
         out.family(&name, Gauge, "Groups that use this protocol and are in this state.");
         for state in state_names {

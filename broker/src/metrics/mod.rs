@@ -26,6 +26,7 @@ mod process;
 mod quotas;
 mod redpanda;
 mod scrape_snapshot;
+mod share_groups;
 mod transactions;
 mod window_rotation;
 
@@ -104,6 +105,7 @@ fn write(
             kafka_exporter::write(&view, out);
             kafka_exporter::write_groups(&view, out);
             transactions::write(transactions, out);
+            share_groups::write(&view, out);
             ottla::write(&view, out);
             client_telemetry::write(&view, out);
         }

@@ -42,6 +42,12 @@ impl QuotaAccount {
         self.quotas.record_fetch(&self.client, bytes, self.now_ms())
     }
 
+    /// Records the size of a ShareFetch response and returns the throttle time. Unlike a Fetch response, it is sent even
+    /// over the quota, because its records are already locked.
+    pub(crate) fn record_delivery(&self, bytes: usize) -> i32 {
+        self.quotas.record(QuotaType::Fetch, &self.client, bytes as f64, self.now_ms())
+    }
+
     /// Mutes the client's connection for `delay_ms`.
     pub(super) fn mute_for(&self, quota_type: QuotaType, delay_ms: i32) {
         let Some(delay) = u64::try_from(delay_ms).ok().filter(|delay| *delay > 0) else { return };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use protocol::api::{Message, Request};
 use protocol::messages::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, ProduceRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, FetchRequest, ProduceRequest, ShareFetchRequest,
     WriteTxnMarkersRequest,
 };
 
@@ -60,7 +60,7 @@ impl RequestThrottle {
     /// The quota that this API's handler charges.
     fn quota_type(&self) -> Option<QuotaType> {
         match self.api_key {
-            FetchRequest::KEY => Some(QuotaType::Fetch),
+            FetchRequest::KEY | ShareFetchRequest::KEY => Some(QuotaType::Fetch),
             CreateTopicsRequest::KEY | DeleteTopicsRequest::KEY | CreatePartitionsRequest::KEY => {
                 Some(QuotaType::ControllerMutation)
             }

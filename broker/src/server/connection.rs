@@ -137,6 +137,10 @@ pub(super) async fn serve_stream<R: ReadHalf, W: WriteHalf + Send>(
         } => served,
         _ = stop.changed() => Ok(()),
     };
+    // Close share sessions first, so that a parked ShareFetch does not acquire records for a client that is gone.
+    if let Some(sessions) = info.share_sessions.get() {
+        sessions.close();
+    }
     let drained = match served {
         Ok(()) => timeout(DRAIN_TIMEOUT, responses.drive()).await.unwrap_or(Ok(())),
         failed => failed,

@@ -38,7 +38,7 @@ pub(crate) struct Group {
     pub(crate) coordinator: String,
     /// The members, sorted by member ID.
     pub(crate) members: Vec<Member>,
-    /// Set only for consumer protocol groups (KIP-848).
+    /// `None` for a classic group.
     pub(crate) epochs: Option<Epochs>,
 }
 
@@ -69,6 +69,13 @@ pub(crate) struct TargetAssignment {
     pub(crate) is_upgraded: Option<bool>,
 }
 
+impl Group {
+    pub(crate) fn is_share_group(&self) -> bool {
+        // A classic group may use any protocol type.
+        self.epochs.is_some() && self.protocol_type != CONSUMER_PROTOCOL_TYPE
+    }
+}
+
 impl Member {
     /// Returns the member's assigned partitions, ordered by topic name.
     pub(crate) fn partitions(&self) -> impl Iterator<Item = TopicPartition> + '_ {
@@ -81,7 +88,7 @@ impl Member {
 }
 
 /// Sends a request to the group's coordinator, retrying while the coordinator is loading or has moved.
-async fn with_coordinator<T>(
+pub(super) async fn with_coordinator<T>(
     cluster: &Cluster,
     id: &str,
     send: impl AsyncFn(&Connection) -> Result<T, ClientError>,
@@ -137,7 +144,7 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Clien
     with_coordinator(cluster, id, describe_either).await
 }
 
-fn is_unsupported(error: &ClientError) -> bool {
+pub(super) fn is_unsupported(error: &ClientError) -> bool {
     matches!(error, ClientError::Unsupported { .. }) || error.code() == Some(ErrorCode::UNSUPPORTED_VERSION)
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use client::{GroupProtocol, Isolation};
+use client::{AcknowledgeType, GroupProtocol, Isolation};
 use readable::Filter;
 
 use crate::record_printer::PrintArgs;
@@ -37,6 +37,19 @@ pub(crate) struct ConsumeArgs {
     /// Whether to hide aborted and open transactions [default: read_uncommitted; read_committed with --newest]
     #[arg(long, value_enum, value_name = "LEVEL")]
     isolation_level: Option<IsolationLevel>,
+    /// Join --group as a share group, and accept each record once it is printed
+    ///
+    /// The members of a share group get different records, even from one partition. A new group starts at the latest
+    /// offset; to start elsewhere, run `ottla group reset GROUP --share --topic TOPIC --to earliest` first.
+    #[arg(long, requires = "group",
+        conflicts_with_all = ["from_beginning", "since_ms", "filter", "exit_at_end", "isolation_level"])]
+    pub(super) share: bool,
+    /// With --share, release each record for another delivery instead of accepting it
+    #[arg(long, requires = "share", conflicts_with = "reject")]
+    release: bool,
+    /// With --share, reject each record instead of accepting it
+    #[arg(long, requires = "share")]
+    reject: bool,
     #[command(flatten)]
     pub(crate) print: PrintArgs,
     #[command(flatten)]
@@ -55,6 +68,15 @@ impl ConsumeArgs {
         match (self.isolation_level, self.newest) {
             (Some(IsolationLevel::ReadCommitted), _) | (None, Some(_)) => Isolation::ReadCommitted,
             _ => Isolation::ReadUncommitted,
+        }
+    }
+
+    /// How a share consumer acknowledges the records that it has printed.
+    pub(super) fn verdict(&self) -> AcknowledgeType {
+        match self {
+            ConsumeArgs { release: true, .. } => AcknowledgeType::Release,
+            ConsumeArgs { reject: true, .. } => AcknowledgeType::Reject,
+            _ => AcknowledgeType::Accept,
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod arguments;
 mod bounded_read;
+pub(crate) mod share;
 mod subscription;
 
 use std::collections::BTreeMap;
@@ -10,8 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::{
-    ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset, TopicPartition,
-    list_offsets,
+    AcquiredRecord, ClientError, Cluster, Consumer, FetchedRecord, GroupConfig, GroupConsumer, StartOffset,
+    TopicPartition, list_offsets,
 };
 use readable::{Coordinator, FilterInput, Part, csv};
 use schemas::LogicalScope;
@@ -68,6 +69,11 @@ pub(crate) async fn run(cluster: &Cluster, args: &ConsumeArgs, mut decoder: Deco
         }
         Ok(true)
     };
+    if let Some(group_id) = args.read.group.as_deref().filter(|_| args.share) {
+        let mut write =
+            |out: &mut dyn Write, acquired: &AcquiredRecord| write(out, &acquired.record).map(|_| args.verdict());
+        return share::read(cluster, group_id, &args.read, &mut write).await.1;
+    }
     if args.is_bounded() && args.read.group.is_none() {
         return bounded_read::read(cluster, args, &mut write).await;
     }
@@ -173,14 +179,14 @@ async fn print_records(source: &mut Source, args: &ReadArgs, write: WriteRecord<
     Ok(out.flush()?)
 }
 
-/// Waits for `record` until `deadline`, so that an unreachable coordinator cannot block past the timeout.
-async fn with_deadline(
+/// Waits for `records` until `deadline`, so that an unreachable coordinator cannot block past the timeout.
+async fn with_deadline<T: Default>(
     deadline: Option<Instant>,
-    record: impl Future<Output = Result<Option<FetchedRecord>, ClientError>>,
-) -> Result<Option<FetchedRecord>, ClientError> {
+    records: impl Future<Output = Result<T, ClientError>>,
+) -> Result<T, ClientError> {
     match deadline {
-        Some(deadline) => timeout_at(deadline, record).await.unwrap_or(Ok(None)),
-        None => record.await,
+        Some(deadline) => timeout_at(deadline, records).await.unwrap_or_else(|_| Ok(T::default())),
+        None => records.await,
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::advertised::ConnectedBroker;
 use super::report::Finding;
-use crate::admin::partial_queries;
+use crate::admin::{partial_queries, share_groups};
 use crate::health::{Membership, listed_controllers, min_isrs};
 
 /// The maximum number of groups to check for lag. Each takes several requests.
@@ -113,6 +113,7 @@ pub(super) async fn groups(cluster: &Cluster, lag_threshold: i64, check_timeout:
 
 struct GroupLag {
     state: String,
+    is_share_group: bool,
     records: i64,
 }
 
@@ -139,9 +140,20 @@ async fn lags(cluster: &Cluster) -> Result<(BTreeMap<String, GroupLag>, Vec<Stri
     let mut gaps: Vec<String> = gaps.iter().chain(&caveat).map(|gap| format!("groups may be missing: {gap}")).collect();
     let mut unavailable = BTreeSet::new();
     let listed = found.into_iter().take(GROUPS_MAX);
-    let zero_lag = |group: ListedGroup| (group.group_id, GroupLag { state: group.group_state, records: 0 });
+    let zero_lag = |group: ListedGroup| {
+        let is_share_group = group.group_type.eq_ignore_ascii_case(share_groups::SHARE);
+        (group.group_id, GroupLag { state: group.group_state, is_share_group, records: 0 })
+    };
     let mut groups: BTreeMap<String, GroupLag> = listed.map(zero_lag).collect();
     for (name, lag) in &mut groups {
+        if lag.is_share_group {
+            let started = share_groups::offsets(cluster, name).await?.into_iter();
+            for (partition, offset) in started.filter(|(_, offset)| offset.start_offset.is_some()) {
+                lag.records += offset.lag.unwrap_or(0);
+                unavailable.extend(offset.lag.is_none().then_some(partition));
+            }
+            continue;
+        }
         let committed = fetch_committed(cluster, name, None).await?;
         let partitions: Vec<TopicPartition> =
             committed.keys().filter(|partition| !unavailable.contains(*partition)).cloned().collect();

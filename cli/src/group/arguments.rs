@@ -8,17 +8,17 @@ use crate::terminal_output::OutputArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum GroupCommand {
-    /// List consumer groups; exits with 1 if an unavailable coordinator leaves the list incomplete
+    /// List consumer groups and share groups; exits with 1 if an unavailable coordinator leaves the list incomplete
     #[command(visible_alias = "ls")]
     List(OutputArgs),
-    /// Show the members, committed offsets and lag of a consumer group; exits with 1 if a partition is unavailable
+    /// Show the members, offsets and lag of a group; exits with 1 if a partition is unavailable
     Describe(GroupDescribeArgs),
     /// Show the lag of a consumer group over the last hour
     History(GroupDescribeArgs),
-    /// Reset the offsets of an inactive consumer group; commits them immediately unless you pass --dry-run
+    /// Reset the offsets of an inactive group; commits them immediately unless you pass --dry-run
     #[command(visible_alias = "reset-offsets")]
     Reset(GroupResetArgs),
-    /// Delete inactive consumer groups and their committed offsets
+    /// Delete inactive groups and their offsets
     #[command(visible_alias = "rm")]
     Delete(GroupDeleteArgs),
     /// Delete a group's committed offsets for topics that it no longer consumes
@@ -27,7 +27,7 @@ pub(crate) enum GroupCommand {
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDescribeArgs {
-    /// Consumer group ID
+    /// Group ID
     pub(crate) group: String,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
@@ -35,7 +35,7 @@ pub(crate) struct GroupDescribeArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupResetArgs {
-    /// Consumer group ID
+    /// Group ID
     pub(crate) group: String,
     /// New offset: earliest, latest, an offset, a shift such as +100 or -100, or a UTC time such as 2026-01-31T12:00;
     /// a target outside the log is moved to its start or end, with a warning
@@ -44,6 +44,9 @@ pub(crate) struct GroupResetArgs {
     /// Reset only this topic or these partitions (repeatable) [default: all partitions with a committed offset]
     #[arg(long = "topic", value_name = "TOPIC[:0,1]")]
     pub(crate) topics: Vec<String>,
+    /// Create the group as a share group if it does not exist
+    #[arg(long)]
+    pub(crate) share: bool,
     /// Show the new offsets, and how many records would be replayed or skipped, without committing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -53,14 +56,14 @@ pub(crate) struct GroupResetArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDeleteArgs {
-    /// Consumer group IDs
+    /// Group IDs
     #[arg(required = true, value_name = "GROUP")]
     pub(crate) groups: Vec<String>,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct GroupDeleteOffsetsArgs {
-    /// Consumer group ID
+    /// Group ID
     pub(crate) group: String,
     /// Topics, each optionally with a list of partitions
     #[arg(required = true, value_name = "TOPIC[:0,1]")]

@@ -1,4 +1,4 @@
-//! `ottla group`: lists and describes consumer groups, and manages their offsets.
+//! `ottla group`: lists and describes consumer groups and share groups, and manages their offsets.
 
 mod arguments;
 mod delete;
@@ -15,11 +15,11 @@ use serde::Serialize;
 
 pub(crate) use self::arguments::GroupCommand;
 use self::arguments::GroupDescribeArgs;
-use crate::admin::{groups, partial_queries};
+use crate::admin::{groups, partial_queries, share_groups};
 use crate::clock::now_ms;
 use crate::error::{Failure, Outcome};
 use crate::table::Table;
-use crate::terminal_output::{OutputArgs, or_empty, print_as};
+use crate::terminal_output::{OutputArgs, commas, or_empty, print_as};
 
 /// The maximum number of partitions for which the time lag (the age of the oldest unconsumed record) is looked up.
 const TIME_LAG_PARTITIONS_MAX: usize = 1000;
@@ -78,14 +78,15 @@ async fn list(cluster: &Cluster, output: OutputArgs) -> Outcome {
 struct GroupDescription {
     group: String,
     state: String,
-    /// The group protocol: `classic` (a member assigns the partitions) or `consumer` (the coordinator does, KIP-848).
+    /// The group protocol: `classic` (a member assigns the partitions), `consumer` (the coordinator does, KIP-848) or
+    /// `share` (KIP-932).
     #[serde(rename = "type")]
     group_type: &'static str,
     protocol_type: String,
     /// The partition assignment strategy.
     assignor: String,
     coordinator: String,
-    /// The group epoch and the assignment epoch, for consumer protocol groups only.
+    /// The group epoch and the assignment epoch, except for classic groups.
     group_epoch: Option<i32>,
     assignment_epoch: Option<i32>,
     members: Vec<Member>,
@@ -101,7 +102,7 @@ struct Member {
     client_id: String,
     host: String,
     assigned: BTreeMap<String, Vec<i32>>,
-    /// The member epoch and the target assignment, for consumer protocol groups only.
+    /// The member epoch and the target assignment, except for classic groups.
     member_epoch: Option<i32>,
     target: Option<BTreeMap<String, Vec<i32>>>,
 }
@@ -110,6 +111,7 @@ struct Member {
 struct Position {
     topic: String,
     partition: i32,
+    /// For a share group, the start offset.
     committed: Option<i64>,
     /// The offset of the next record to be written.
     end: Option<i64>,
@@ -123,8 +125,9 @@ struct Position {
 }
 
 async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
-    let groups::Group { id, state, protocol_type, assignor, coordinator, members, epochs } =
-        groups::describe(cluster, &args.group).await?;
+    let group = share_groups::describe_any(cluster, &args.group).await?;
+    let is_share_group = group.is_share_group();
+    let groups::Group { id, state, protocol_type, assignor, coordinator, members, epochs } = group;
     let member = |member: groups::Member| Member {
         member_id: member.id,
         instance_id: member.instance_id,
@@ -135,7 +138,10 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         target: member.target.map(|target| target.assigned),
     };
     let members: Vec<Member> = members.into_iter().map(member).collect();
-    let positions = positions(cluster, &args.group, &members).await?;
+    let positions = match is_share_group {
+        true => share_positions(cluster, &args.group).await?,
+        false => positions(cluster, &args.group, &members).await?,
+    };
     let unavailable: BTreeSet<TopicPartition> = positions
         .iter()
         .filter(|position| !position.available)
@@ -145,7 +151,11 @@ async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
         complete: unavailable.is_empty(),
         group: id,
         state,
-        group_type: if epochs.is_some() { "consumer" } else { "classic" },
+        group_type: match epochs {
+            None => "classic",
+            Some(_) if is_share_group => share_groups::SHARE,
+            Some(_) => "consumer",
+        },
         protocol_type,
         assignor,
         coordinator,
@@ -207,6 +217,24 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
     Ok(owners.iter().map(position).collect())
 }
 
+/// Returns a share group's position in every partition of its topics.
+async fn share_positions(cluster: &Cluster, group: &str) -> Result<Vec<Position>, ClientError> {
+    let offsets = share_groups::offsets(cluster, group).await?;
+    let topic_partitions: Vec<TopicPartition> = offsets.keys().cloned().collect();
+    let ends = partial_queries::offsets(cluster, &topic_partitions, StartOffset::Latest).await?;
+    let position = |(key, offset): (TopicPartition, share_groups::ShareOffset)| Position {
+        topic: key.topic.to_string(),
+        partition: key.partition,
+        committed: offset.start_offset,
+        end: ends.found.get(&key).copied(),
+        lag: offset.lag,
+        time_lag_ms: None,
+        member_id: None,
+        available: !ends.unavailable.contains(&key) && offset.lag.is_some() == offset.start_offset.is_some(),
+    };
+    Ok(offsets.into_iter().map(position).collect())
+}
+
 /// Returns the next offset to consume in each partition. That offset is past the committed offset if retention has
 /// deleted unconsumed records.
 async fn next_offsets<'a>(
@@ -237,6 +265,9 @@ fn format_description(group: &GroupDescription) -> String {
     }
     let (coordinator, members) = (&group.coordinator, group.members.len());
     text.push_str(&format!("  coordinator {coordinator}  members {members}  type {}\n", group.group_type));
+    if group.group_type == share_groups::SHARE {
+        return text + &format_share_tables(group);
+    }
     let mut table =
         Table::new(&["TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "TIME-LAG", "MEMBER", "CLIENT", "HOST"]);
     let member_columns = |id: Option<&str>| {
@@ -267,4 +298,28 @@ fn format_description(group: &GroupDescription) -> String {
     }
     text.push_str(&table.to_string());
     text
+}
+
+/// Lists the partitions and the members separately, because several members may share a partition.
+fn format_share_tables(group: &GroupDescription) -> String {
+    let mut partitions = Table::new(&["TOPIC", "PARTITION", "START", "END", "LAG"]);
+    for Position { topic, partition, committed, end, lag, available, .. } in &group.positions {
+        let or_unknown = |value| if *available { or_empty(value) } else { "unknown".to_owned() };
+        partitions.row([
+            topic.clone(),
+            partition.to_string(),
+            or_empty(*committed),
+            or_unknown(*end),
+            or_unknown(*lag),
+        ]);
+    }
+    if group.members.is_empty() {
+        return partitions.to_string();
+    }
+    let mut members = Table::new(&["MEMBER", "CLIENT", "HOST", "ASSIGNMENT"]);
+    for Member { member_id, client_id, host, assigned, .. } in &group.members {
+        let topics: Vec<_> = assigned.iter().map(|(topic, indexes)| format!("{topic}:{}", commas(indexes))).collect();
+        members.row([member_id.clone(), client_id.clone(), host.clone(), topics.join(";")]);
+    }
+    format!("{partitions}\n{members}")
 }

@@ -1,4 +1,4 @@
-//! `ottla group reset`: resets a group's committed offsets.
+//! `ottla group reset`: resets a consumer group's committed offsets, or a share group's start offsets.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use security::escape;
 use serde::Serialize;
 
 use super::arguments::{GroupResetArgs, ResetTarget};
-use crate::admin::{groups, partition_args};
+use crate::admin::{groups, partition_args, share_groups};
 use crate::error::{Failure, Outcome};
 use crate::table::Table;
 use crate::terminal_output::{or_empty, print_as};
@@ -30,19 +30,20 @@ struct OffsetChange {
 }
 
 pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
-    let GroupResetArgs { group, to, topics, dry_run, output } = args;
-    let member_count = match groups::describe(cluster, group).await {
-        Ok(found) => found.members.len(),
+    let GroupResetArgs { group, to, topics, share, dry_run, output } = args;
+    let (member_count, is_share_group) = match share_groups::describe_any(cluster, group).await {
+        Ok(found) if *share && !found.is_share_group() => {
+            return Err(Failure::Input(format!("group {group} is not a share group; omit --share, or use another ID")));
+        }
+        Ok(found) => (found.members.len(), found.is_share_group()),
         // If topics are named, the group need not exist: this sets the starting offsets of a future group.
-        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && !topics.is_empty() => 0,
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) && !topics.is_empty() => (0, *share),
         Err(error) => return Err(error.into()),
     };
     if member_count > 0 && !dry_run {
         ClientError::check(format!("group {group}"), ErrorCode::NON_EMPTY_GROUP, None)?;
     }
-    let committed = fetch_committed(cluster, group, None).await?;
-    let committed: BTreeMap<TopicPartition, i64> =
-        committed.into_iter().map(|(topic_partition, committed)| (topic_partition, committed.offset)).collect();
+    let committed = current_offsets(cluster, group, is_share_group).await?;
     let partitions = match topics.is_empty() {
         true => committed.keys().cloned().collect(),
         false => partition_args::resolve(cluster, topics.iter().map(String::as_str)).await?,
@@ -60,7 +61,10 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
             .iter()
             .map(|change| (TopicPartition::new(change.topic.as_str(), change.partition), change.to))
             .collect();
-        groups::commit(cluster, group, &offsets).await?;
+        match is_share_group {
+            true => share_groups::reset(cluster, group, &offsets).await?,
+            false => groups::commit(cluster, group, &offsets).await?,
+        }
     }
     print_as(*output, &changes, |changes| format_changes(changes))?;
     for OffsetChange { topic, partition, warning, .. } in &changes {
@@ -76,6 +80,22 @@ pub(super) async fn run(cluster: &Cluster, args: &GroupResetArgs) -> Outcome {
         eprintln!("reset the offsets of group {} for {} partition{plural}", escape::line(group), changes.len());
     }
     Ok(())
+}
+
+async fn current_offsets(
+    cluster: &Cluster,
+    group: &str,
+    is_share_group: bool,
+) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
+    if is_share_group {
+        let offsets = share_groups::offsets(cluster, group).await?.into_iter();
+        return Ok(offsets.filter_map(|(key, offset)| Some((key, offset.start_offset?))).collect());
+    }
+    Ok(fetch_committed(cluster, group, None)
+        .await?
+        .into_iter()
+        .map(|(key, committed)| (key, committed.offset))
+        .collect())
 }
 
 async fn plan(

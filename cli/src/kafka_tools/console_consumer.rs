@@ -58,13 +58,7 @@ pub(crate) async fn run_with_schemas(parsed: &ParsedArgs) -> Outcome {
 }
 
 async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
-    let file = Properties::load(parsed.value("command-config")?)?;
-    let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
-    let mut settings = file.add(parsed.values("command-property"))?.resolve()?;
-    // If the file's `group.id` is a config provider reference (`${...}`), compare its resolved value with `--group`.
-    let from_file = raw_group_id
-        .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
-    check_single_group([from_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;
+    let mut settings = client_properties(parsed)?;
     let mut args = read_args(parsed, &mut settings)?;
     *args.settings = read_settings(parsed, &mut settings)?;
     let formatter = Formatter::new(parsed, formatter)?;
@@ -84,6 +78,18 @@ async fn consume_and_print(parsed: &ParsedArgs, formatter: &str) -> Outcome {
         print_text("shutdown_complete\n")?;
     }
     outcome
+}
+
+/// Loads the client properties from the config file and the command line.
+pub(super) fn client_properties(parsed: &ParsedArgs) -> Result<Properties, Failure> {
+    let file = Properties::load(parsed.value("command-config")?)?;
+    let raw_group_id = file.get("group.id").map(|id| id.trim().to_owned());
+    let settings = file.add(parsed.values("command-property"))?.resolve()?;
+    // If the file's `group.id` is a config provider reference (`${...}`), compare its resolved value with `--group`.
+    let from_file = raw_group_id
+        .and_then(|id| if id.contains("${") { settings.get("group.id").map(str::to_owned) } else { Some(id) });
+    check_single_group([from_file.as_deref(), settings.get("group.id"), parsed.value("group")?])?;
+    Ok(settings)
 }
 
 /// Fails if the config file, the command-line properties and `--group` specify different group IDs.

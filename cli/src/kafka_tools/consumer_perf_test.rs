@@ -44,7 +44,7 @@ const HEADINGS: &str = "start.time, end.time, data.consumed.in.MB, MB.sec, data.
                         rebalance.time.ms, fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec\n";
 
 /// Returns the number of records to consume.
-fn count(parsed: &ParsedArgs) -> Result<u64, Failure> {
+pub(super) fn record_count(parsed: &ParsedArgs) -> Result<u64, Failure> {
     let usage_error = || {
         let text = "Exactly one of the following arguments is required: [messages], [num-records]";
         Failure::Usage(text.into())
@@ -74,7 +74,7 @@ pub(crate) async fn run(parsed: &ParsedArgs) -> Outcome {
     }
     let mut settings =
         Properties::load(parsed.value("command-config")?)?.add(parsed.values("command-property"))?.resolve()?;
-    let count = count(parsed)?;
+    let count = record_count(parsed)?;
     let record_timeout = Duration::from_millis(parsed.number("timeout")?.unwrap_or(DEFAULT_TIMEOUT_MS));
     let protocol = group_protocol(settings.take("group.protocol").as_deref())?;
     let cluster = connect_with(parsed.required("bootstrap-server")?, &mut settings).await?;

@@ -78,6 +78,16 @@ impl RecordFormat {
 
     /// Writes one record. Fails on a write error or if a field cannot be deserialized.
     pub(crate) fn write(&self, out: &mut dyn Write, record: &FetchedRecord) -> io::Result<()> {
+        self.write_delivery(out, record, None)
+    }
+
+    /// Like `write`, with the delivery count that a share consumer gets.
+    pub(crate) fn write_delivery(
+        &self,
+        out: &mut dyn Write,
+        record: &FetchedRecord,
+        count: Option<i16>,
+    ) -> io::Result<()> {
         let mut columns: Vec<Cow<'_, [u8]>> = Vec::new();
         if self.timestamp {
             columns.push(match record.timestamp_type {
@@ -93,8 +103,10 @@ impl RecordFormat {
         };
         column(self.partition, &|| format!("Partition:{}", record.partition));
         column(self.offset, &|| format!("Offset:{}", record.offset));
-        // Always print the delivery count and the leader epoch as NOT_PRESENT, as Kafka's console consumer does.
-        column(self.delivery, &|| "Delivery:NOT_PRESENT".into());
+        column(self.delivery, &|| {
+            count.map_or_else(|| "Delivery:NOT_PRESENT".into(), |count| format!("Delivery:{count}"))
+        });
+        // Always print the leader epoch as NOT_PRESENT, as Kafka's console consumers do.
         column(self.epoch, &|| "Epoch:NOT_PRESENT".into());
         if self.headers {
             columns.push(Cow::Owned(self.headers(record)?));

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use client::FetchedRecord;
+use client::{AcquiredRecord, FetchedRecord};
 use protocol::records::TimestampType;
 use readable::{Coordinator, DecodedRecord};
 
@@ -13,7 +13,8 @@ use crate::error::Failure;
 use crate::properties::Properties;
 
 /// The current and former Java packages of the formatter classes.
-const PACKAGES: [&str; 8] = [
+const PACKAGES: [&str; 9] = [
+    "org.apache.kafka.tools.consumer.group.share.",
     "org.apache.kafka.tools.consumer.",
     "kafka.tools.",
     "io.confluent.kafka.formatter.",
@@ -37,6 +38,8 @@ pub(crate) enum Formatter {
     Groups,
     /// Transactions in `__transaction_state`.
     Transactions,
+    /// Share partitions in `__share_group_state`.
+    ShareState,
 }
 
 impl Formatter {
@@ -61,13 +64,14 @@ impl Formatter {
             Some("OffsetsMessageFormatter") => Formatter::Offsets,
             Some("GroupMetadataMessageFormatter") => Formatter::Groups,
             Some("TransactionLogMessageFormatter") => Formatter::Transactions,
+            Some("ShareGroupStateMessageFormatter") => Formatter::ShareState,
             _ => {
                 return Err(Failure::Input(format!(
                     "{class} is a Java class, which cannot be loaded; use DefaultMessageFormatter, \
                      LoggingMessageFormatter, NoOpMessageFormatter, AvroMessageFormatter, \
                      JsonSchemaMessageFormatter, ProtobufMessageFormatter, OffsetsMessageFormatter, \
-                     GroupMetadataMessageFormatter or TransactionLogMessageFormatter, or `ottla consume --json` \
-                     for JSON output"
+                     GroupMetadataMessageFormatter, ShareGroupStateMessageFormatter or \
+                     TransactionLogMessageFormatter, or `ottla consume --json` for JSON output"
                 )));
             }
         };
@@ -92,6 +96,15 @@ impl Formatter {
             Formatter::Offsets => write_coordinator_record(out, record, Coordinator::Group, false),
             Formatter::Groups => write_coordinator_record(out, record, Coordinator::Group, true),
             Formatter::Transactions => write_coordinator_record(out, record, Coordinator::Transaction, false),
+            Formatter::ShareState => write_coordinator_record(out, record, Coordinator::Share, false),
+        }
+    }
+
+    /// Like `write`, for a record of a share consumer.
+    pub(crate) fn write_acquired(&self, out: &mut dyn Write, acquired: &AcquiredRecord) -> io::Result<()> {
+        match self {
+            Formatter::Default(format) => format.write_delivery(out, &acquired.record, Some(acquired.delivery_count)),
+            other => other.write(out, &acquired.record),
         }
     }
 }
@@ -108,7 +121,7 @@ fn write_coordinator_record(
         io::Error::new(io::ErrorKind::InvalidData, text)
     })?;
     let is_wanted = |decoded: &DecodedRecord| match (coordinator, wants_groups) {
-        (Coordinator::Transaction, _) => true,
+        (Coordinator::Transaction | Coordinator::Share, _) => true,
         (Coordinator::Group, true) => decoded.is_group(),
         (Coordinator::Group, false) => decoded.is_offset(),
     };

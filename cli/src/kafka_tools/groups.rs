@@ -13,10 +13,10 @@ pub(crate) const FLAGS: &[Flag] = &[
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
     switch("list", "List groups of every type"),
-    value("group-type", "type", "Filter by group type: classic or consumer"),
+    value("group-type", "type", "Filter by group type: classic, consumer or share"),
     value("protocol", "name", "Filter by protocol type"),
     switch("consumer", "List only consumer groups"),
-    switch("share", "List only share groups (Ottla has none)"),
+    switch("share", "List only share groups"),
     switch("streams", "List only streams groups (Ottla has none)"),
 ];
 

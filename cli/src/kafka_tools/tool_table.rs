@@ -2,9 +2,10 @@
 
 use super::{
     KafkaTool, Runner, acls, broker_api_versions, client_metrics, cluster, configs, console_consumer, console_producer,
-    consumer_groups, consumer_perf_test, cub_kafka_ready, delegation_tokens, delete_records, dump_log, e2e_latency,
-    features, get_offsets, groups, leader_election, log_dirs, metadata_quorum, producer_perf_test, reassign_partitions,
-    server_start, storage, topics, transactions, verifiable_consumer, verifiable_producer,
+    console_share_consumer, consumer_groups, consumer_perf_test, cub_kafka_ready, delegation_tokens, delete_records,
+    dump_log, e2e_latency, features, get_offsets, groups, leader_election, log_dirs, metadata_quorum,
+    producer_perf_test, reassign_partitions, server_start, share_consumer_perf_test, share_groups, storage, topics,
+    transactions, verifiable_consumer, verifiable_producer,
 };
 
 /// Declares a stub for an unimplemented tool. The stub fails and prints `alternative`, which says what to use instead.
@@ -94,10 +95,12 @@ pub(crate) static KAFKA_TOOLS: &[KafkaTool] = &[
         flags: console_producer::FLAGS,
         runner: Runner::Online(|parsed| Box::pin(console_producer::run(parsed))),
     },
-    stub(
-        "kafka-console-share-consumer",
-        "share groups are not supported; use kafka-console-consumer --group to read with a consumer group",
-    ),
+    KafkaTool {
+        name: "kafka-console-share-consumer",
+        purpose: "consume records as a member of a share group and print them",
+        flags: console_share_consumer::FLAGS,
+        runner: Runner::Online(|parsed| Box::pin(console_share_consumer::run(parsed))),
+    },
     KafkaTool {
         name: "kafka-consumer-groups",
         purpose: "list, describe, reset and delete consumer groups",
@@ -230,7 +233,18 @@ pub(crate) static KAFKA_TOOLS: &[KafkaTool] = &[
         flags: server_start::STOP_FLAGS,
         runner: Runner::Offline(server_start::stop),
     },
-    stub("kafka-share-groups", "share groups are not supported; use kafka-consumer-groups for consumer groups"),
+    KafkaTool {
+        name: "kafka-share-consumer-perf-test",
+        purpose: "measure the throughput of a share group",
+        flags: share_consumer_perf_test::FLAGS,
+        runner: Runner::Online(|parsed| Box::pin(share_consumer_perf_test::run(parsed))),
+    },
+    KafkaTool {
+        name: "kafka-share-groups",
+        purpose: "list, describe, reset and delete share groups",
+        flags: share_groups::FLAGS,
+        runner: Runner::Online(|parsed| Box::pin(share_groups::run(parsed))),
+    },
     KafkaTool {
         name: "kafka-storage",
         purpose: "format log directories with a cluster ID, generate an ID (random-uuid), or inspect directories (info)",

@@ -11,8 +11,9 @@ use super::quorum::{Voter, VoterState};
 
 const CHECK: &str = "failure";
 /// Internal topics and a description of their contents.
-const INTERNAL_TOPICS: [(&str, &str); 3] = [
+const INTERNAL_TOPICS: [(&str, &str); 4] = [
     ("__consumer_offsets", "consumer group offsets"),
+    ("__share_group_state", "share group state"),
     ("__transaction_state", "transaction state"),
     ("_schemas", "schemas"),
 ];

@@ -7,6 +7,7 @@
 //! keys, `topic_config_values.rs` normalizes topic settings, and `topic_plan.rs` compares a topic with the existing one. `providers.rs`
 //! resolves Kafka's config provider references, and `strimzi/` converts Strimzi's clusters into Helm values. Nothing here connects to a cluster.
 
+mod duration;
 mod kubernetes;
 pub mod properties;
 pub mod providers;
@@ -20,6 +21,7 @@ mod unknown_keys;
 mod users;
 mod yaml;
 
+pub use duration::parse_duration_ms;
 pub use sources::{Source, SourceError, read_file, read_limited, read_path, read_stream};
 pub use text_encoding::{decode, is_blank, is_utf16, lines, trim_trailing_blank_lines};
 pub use topic_config_values::canonical;

@@ -1,4 +1,4 @@
-//! Decodes the records of `__consumer_offsets` and `__transaction_state` to JSON.
+//! Decodes the records of `__consumer_offsets`, `__transaction_state` and `__share_group_state` to JSON.
 
 use std::ops::RangeInclusive;
 
@@ -22,6 +22,8 @@ pub enum Coordinator {
     Group,
     /// The transaction coordinator (`__transaction_state`).
     Transaction,
+    /// The share coordinator (`__share_group_state`).
+    Share,
 }
 
 /// A decoded record, with the type and version that prefix its key and value.
@@ -60,6 +62,7 @@ impl Coordinator {
         match name {
             "__consumer_offsets" => Some(Coordinator::Group),
             "__transaction_state" => Some(Coordinator::Transaction),
+            "__share_group_state" => Some(Coordinator::Share),
             _ => None,
         }
     }
@@ -71,9 +74,11 @@ impl Coordinator {
             }
             (Coordinator::Group, OFFSET) => RecordType::of::<OffsetCommitKey, OffsetCommitValue>(),
             (Coordinator::Group, GROUP) => RecordType::of::<GroupMetadataKey, GroupMetadataValue>(),
-            (Coordinator::Group, _) => return consumer_group_record_type(key_type),
+            (Coordinator::Group, _) => return heartbeat_group_record_type(key_type),
             (Coordinator::Transaction, 0) => RecordType::of::<TransactionLogKey, TransactionLogValue>(),
-            (Coordinator::Transaction, _) => return None,
+            (Coordinator::Share, 0) => RecordType::of::<internal::ShareSnapshotKey, internal::ShareSnapshotValue>(),
+            (Coordinator::Share, 1) => RecordType::of::<internal::ShareUpdateKey, internal::ShareUpdateValue>(),
+            (Coordinator::Transaction | Coordinator::Share, _) => return None,
         };
         Some(found)
     }
@@ -109,8 +114,8 @@ impl Coordinator {
     }
 }
 
-/// The record types of consumer protocol groups (KIP-848).
-fn consumer_group_record_type(key_type: i16) -> Option<RecordType> {
+/// The record types of consumer protocol groups (KIP-848) and share groups (KIP-932).
+fn heartbeat_group_record_type(key_type: i16) -> Option<RecordType> {
     use internal::*;
     Some(match key_type {
         3 => RecordType::of::<ConsumerGroupMetadataKey, ConsumerGroupMetadataValue>(),
@@ -119,6 +124,12 @@ fn consumer_group_record_type(key_type: i16) -> Option<RecordType> {
         6 => RecordType::of::<ConsumerGroupTargetAssignmentMetadataKey, ConsumerGroupTargetAssignmentMetadataValue>(),
         7 => RecordType::of::<ConsumerGroupTargetAssignmentMemberKey, ConsumerGroupTargetAssignmentMemberValue>(),
         8 => RecordType::of::<ConsumerGroupCurrentMemberAssignmentKey, ConsumerGroupCurrentMemberAssignmentValue>(),
+        10 => RecordType::of::<ShareGroupMemberMetadataKey, ShareGroupMemberMetadataValue>(),
+        11 => RecordType::of::<ShareGroupMetadataKey, ShareGroupMetadataValue>(),
+        12 => RecordType::of::<ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue>(),
+        13 => RecordType::of::<ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue>(),
+        14 => RecordType::of::<ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue>(),
+        15 => RecordType::of::<ShareGroupStatePartitionMetadataKey, ShareGroupStatePartitionMetadataValue>(),
         16 => RecordType::of::<ConsumerGroupRegularExpressionKey, ConsumerGroupRegularExpressionValue>(),
         _ => return None,
     })

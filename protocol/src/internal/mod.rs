@@ -6,6 +6,8 @@
 mod consumer_group;
 mod consumer_offsets;
 mod consumer_protocol;
+mod share_group;
+mod share_state;
 mod transaction_state;
 
 use std::ops::RangeInclusive;
@@ -24,6 +26,14 @@ pub use consumer_group::{
 };
 pub use consumer_offsets::{GroupMetadataKey, GroupMetadataValue, MemberMetadata, OffsetCommitKey, OffsetCommitValue};
 pub use consumer_protocol::{ConsumerProtocolAssignment, ConsumerProtocolSubscription, TopicPartition};
+pub use share_group::{
+    ShareGroupCurrentMemberAssignmentKey, ShareGroupCurrentMemberAssignmentValue, ShareGroupMemberMetadataKey,
+    ShareGroupMemberMetadataValue, ShareGroupMetadataKey, ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey,
+    ShareGroupStatePartitionMetadataValue, ShareGroupTargetAssignmentMemberKey, ShareGroupTargetAssignmentMemberValue,
+    ShareGroupTargetAssignmentMetadataKey, ShareGroupTargetAssignmentMetadataValue, SharedTopicPartition,
+    SharedTopicPartitions, TopicInfo, TopicPartitionsInfo,
+};
+pub use share_state::{ShareSnapshotKey, ShareSnapshotValue, ShareUpdateKey, ShareUpdateValue, StateBatch};
 pub use transaction_state::{PartitionsSchema, TransactionLogKey, TransactionLogValue};
 
 use crate::api::{Message, recode};
@@ -128,6 +138,22 @@ all! {
     ConsumerGroupTargetAssignmentMetadataValue
     ConsumerProtocolSubscription
     ConsumerProtocolAssignment
+    ShareGroupCurrentMemberAssignmentKey
+    ShareGroupCurrentMemberAssignmentValue
+    ShareGroupMemberMetadataKey
+    ShareGroupMemberMetadataValue
+    ShareGroupMetadataKey
+    ShareGroupMetadataValue
+    ShareGroupStatePartitionMetadataKey
+    ShareGroupStatePartitionMetadataValue
+    ShareGroupTargetAssignmentMemberKey
+    ShareGroupTargetAssignmentMemberValue
+    ShareGroupTargetAssignmentMetadataKey
+    ShareGroupTargetAssignmentMetadataValue
+    ShareSnapshotKey
+    ShareSnapshotValue
+    ShareUpdateKey
+    ShareUpdateValue
     TransactionLogKey
     TransactionLogValue
 }

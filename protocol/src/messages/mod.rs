@@ -1,7 +1,7 @@
 //! One module per API, declaring its request and response in every released version up to Kafka 4.3.
 //!
 //! Versions that Kafka marks as unstable are omitted, because their layout may still change. `prepare_join`,
-//! `remove_nodes` and `fence_standalone` are Ottla's own APIs, and are not part of [`ALL`].
+//! `remove_nodes`, `fence_standalone` and `share_state` are Ottla's own APIs, and are not part of [`ALL`].
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -72,6 +72,7 @@ pub mod share_acknowledge;
 pub mod share_fetch;
 pub mod share_group_describe;
 pub mod share_group_heartbeat;
+pub mod share_state;
 pub mod streams_group_describe;
 pub mod streams_group_heartbeat;
 pub mod sync_group;

@@ -81,6 +81,10 @@ fn messages_match_kafka_schemas() {
         let mut released: Vec<i16> = Vec::new();
         for (release, schemas) in RELEASES.iter().zip(&releases) {
             let Some(schema) = schemas.get(message.info.name) else { continue };
+            // Share groups did not work yet in Kafka 3.9, and this record gained a field before they did.
+            if (*release, message.info.name) == ("3.9.1", "ShareGroupMetadataValue") {
+                continue;
+            }
             let versions = schemas[message.versions_schema].stable_versions();
             // Since Kafka 4.1, a record key's version prefix is stored in the schema's API key field.
             match schema.api_key.filter(|_| message.key.is_none() && message.info.name.ends_with("Key")) {

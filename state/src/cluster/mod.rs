@@ -73,6 +73,7 @@ pub use scram_store::{SCRAM_ITERATIONS, SCRAM_MECHANISMS, SCRAM_USERS_MAX};
 pub use snapshot::{InvalidRecord, Record};
 pub use token_store::TOKENS_MAX;
 pub use topic_name::{
-    MAX_TOPIC_NAME_LENGTH, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, check_topic_name, is_internal,
+    MAX_TOPIC_NAME_LENGTH, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC, check_topic_name,
+    is_internal,
 };
 pub use topics::{MAX_PARTITIONS_PER_COMMAND, too_many_partitions};

@@ -11,10 +11,13 @@ pub const MAX_TOPIC_NAME_LENGTH: usize = 249;
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic in which transaction coordinators store transaction state.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic in which share coordinators store the delivery state of share groups.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+
 /// The topic in which the Schema Registry stores schemas. Third-party registries use the same name.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// Topics that coordinators keep their state in.
-const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, "__share_group_state"];
+const INTERNAL_TOPICS: [&str; 3] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC, SHARE_STATE_TOPIC];
 
 /// Whether `name` is an internal topic that holds coordinator state.
 pub fn is_internal(name: &str) -> bool {

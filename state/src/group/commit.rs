@@ -130,7 +130,7 @@ fn to_txn_error(error: ErrorCode) -> ErrorCode {
     }
 }
 
-fn fail_all(topics: Vec<CommitTopic>, error: ErrorCode) -> Vec<CommitTopicResult> {
+pub(super) fn fail_all(topics: Vec<CommitTopic>, error: ErrorCode) -> Vec<CommitTopicResult> {
     let fail = |topic: CommitTopic| CommitTopicResult {
         partitions: topic.partitions.iter().map(|partition| (partition.partition_index, error)).collect(),
         name: topic.name,

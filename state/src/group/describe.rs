@@ -8,6 +8,7 @@ use super::classic::ClassicGroup;
 use super::consumer::Member;
 use super::group_state::ClassicGroupState;
 use super::registry::GroupRegistry;
+use super::share::ShareGroups;
 use super::{
     DescribedConsumer, DescribedConsumerGroup, DescribedGroup, DescribedMember, GroupConfig, GroupCounts, ListRequest,
     ListedGroup,
@@ -16,6 +17,7 @@ use super::{
 /// Kafka's group type names (KIP-848).
 const CLASSIC: &str = "classic";
 const CONSUMER: &str = "consumer";
+const SHARE: &str = "share";
 
 /// Describes a classic group. A missing group or a consumer protocol group is reported as Dead.
 pub(super) fn describe(groups: &GroupRegistry, group_id: &str) -> DescribedGroup {
@@ -77,7 +79,7 @@ fn describe_members(classic: &ClassicGroup, protocol: Option<&str>) -> Vec<Descr
 }
 
 /// Lists the groups that match the filters. Unknown state or type names match nothing.
-pub(super) fn list(groups: &GroupRegistry, request: &ListRequest) -> Vec<ListedGroup> {
+pub(super) fn list(groups: &GroupRegistry, share_groups: &ShareGroups, request: &ListRequest) -> Vec<ListedGroup> {
     let matches =
         |filter: &[String], name: &str| filter.is_empty() || filter.iter().any(|f| f.eq_ignore_ascii_case(name));
     let listed = groups.iter().map(|(group_id, entry)| match &entry.consumer {
@@ -94,9 +96,16 @@ pub(super) fn list(groups: &GroupRegistry, request: &ListRequest) -> Vec<ListedG
             group_type: CLASSIC,
         },
     });
+    let shared = share_groups.iter().map(|(group_id, group)| ListedGroup {
+        group_id: group_id.clone(),
+        protocol_type: SHARE.to_owned(),
+        state: group.state(),
+        group_type: SHARE,
+    });
     let matches_filters = |group: &ListedGroup| {
         matches(&request.types_filter, group.group_type) && matches(&request.states_filter, group.state)
     };
+    let listed = listed.chain(shared);
     listed.filter(matches_filters).collect()
 }
 

@@ -17,8 +17,8 @@
 //!   several. Splitting is safe except for a protocol migration, whose records always fit in one batch.
 //! - When the state machine is dropped, the caller must respond to the requests that are still parked.
 //!
-//! `Machine::handle` dispatches each request to `classic/` or `consumer_heartbeat` (membership), `commit`, `fetch` or
-//! `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
+//! `Machine::handle` dispatches each request to `classic/`, `consumer_heartbeat` or `share/` (membership), `commit`,
+//! `fetch` or `describe`. `expire` runs the timers of due groups and the offset expiration in `expiry`.
 
 mod assignor;
 mod call_context;
@@ -38,6 +38,7 @@ mod record;
 mod registry;
 mod request;
 mod response;
+mod share;
 #[cfg(test)]
 mod tests;
 mod topic_metadata;
@@ -54,12 +55,15 @@ pub use rebalance_event::{RebalanceEvent, RebalanceReason, RebalanceStage};
 pub use record::*;
 pub use request::*;
 pub use response::*;
+pub use share::{ShareGroup, ShareGroupOperation, ShareHeartbeatRequest, ShareHeartbeatResponse, ShareMember};
 pub use topic_metadata::{PatternCompiler, TopicMatcher, TopicVisibility, Topics};
 
+use crate::cluster::ApiError;
 use crate::coordinator_trait::{Footprint, Headroom, Machine, Now, Output, ReplyTo};
 use call_context::CallContext;
 use expiry::Sweep;
 use registry::{GroupEntry, GroupRegistry, Growth};
+use share::ShareGroups;
 
 /// The limit on the record bytes that one `expire` call produces. Once it is exceeded, the remaining groups with
 /// expired timers wait for the next call. The last group handled can overshoot by about `max_record_bytes`; even then
@@ -72,7 +76,9 @@ pub struct GroupCoordinator {
     config: GroupConfig,
     /// Compiles the regular expressions in subscriptions. If `None`, such subscriptions are rejected.
     compile_pattern: Option<PatternCompiler>,
+    /// The classic and consumer protocol groups.
     groups: GroupRegistry,
+    share_groups: ShareGroups,
     /// The IDs of the groups that have pending transactional offsets, keyed by the transaction's producer ID.
     open_transactions: BTreeMap<i64, BTreeSet<Arc<str>>>,
     /// The number of records applied so far. Each offset commit is stored with this number, which tells which of two
@@ -117,6 +123,8 @@ impl GroupCoordinator {
                 }
             });
         }
+        self.share_groups
+            .on_loaded(now.monotonic_ms + u64::from(self.config.share_max_session_timeout_ms.unsigned_abs()));
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
     }
 
@@ -130,9 +138,9 @@ impl GroupCoordinator {
         group_ids.iter().map(|group_id| describe::describe(&self.groups, group_id)).collect()
     }
 
-    /// Lists the groups that match the filters, in ID order.
+    /// Lists the groups that match the filters.
     pub fn list(&self, request: &ListRequest) -> Vec<ListedGroup> {
-        describe::list(&self.groups, request)
+        describe::list(&self.groups, &self.share_groups, request)
     }
 
     /// Counts the current groups, members and offsets by scanning all of them.
@@ -176,6 +184,47 @@ impl GroupCoordinator {
         let response = decide(&mut self.groups, &mut ctx);
         ctx.reply(reply_to, response);
         out
+    }
+
+    /// Runs `decide` with access to the share groups and all other groups.
+    fn with_share_groups<F>(&mut self, now: Now, reply_to: ReplyTo, decide: F) -> Output<Self>
+    where
+        F: FnOnce(&mut ShareGroups, &mut GroupRegistry, &mut CallContext<'_>) -> GroupResponse,
+    {
+        let mut out = Output::default();
+        let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut out };
+        match decide(&mut self.share_groups, &mut self.groups, &mut ctx) {
+            // A heartbeat that changes nothing must not wait for the log, or slow replication would expire members.
+            response @ GroupResponse::ShareHeartbeat(Ok(ShareHeartbeatResponse { assignment: None, .. }))
+                if ctx.out.records.is_empty() =>
+            {
+                ctx.reply_now(reply_to, response);
+            }
+            response => ctx.reply(reply_to, response),
+        }
+        out
+    }
+
+    /// Returns the rejection of a request that would create a group of another type with the ID of a share group.
+    fn share_group_conflict(&self, request: &GroupRequest) -> Option<GroupResponse> {
+        let not_found = ErrorCode::GROUP_ID_NOT_FOUND;
+        let is_share_group = |group_id| self.share_groups.contains(group_id);
+        Some(match request {
+            GroupRequest::Join(request) if is_share_group(&request.group_id) => {
+                GroupResponse::Join(join_error_response(ErrorCode::INCONSISTENT_GROUP_PROTOCOL, &request.member_id))
+            }
+            GroupRequest::ConsumerHeartbeat(request) if is_share_group(&request.group_id) => {
+                let message = format!("Group {} is not a consumer group.", request.group_id);
+                GroupResponse::ConsumerHeartbeat(heartbeat_error_response(ApiError::new(not_found, message)))
+            }
+            GroupRequest::OffsetCommit(request) if is_share_group(&request.group_id) => {
+                GroupResponse::OffsetCommit(commit::fail_all(request.topics.clone(), not_found))
+            }
+            GroupRequest::TxnOffsetCommit(request) if is_share_group(&request.group_id) => {
+                GroupResponse::TxnOffsetCommit(commit::fail_all(request.topics.clone(), not_found))
+            }
+            _ => return None,
+        })
     }
 
     fn join(&mut self, now: Now, reply_to: ReplyTo, request: &JoinRequest) -> Output<Self> {
@@ -419,6 +468,9 @@ impl Machine for GroupCoordinator {
 
     fn handle(&mut self, now: Now, reply_to: ReplyTo, request: GroupRequest) -> Output<Self> {
         self.sweep.start(now.monotonic_ms, self.config.offsets_retention_check_interval_ms);
+        if let Some(rejection) = self.share_group_conflict(&request) {
+            return self.with_registry(now, reply_to, |_, _| rejection);
+        }
         match request {
             GroupRequest::Join(request) => self.join(now, reply_to, &request),
             GroupRequest::Sync(request) => self.sync(now, reply_to, request),
@@ -442,24 +494,37 @@ impl Machine for GroupCoordinator {
                 let describe = |group_id: &String| describe::describe_consumer_group(groups, group_id, ctx.config);
                 GroupResponse::ConsumerDescribe(group_ids.iter().map(describe).collect())
             }),
+            GroupRequest::ShareHeartbeat(request) => self.with_share_groups(now, reply_to, |shared, others, ctx| {
+                GroupResponse::ShareHeartbeat(shared.heartbeat(&request, others, ctx))
+            }),
+            GroupRequest::ShareGroup(group_id, operation) => {
+                self.with_share_groups(now, reply_to, |shared, others, ctx| {
+                    GroupResponse::ShareGroup(shared.operate(&group_id, &operation, others, ctx))
+                })
+            }
             GroupRequest::Describe(group_ids) => {
                 let described = self.describe(&group_ids);
                 self.with_registry(now, reply_to, |_, _| GroupResponse::Describe(described))
             }
             GroupRequest::List(request) => {
-                self.with_registry(now, reply_to, |groups, _| GroupResponse::List(describe::list(groups, &request)))
+                let listed = self.list(&request);
+                self.with_registry(now, reply_to, |_, _| GroupResponse::List(listed))
             }
             GroupRequest::Totals => self.with_registry(now, reply_to, |groups, ctx| {
                 GroupResponse::Totals(describe::count(groups), *ctx.totals)
             }),
-            GroupRequest::DeleteGroups(group_ids) => self.with_registry(now, reply_to, |groups, ctx| {
+            GroupRequest::DeleteGroups(group_ids) => self.with_share_groups(now, reply_to, |shared, groups, ctx| {
                 let mut delete = |group_id: String| {
-                    let error = commit::delete_group(groups, &group_id, ctx);
+                    let error = match shared.contains(&group_id) {
+                        true => shared.delete(&group_id, ctx),
+                        false => commit::delete_group(groups, &group_id, ctx),
+                    };
                     (group_id, error)
                 };
                 GroupResponse::DeleteGroups(group_ids.into_iter().map(&mut delete).collect())
             }),
-            GroupRequest::TopicsDeleted(topics) => self.with_registry(now, reply_to, |groups, ctx| {
+            GroupRequest::TopicsDeleted(topics) => self.with_share_groups(now, reply_to, |shared, groups, ctx| {
+                shared.on_topics_deleted(&topics.iter().map(|(_, topic_id)| *topic_id).collect(), ctx);
                 commit::delete_topic_offsets(groups, &topics, ctx);
                 GroupResponse::TopicsDeleted
             }),
@@ -489,12 +554,16 @@ impl Machine for GroupCoordinator {
             }
         }
         let mut ctx = CallContext { now, config: &self.config, totals: &mut self.totals, out: &mut output };
+        self.share_groups.expire(&mut ctx);
         self.sweep.step(&self.groups, &mut ctx);
         output
     }
 
     fn next_deadline_ms(&self) -> Option<u64> {
-        self.groups.next_wake_ms().into_iter().chain(self.sweep.next_ms()).min()
+        [self.groups.next_wake_ms(), self.share_groups.next_deadline_ms(), self.sweep.next_ms()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     fn apply(&mut self, record: &GroupRecord) {
@@ -512,11 +581,16 @@ impl Machine for GroupCoordinator {
             GroupRecord::TxnEnd { producer_id, committed } => self.apply_txn_marker(*producer_id, *committed),
             GroupRecord::GroupMetadata { group_id, value } => self.apply_metadata(group_id, value.as_ref()),
             GroupRecord::Consumer { group_id, record } => self.apply_consumer(group_id, record),
+            GroupRecord::Share { group_id, record } => self.share_groups.apply(group_id, record),
         }
     }
 
     fn footprint(&self) -> Footprint {
-        self.groups.footprint
+        let (others, shared) = (self.groups.footprint, self.share_groups.footprint);
+        Footprint {
+            total_bytes: others.total_bytes + shared.total_bytes,
+            largest_bytes: others.largest_bytes.max(shared.largest_bytes),
+        }
     }
 
     fn set_headroom(&mut self, headroom: Headroom) {

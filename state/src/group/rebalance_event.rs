@@ -9,7 +9,7 @@ pub struct RebalanceEvent {
     pub group_id: String,
     /// What happened.
     pub stage: RebalanceStage,
-    /// The generation of a classic group, or the group epoch of a consumer group.
+    /// The generation of a classic group, or the group epoch of a consumer or share group.
     pub epoch: i32,
     /// The number of members after the event.
     pub members: usize,
@@ -24,6 +24,8 @@ pub enum RebalanceStage {
     Completed,
     /// A consumer group (KIP-848) bumped its epoch. Members then reconcile one by one, so no completion is reported.
     EpochBumped(RebalanceReason),
+    /// A share group bumped its epoch. Each member gets its new assignment with its next heartbeat.
+    ShareEpochBumped(RebalanceReason),
 }
 
 /// Why a group rebalances.

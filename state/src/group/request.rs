@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use protocol::Uuid;
 
+use super::share::{ShareGroupOperation, ShareHeartbeatRequest};
 use super::topic_metadata::Topics;
 
 /// One request to the coordinator of a partition of `__consumer_offsets`.
@@ -31,6 +32,10 @@ pub enum GroupRequest {
     ConsumerHeartbeat(Box<ConsumerHeartbeatRequest>),
     /// ConsumerGroupDescribe: the group ids.
     ConsumerDescribe(Vec<String>),
+    /// ShareGroupHeartbeat.
+    ShareHeartbeat(Box<ShareHeartbeatRequest>),
+    /// An administrative operation on the share group with this ID.
+    ShareGroup(String, ShareGroupOperation),
     /// DescribeGroups: the group ids.
     Describe(Vec<String>),
     /// ListGroups.

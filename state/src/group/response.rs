@@ -6,6 +6,7 @@ use protocol::{ErrorCode, Uuid};
 use super::assignor::Assignor;
 use super::group_state::{ClassicGroupState, ConsumerGroupState};
 use super::record::{Assignment, ConsumerMemberMetadata};
+use super::share::{ShareGroup, ShareHeartbeatResponse};
 use crate::cluster::ApiError;
 
 /// The coordinator's response. Each variant answers the `GroupRequest` variant of the same name.
@@ -32,6 +33,10 @@ pub enum GroupResponse {
     /// ConsumerGroupDescribe: one entry per requested group, in request order. `None` if the group does not exist or
     /// does not use the consumer protocol.
     ConsumerDescribe(Vec<Option<DescribedConsumerGroup>>),
+    /// ShareGroupHeartbeat.
+    ShareHeartbeat(Result<ShareHeartbeatResponse, ApiError>),
+    /// A share group as it was before the operation.
+    ShareGroup(Result<ShareGroup, ApiError>),
     /// DescribeGroups: one entry per requested group, in request order.
     Describe(Vec<DescribedGroup>),
     /// ListGroups.
@@ -270,7 +275,7 @@ pub struct ListedGroup {
     pub protocol_type: String,
     /// The name of the group's state.
     pub state: &'static str,
-    /// The group type: `classic` or `consumer`.
+    /// The group type: `classic`, `consumer` or `share`.
     pub group_type: &'static str,
 }
 

@@ -1,5 +1,6 @@
 //! External inputs of the coordinator: topic metadata and regular expression matching.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
@@ -39,6 +40,20 @@ impl Topics {
     /// Returns a topic's ID and partition count.
     pub(crate) fn get(&self, name: &str) -> Option<(Uuid, usize)> {
         self.image.topic(name).map(|topic| (topic.id, topic.partitions.len()))
+    }
+
+    /// A hash (FNV-1a) of the IDs and partition counts of the named topics, which changes when they must be reassigned.
+    pub(crate) fn hash(&self, names: &BTreeSet<&String>) -> i64 {
+        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
+        let mut has_topics = false;
+        for (name, (id, partitions)) in names.iter().filter_map(|name| Some((name, self.get(name)?))) {
+            has_topics = true;
+            for byte in name.bytes().chain(id.0).chain((partitions as u64).to_be_bytes()) {
+                hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
+            }
+        }
+        // As in Kafka, the hash is 0 if none of the subscribed topics exists.
+        if has_topics { hash.cast_signed() } else { 0 }
     }
 
     /// The name of a topic.

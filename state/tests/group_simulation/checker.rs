@@ -98,7 +98,9 @@ impl Checker {
                 self.check_tombstone(key, now, cause, machine);
                 self.tombstones.push((position, key.clone()));
             }
-            GroupRecord::Consumer { .. } => panic!("unexpected consumer protocol record: {record:?}"),
+            GroupRecord::Consumer { .. } | GroupRecord::Share { .. } => {
+                panic!("not a classic group record: {record:?}")
+            }
             GroupRecord::TxnEnd { producer_id, committed } => self.markers.push((position, *producer_id, *committed)),
             GroupRecord::GroupMetadata { group_id, value: None } => {
                 let by_request = matches!(cause, Some(GroupRequest::DeleteGroups(ids)) if ids.contains(group_id));

@@ -16,6 +16,7 @@ mod quotas;
 mod records;
 mod security;
 mod setup;
+mod share_groups;
 mod topics;
 mod transactions;
 
@@ -45,6 +46,7 @@ pub(crate) fn run(pair: &mut BrokerPair) {
         ("consumers", consumer_protocol::run),
         ("cluster", cluster::run),
         ("transactions", transactions::run),
+        ("share", share_groups::run),
         ("access", authorization::run),
     ];
     let only = std::env::var("DIFFERENTIAL_ONLY").ok();

@@ -46,6 +46,7 @@ const TOOLS: &[&str] = &[
     "kafka-run-class",
     "kafka-server-start",
     "kafka-server-stop",
+    "kafka-share-consumer-perf-test",
     "kafka-share-groups",
     "kafka-storage",
     "kafka-streams-application-reset",

@@ -25,7 +25,7 @@ const LAYERS: &[&[&str]] = &[
     &["authz", "healthcheck", "logging", "partition", "quota", "telemetry"],
     &["authn", "cluster", "fetch_session"],
     &["conversion", "coordinator", "replication"],
-    &["schema_registry"],
+    &["schema_registry", "share"],
     &["broker"],
     &["context", "health"],
     &["handlers"],

@@ -58,6 +58,7 @@ impl BrokerConfig {
         for (key, replicas) in [
             ("default.replication.factor", self.default_replication_factor),
             ("offsets.topic.replication.factor", self.offsets_topic_replication_factor),
+            ("share.coordinator.state.topic.replication.factor", self.share.state_topic.replication_factor),
             ("transaction.state.log.replication.factor", self.transactions_topic.replication_factor),
         ] {
             let expected = self.layers.source().expected_brokers();

@@ -1,7 +1,7 @@
 //! The config keys of a group (resource type GROUP), which override the broker's defaults for that group.
 //!
-//! Unlike in Kafka, a group's session timeout and heartbeat interval are not bounded by broker settings: any positive
-//! value is accepted.
+//! Unlike in Kafka, a consumer group's session timeout and heartbeat interval are not bounded by broker settings: any
+//! positive value is accepted.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,11 @@ use protocol::ErrorCode;
 use state::cluster::{ApiError, ConfigResource, Image};
 
 use super::describe::{self, ConfigSynonym, DescribedConfig};
+use super::share_group::{self as share, OffsetReset};
 use crate::config::keys::key::ConfigType::{Boolean, Int, String as Text};
 use crate::config::keys::key::{Check, ConfigKey as Key, ConfigType, Value};
 use crate::config::keys::key_table;
-use crate::config::keys::no_effect_reasons::{IMMEDIATE_ASSIGNMENT, SHARE, STREAMS};
+use crate::config::keys::no_effect_reasons::{IMMEDIATE_ASSIGNMENT, STREAMS};
 use crate::config::resolved::broker_config::BrokerConfig;
 use crate::config::sources::layers::ValueSource;
 
@@ -31,17 +32,41 @@ static KEYS: &[Key] = &[
     no_effect("consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
     Key::broker(SESSION_TIMEOUT_MS, Int, "45000", SESSION_DOC).at_least(1),
-    no_effect("share.assignment.interval.ms", Int, "1000", SHARE).at_least(0),
-    no_effect("share.auto.offset.reset", Text, "latest", SHARE)
-        .check(Check::Text(check_offset_reset, "earliest, latest, by_duration:PnDTnHnMn.nS")),
-    no_effect("share.delivery.count.limit", Int, "5", SHARE).at_least(2),
-    no_effect("share.heartbeat.interval.ms", Int, "5000", SHARE).at_least(1),
-    no_effect("share.isolation.level", Text, "read_uncommitted", SHARE)
-        .check(Check::OneOf(&["read_committed", "read_uncommitted"])),
-    no_effect("share.partition.max.record.locks", Int, "2000", SHARE).at_least(100),
-    no_effect("share.record.lock.duration.ms", Int, "30000", SHARE).at_least(1000),
-    no_effect("share.renew.acknowledge.enable", Boolean, "true", SHARE),
-    no_effect("share.session.timeout.ms", Int, "45000", SHARE).at_least(1),
+    no_effect("share.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
+    Key::broker(
+        share::AUTO_OFFSET_RESET,
+        Text,
+        "latest",
+        "Where the share group starts in a partition that it has not read.",
+    )
+    .check(Check::Text(check_offset_reset, "earliest, latest, by_duration:PnDTnHnMn.nS")),
+    Key::broker(share::DELIVERY_COUNT_LIMIT, Int, "5", "How many times a record is delivered before it is archived.")
+        .at_least(2),
+    Key::broker(
+        share::HEARTBEAT_INTERVAL_MS,
+        Int,
+        "5000",
+        "The heartbeat interval of share group members, in milliseconds.",
+    )
+    .at_least(1),
+    Key::broker(
+        share::ISOLATION_LEVEL,
+        Text,
+        "read_uncommitted",
+        "Whether the share group gets only committed transactions.",
+    )
+    .check(Check::OneOf(&["read_committed", "read_uncommitted"])),
+    Key::broker(share::RECORD_LOCKS, Int, "2000", "How many records of one partition may be in flight.").at_least(100),
+    Key::broker(share::LOCK_DURATION_MS, Int, "30000", "How long a member holds a record, in milliseconds.")
+        .at_least(1000),
+    Key::broker(share::RENEW_ENABLE, Boolean, "true", "Whether members may renew their locks on records."),
+    Key::broker(
+        share::SESSION_TIMEOUT_MS,
+        Int,
+        "45000",
+        "The session timeout of share group members, in milliseconds.",
+    )
+    .at_least(1),
     no_effect("streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
     no_effect("streams.heartbeat.interval.ms", Int, "5000", STREAMS).at_least(1),
     no_effect("streams.initial.rebalance.delay.ms", Int, "3000", STREAMS).at_least(0),
@@ -50,12 +75,10 @@ static KEYS: &[Key] = &[
 ];
 
 /// Keys that have no broker-level default.
-const GROUP_ONLY_KEYS: [&str; 3] =
-    ["share.auto.offset.reset", "share.isolation.level", "share.renew.acknowledge.enable"];
+const GROUP_ONLY_KEYS: [&str; 3] = [share::AUTO_OFFSET_RESET, share::ISOLATION_LEVEL, share::RENEW_ENABLE];
 
 fn check_offset_reset(text: &str) -> Result<(), String> {
-    let is_known = matches!(text, "earliest" | "latest") || text.starts_with("by_duration:P");
-    is_known.then_some(()).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
+    OffsetReset::parse(text).map(drop).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
 }
 
 fn key(name: &str) -> Option<&'static Key> {
@@ -116,7 +139,7 @@ pub(crate) fn validate_group_configs(
             format!("{HEARTBEAT_INTERVAL_MS}={heartbeat_ms} must be less than {SESSION_TIMEOUT_MS}={session_ms}");
         return Err(invalid(message));
     }
-    Ok(())
+    share::check_bounds(&broker.share, configs).map_err(invalid)
 }
 
 /// Describes every group config key for a group whose overrides are `configs`.

@@ -4,4 +4,5 @@ pub(super) mod change_rules;
 pub(super) mod client_metrics;
 pub(super) mod describe;
 pub(super) mod group;
+pub(super) mod share_group;
 pub(super) mod validate;

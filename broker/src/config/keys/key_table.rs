@@ -1,7 +1,7 @@
 //! The table of all config keys, which drives parsing, DescribeConfigs, AlterConfigs and the reference page.
 //!
 //! To add a key, add a row to `broker.rs`, `cluster.rs`, `log.rs`, `transaction.rs`, `topic.rs`, `ottla.rs`,
-//! `schema_registry.rs` or, for security, `authz.rs`, `sasl.rs` or `ssl.rs`. Then read it into a field of `BrokerConfig` or
+//! `share.rs`, `schema_registry.rs` or, for security, `authz.rs`, `sasl.rs` or `ssl.rs`. Then read it into a field of `BrokerConfig` or
 //! `TopicConfig`. An unused field causes a compiler warning, which exposes keys that are not enforced. Keys that are
 //! accepted and stored but have no effect belong in `no_effect.rs`.
 
@@ -14,6 +14,7 @@ use super::no_effect::NO_EFFECT_KEYS;
 use super::ottla::OTTLA_KEYS;
 use super::sasl::SASL_KEYS;
 use super::schema_registry::REGISTRY_KEYS;
+use super::share::SHARE_KEYS;
 use super::ssl::SSL_KEYS;
 use super::topic::TOPIC_KEYS;
 use super::transaction::TRANSACTION_KEYS;
@@ -25,6 +26,7 @@ pub(crate) fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
     cluster_keys
         .chain(security_keys)
         .chain(GROUP_KEYS)
+        .chain(SHARE_KEYS)
         .chain(LOG_KEYS)
         .chain(TRANSACTION_KEYS)
         .chain(OTTLA_KEYS)

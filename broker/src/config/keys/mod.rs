@@ -16,6 +16,7 @@ pub(super) mod per_listener;
 pub(super) mod reference;
 pub(super) mod sasl;
 mod schema_registry;
+mod share;
 pub(super) mod ssl;
 pub(super) mod support;
 pub(super) mod topic;

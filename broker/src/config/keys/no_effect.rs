@@ -6,7 +6,7 @@
 use super::key::ConfigType::{Boolean, Double, Int, List, Long};
 use super::key::{ConfigKey as Key, ConfigType};
 use super::no_effect_reasons::{
-    CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE, STREAMS, THREADS, TIERED,
+    CLEANER, FETCHERS, IMMEDIATE_ASSIGNMENT, METRICS, NO_EFFECT_DOC, SHARE_STATE, STREAMS, THREADS, TIERED,
 };
 
 const BUFFERS: &str = "buffers are sized to fit each write";
@@ -23,7 +23,7 @@ pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("follower.fetch.last.tiered.offset.enable", Boolean, "false", TIERED),
     no_effect("group.consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     no_effect("group.coordinator.cached.buffer.max.bytes", Int, "1048588", BUFFERS).at_least(524_288),
-    no_effect("group.share.assignment.interval.ms", Int, "1000", SHARE).at_least(0),
+    no_effect("group.share.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     no_effect("group.streams.assignment.interval.ms", Int, "1000", STREAMS).at_least(0),
     no_effect("log.cleaner.io.buffer.load.factor", Double, "0.9", CLEANER),
     no_effect("log.cleaner.io.buffer.size", Int, "524288", CLEANER).at_least(0),
@@ -45,5 +45,5 @@ pub(crate) static NO_EFFECT_KEYS: &[Key] = &[
     no_effect("remote.log.manager.fetch.max.bytes.per.second", Long, "9223372036854775807", TIERED).at_least(1),
     no_effect("remote.log.manager.follower.thread.pool.size", Int, "2", TIERED).at_least(1),
     no_effect("remote.log.reader.threads", Int, "10", TIERED).at_least(1),
-    no_effect("share.coordinator.cached.buffer.max.bytes", Int, "1048588", SHARE).at_least(524_288),
+    no_effect("share.coordinator.cached.buffer.max.bytes", Int, "1048588", SHARE_STATE).at_least(524_288),
 ];

@@ -6,7 +6,8 @@ pub(super) const NO_EFFECT_DOC: &str = "Accepted and stored, but has no effect."
 pub(super) const CLEANER: &str = "compaction streams on a single thread and does not use this setting";
 pub(super) const FETCHERS: &str = "a broker always uses one fetcher per source broker";
 pub(super) const METRICS: &str = "JMX and metrics reporters are not supported";
-pub(in crate::config) const SHARE: &str = "share groups are not supported";
+pub(super) const SHARE_STATE: &str =
+    "share coordinators write uncompressed snapshots to a compacted topic, without tuning";
 pub(in crate::config) const STREAMS: &str = "the streams rebalance protocol (KIP-1071) is not supported";
 pub(super) const THREADS: &str = "thread pools are sized from the available CPUs";
 pub(super) const TIERED: &str = "tiered storage is not supported";

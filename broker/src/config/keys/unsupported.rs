@@ -5,7 +5,7 @@
 //! the broker appear to honor it. An empty value counts as unset.
 
 use super::key_table;
-use super::no_effect_reasons::{CLEANER, METRICS, SHARE, STREAMS, THREADS, TIERED};
+use super::no_effect_reasons::{CLEANER, METRICS, SHARE_STATE, STREAMS, THREADS, TIERED};
 use super::per_listener::listener_key;
 
 /// How an unimplemented setting is handled.
@@ -147,8 +147,9 @@ const UNSUPPORTED: &[(&str, Handling)] = &[
     ("offsets.commit.timeout.ms", NoEffect("a commit is acknowledged once it is durable")),
     ("offsets.commit.required.acks", NoEffect("a commit is acknowledged once it is durable")),
     ("group.consumer.*", NoEffect(KIP_848)),
-    ("group.share.*", NoEffect(SHARE)),
-    ("share.*", NoEffect(SHARE)),
+    ("group.share.*", NoEffect("share groups are always enabled, and are assigned at once by the simple assignor")),
+    ("share.fetch.purgatory.purge.interval.requests", NoEffect(PURGATORY)),
+    ("share.*", NoEffect(SHARE_STATE)),
     ("group.streams.*", NoEffect(STREAMS)),
     ("transaction.state.log.load.buffer.size", NoEffect("transactions are loaded in fixed-size chunks")),
     (

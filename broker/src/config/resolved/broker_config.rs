@@ -17,9 +17,8 @@ use super::join_config::JoinConfig;
 use super::log_dirs::LogDirsConfig;
 use super::membership::Membership;
 use super::quota_windows::QuotaWindows;
-use super::subsystems::{
-    CleanerConfig, DiskConfig, LeaderRebalanceConfig, ReplicationThrottles, TransactionTopicConfig,
-};
+use super::share_config::ShareConfig;
+use super::subsystems::{CleanerConfig, DiskConfig, LeaderRebalanceConfig, ReplicationThrottles, StateTopicConfig};
 use super::topic_config::{TopicConfig, TopicValues};
 use super::typed_reader::{TypedReader, or_report};
 use crate::config::keys::key::Value;
@@ -93,7 +92,8 @@ pub(crate) struct BrokerConfig {
     pub(crate) offsets_topic_replication_factor: i16,
     pub(crate) offsets_topic_segment_bytes: i32,
     pub(crate) group: GroupConfig,
-    pub(crate) transactions_topic: TransactionTopicConfig,
+    pub(crate) share: ShareConfig,
+    pub(crate) transactions_topic: StateTopicConfig,
     pub(crate) transaction: TransactionConfig,
     /// `transaction.partition.verification.enable`.
     pub(crate) transaction_partition_verification: bool,
@@ -181,6 +181,7 @@ impl BrokerConfig {
             offsets_topic_replication_factor: values.short("offsets.topic.replication.factor"),
             offsets_topic_segment_bytes: values.segment_bytes("offsets.topic.segment.bytes"),
             group,
+            share: values.share(),
             transactions_topic: values.transactions_topic(),
             transaction: values.transaction(&limits),
             transaction_partition_verification: values.flag("transaction.partition.verification.enable"),

@@ -8,6 +8,7 @@ pub(super) mod membership;
 pub(super) mod network_config;
 pub(super) mod quota_windows;
 mod sample_client_settings;
-mod subsystems;
+pub(super) mod share_config;
+pub(super) mod subsystems;
 pub(super) mod topic_config;
 pub(super) mod typed_reader;

@@ -39,9 +39,9 @@ pub(crate) struct LeaderRebalanceConfig {
     pub(crate) tolerated_percent: usize,
 }
 
-/// The settings with which `__transaction_state` is created.
+/// The settings with which `__transaction_state` or `__share_group_state` is created.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct TransactionTopicConfig {
+pub(crate) struct StateTopicConfig {
     pub(crate) partitions: i32,
     pub(crate) replication_factor: i16,
     pub(crate) segment_bytes: i32,

@@ -6,7 +6,7 @@ use state::group::{Assignor, GroupConfig, MigrationPolicy};
 use state::transaction::TransactionConfig;
 
 use super::quota_windows::{QuotaWindows, SampleWindows};
-use super::subsystems::{CleanerConfig, DiskConfig, ReplicationThrottles, TransactionTopicConfig};
+use super::subsystems::{CleanerConfig, DiskConfig, ReplicationThrottles, StateTopicConfig};
 use crate::config::keys::key::Value;
 use crate::config::keys::topic::MIN_SEGMENT_BYTES;
 use crate::config::memory_limits::{self, Limits, MemoryShares};
@@ -189,8 +189,8 @@ impl TypedReader<'_> {
         }
     }
 
-    pub(in crate::config) fn transactions_topic(&self) -> TransactionTopicConfig {
-        TransactionTopicConfig {
+    pub(in crate::config) fn transactions_topic(&self) -> StateTopicConfig {
+        StateTopicConfig {
             partitions: self.int("transaction.state.log.num.partitions"),
             replication_factor: self.short("transaction.state.log.replication.factor"),
             segment_bytes: self.segment_bytes("transaction.state.log.segment.bytes"),
@@ -233,6 +233,7 @@ impl TypedReader<'_> {
                 .text("group.consumer.migration.policy")
                 .and_then(|name| MigrationPolicy::from_name(&name))
                 .unwrap_or_default(),
+            share_max_session_timeout_ms: self.int("group.share.max.session.timeout.ms"),
             offset_metadata_max_bytes: self.size("offset.metadata.max.bytes"),
             offsets_retention_ms: self.integer("offsets.retention.minutes").saturating_mul(60_000),
             offsets_retention_check_interval_ms: self.unsigned("offsets.retention.check.interval.ms"),

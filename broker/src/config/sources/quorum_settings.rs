@@ -158,6 +158,8 @@ impl ConfigSource {
             ("default.replication.factor", replicas.to_string()),
             ("min.insync.replicas", min_isr.to_string()),
             ("offsets.topic.replication.factor", replicas.to_string()),
+            ("share.coordinator.state.topic.min.isr", min_isr.to_string()),
+            ("share.coordinator.state.topic.replication.factor", replicas.to_string()),
             ("transaction.state.log.min.isr", min_isr.to_string()),
             ("transaction.state.log.replication.factor", replicas.to_string()),
         ])

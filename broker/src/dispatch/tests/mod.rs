@@ -6,6 +6,7 @@ mod cluster_requests;
 mod fixture;
 mod group_requests;
 mod permissions;
+mod share_requests;
 mod topic_requests;
 mod unauthorized;
 mod zero_copy;

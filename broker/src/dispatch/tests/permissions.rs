@@ -11,6 +11,7 @@ use super::api_case::{ApiCase, api_case, decode, encode};
 use super::cluster_requests::{TOPIC_RESOURCE, describe_configs, incremental_alter_configs};
 use super::fixture::{EXISTING, Fixture, MISSING};
 use super::group_requests::*;
+use super::share_requests::*;
 use super::topic_requests::*;
 
 /// An operation, a resource type, and the error returned without that permission.
@@ -76,6 +77,12 @@ fn permission_cases() -> Vec<(&'static [RequiredPermission], &'static str, ApiCa
         (DELETE, MISSING, api_case(&[], delete_records)),
         (DELETE, MISSING, api_case(&[], delete_topics)),
         (CLUSTER_ACTION, EXISTING, api_case(&[], write_txn_markers)),
+        (&[READ_GROUP, READ], EXISTING, api_case(&[], alter_share_offsets)),
+        (&[DESCRIBE_GROUP, DESCRIBE], EXISTING, api_case(&[], describe_share_offsets)),
+        (DELETE_GROUP, EXISTING, api_case(&[], delete_share_offsets)),
+        (&[READ_GROUP, DESCRIBE], EXISTING, api_case(&[], share_group_heartbeat)),
+        (&[DESCRIBE_GROUP, DESCRIBE], EXISTING, api_case(&[], share_group_describe)),
+        (&[READ_GROUP, READ], EXISTING, api_case(&[], share_fetch)),
     ]
 }
 
@@ -89,11 +96,15 @@ async fn each_api_requires_exactly_its_permissions() {
     let fixture = Fixture::start().await;
     let all_cases = permission_cases();
     let mut permissions = Vec::new();
-    for (case_index, (needed, name, _)) in all_cases.iter().enumerate() {
+    for (case_index, (needed, name, api_case)) in all_cases.iter().enumerate() {
         for missing in (0..needed.len()).map(Some).chain([None]) {
             let granted = needed.iter().enumerate().filter(|(index, _)| Some(*index) != missing);
             permissions.extend(granted.map(|(_, (operation, kind, _))| {
-                let name = if *kind == ResourceType::Cluster { CLUSTER_NAME } else { name };
+                let name = match kind {
+                    ResourceType::Cluster => CLUSTER_NAME,
+                    ResourceType::Group if is_share_api(api_case.key) => SHARE_GROUP,
+                    _ => name,
+                };
                 (user(case_index, missing), *operation, *kind, name)
             }));
         }

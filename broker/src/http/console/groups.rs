@@ -1,4 +1,4 @@
-//! `/api/groups`: consumer groups, their committed offsets and their lag.
+//! `/api/groups`: consumer groups and share groups, their offsets and their lag.
 
 mod lag;
 mod lag_history;
@@ -7,6 +7,7 @@ mod members;
 mod overview;
 mod positions;
 mod reset_offsets;
+mod share;
 
 use protocol::ErrorCode;
 use protocol::messages::offset_delete::{OffsetDeleteRequestPartition, OffsetDeleteRequestTopic};
@@ -73,11 +74,19 @@ pub(super) async fn delete_offsets(session: &ConsoleSession, id: &str, query: &Q
         Some(partition) => vec![partition],
         None => (0..session.topic(name)?.partition_count()).collect(),
     };
+    let coordinator = coordinator(session, id).await?;
+    if members::describe_share_group(session, coordinator, id).await.is_ok() {
+        if query.text("partition").is_some() {
+            return Err(ApiError::invalid("a share group's offsets can be deleted only for whole topics"));
+        }
+        share::delete_offsets(session, coordinator, id, name).await?;
+        return Ok(json!({ "id": id, "topic": name, "partitions": partitions }));
+    }
     let to_partition = |partition_index: &i32| OffsetDeleteRequestPartition { partition_index: *partition_index };
     let topic =
         OffsetDeleteRequestTopic { name: name.to_owned(), partitions: partitions.iter().map(to_partition).collect() };
     let request = OffsetDeleteRequest { group_id: id.to_owned(), topics: vec![topic] };
-    let response = session.send_to(coordinator(session, id).await?, &request).await?;
+    let response = session.send_to(coordinator, &request).await?;
     let partition_codes =
         response.topics.iter().flat_map(|topic| &topic.partitions).map(|partition| partition.error_code);
     match std::iter::once(response.error_code).chain(partition_codes).find(|code| *code != ErrorCode::NONE) {

@@ -18,23 +18,32 @@ pub(super) async fn groups(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     for id in selected_groups(cluster, parsed).await? {
         match groups::delete(cluster, &id).await {
             Ok(()) => deleted.push(id),
-            Err(error) if error.code().is_some() => failed.push((id, error)),
+            Err(error) if error.code().is_some() => failed.push((id, exception(&error))),
             Err(error) => return Err(error.into()),
         }
     }
+    print_deletions("consumer", &deleted, &failed)
+}
+
+/// Prints the deleted groups of a type, and the others with the reason why they were not deleted.
+pub(in crate::kafka_tools) fn print_deletions(
+    group_type: &str,
+    deleted: &[String],
+    failed: &[(String, String)],
+) -> Outcome {
     let names: Vec<String> = deleted.iter().map(|id| format!("'{id}'")).collect();
     let names = names.join(", ");
     if failed.is_empty() {
-        return print_line(&format!("Deletion of requested consumer groups ({names}) was successful."));
+        return print_line(&format!("Deletion of requested {group_type} groups ({names}) was successful."));
     }
-    print_group_error("Deletion of some consumer groups failed:")?;
-    for (id, error) in failed {
-        print_line(&format!("* Group '{id}' could not be deleted due to: {}", exception(&error)))?;
+    print_group_error(&format!("Deletion of some {group_type} groups failed:"))?;
+    for (id, reason) in failed {
+        print_line(&format!("* Group '{id}' could not be deleted due to: {reason}"))?;
     }
     if deleted.is_empty() {
         return Ok(());
     }
-    print_text(&format!("\nThese consumer groups were deleted successfully: {names}\n"))
+    print_text(&format!("\nThese {group_type} groups were deleted successfully: {names}\n"))
 }
 
 pub(super) async fn offsets(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {

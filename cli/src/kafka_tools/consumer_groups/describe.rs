@@ -179,15 +179,15 @@ impl MemberCells<'_> {
         MemberCells {
             member,
             epoch: target.map_or_else(|| MISSING.into(), |target| target.member_epoch.to_string()),
-            assigned: format_assignment(&member.assigned),
-            target: target.map_or_else(|| MISSING.into(), |target| format_assignment(&target.assigned)),
+            assigned: format_assignment(&member.assigned).unwrap_or_else(|| MISSING.into()),
+            target: target.and_then(|target| format_assignment(&target.assigned)).unwrap_or_else(|| MISSING.into()),
             upgraded: upgraded.map_or_else(|| MISSING.into(), |is_upgraded| is_upgraded.to_string()),
         }
     }
 }
 
-/// Formats an assignment as `topic:0,1;other:2`.
-fn format_assignment(assigned: &Assignment) -> String {
+/// Formats an assignment as `topic:0,1;other:2`. `None` if it is empty.
+pub(in crate::kafka_tools) fn format_assignment(assigned: &Assignment) -> Option<String> {
     let topic = |(topic, partitions): (&String, &Vec<i32>)| {
         let mut partitions = partitions.clone();
         partitions.sort_unstable();
@@ -195,7 +195,7 @@ fn format_assignment(assigned: &Assignment) -> String {
     };
     let mut topics: Vec<String> = assigned.iter().filter(|(_, partitions)| !partitions.is_empty()).map(topic).collect();
     topics.sort_unstable();
-    if topics.is_empty() { MISSING.into() } else { topics.join(";") }
+    (!topics.is_empty()).then(|| topics.join(";"))
 }
 
 fn format_members(group: &Group, verbose: bool) -> String {
@@ -250,13 +250,18 @@ fn format_members(group: &Group, verbose: bool) -> String {
     text
 }
 
-async fn format_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
+/// Formats the address and the broker ID of a group's coordinator.
+pub(in crate::kafka_tools) async fn coordinator_label(cluster: &Cluster, group: &Group) -> Result<String, ClientError> {
     let brokers = nodes::describe(cluster).await?.brokers;
     let is_coordinator = |broker: &protocol::messages::describe_cluster::DescribeClusterBroker| {
         client::join_address(&broker.host, broker.port) == group.coordinator
     };
     let id = brokers.iter().find(|broker| is_coordinator(broker)).map_or(-1, |broker| broker.broker_id);
-    let coordinator = format!("{}  ({id})", group.coordinator);
+    Ok(format!("{}  ({id})", group.coordinator))
+}
+
+async fn format_state(cluster: &Cluster, group: &Group, verbose: bool) -> Result<String, ClientError> {
+    let coordinator = coordinator_label(cluster, group).await?;
     let coordinator_width = coordinator.len().max(25);
     let group_width = group.id.len().max(MIN_WIDTH);
     let line = |cells: [&str; 7]| {

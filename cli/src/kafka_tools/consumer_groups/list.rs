@@ -52,7 +52,12 @@ fn capitalize(kind: &str) -> String {
 
 /// Returns the comma-separated values of the filter option `flag`, in lower case. An empty result means that no group
 /// is filtered out.
-fn filter_values(parsed: &ParsedArgs, flag: &str, label: &str, known: &[&str]) -> Result<Vec<String>, Failure> {
+pub(in crate::kafka_tools) fn filter_values(
+    parsed: &ParsedArgs,
+    flag: &str,
+    label: &str,
+    known: &[&str],
+) -> Result<Vec<String>, Failure> {
     let Some(list) = parsed.value(flag)? else { return Ok(Vec::new()) };
     let filter_values: Vec<String> = java_split(list).into_iter().map(|word| word.trim().to_lowercase()).collect();
     match filter_values.iter().all(|word| known.iter().any(|known| known.to_lowercase() == *word)) {

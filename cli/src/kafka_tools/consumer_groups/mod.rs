@@ -8,6 +8,10 @@ mod reset_file;
 
 use client::Cluster;
 
+pub(super) use self::delete::print_deletions;
+pub(super) use self::describe::{coordinator_label, format_assignment};
+pub(super) use self::list::filter_values;
+pub(super) use self::reset::{plan_absolute_reset, reset_table};
 use super::errors::exception;
 use super::flags::{Flag, ParsedArgs, switch, value};
 use super::{BOOTSTRAP_SERVER, COMMAND_CONFIG, connect, require_one_action};
@@ -152,7 +156,7 @@ fn validate_options(parsed: &ParsedArgs, action: &'static str) -> Outcome {
 }
 
 /// Prints a per-group error to standard output, as Kafka's tool does.
-fn print_group_error(text: &str) -> Outcome {
+pub(super) fn print_group_error(text: &str) -> Outcome {
     print_text(&format!("\nError: {}\n", security::escape::line(text)))
 }
 

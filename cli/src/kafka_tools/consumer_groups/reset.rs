@@ -62,11 +62,11 @@ pub(super) async fn run(cluster: &Cluster, parsed: &ParsedArgs) -> Outcome {
     if parsed.has("export") {
         print_data(&reset_file::write(&plans, only_group.is_none()))
     } else {
-        print_text(&table(&plans))
+        print_text(&reset_table(&plans))
     }
 }
 
-fn table(plans: &BTreeMap<String, Plan>) -> String {
+pub(in crate::kafka_tools) fn reset_table(plans: &BTreeMap<String, Plan>) -> String {
     let partitions = || plans.values().flat_map(BTreeMap::keys);
     let group_width = plans.keys().map(String::len).max().unwrap_or(0).max(15);
     let topic_width = partitions().map(|topic_partition| topic_partition.topic.len()).max().unwrap_or(0).max(15);
@@ -110,6 +110,9 @@ async fn plan(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -> Result<Plan, 
         true => fetch_committed(cluster, id, None).await?.into_keys().collect(),
         false => partition_args::resolve(cluster, parsed.values("topic")).await?,
     };
+    if ["to-earliest", "to-latest", "to-datetime", "by-duration"].iter().any(|scenario| parsed.has(scenario)) {
+        return plan_absolute_reset(cluster, parsed, partitions).await;
+    }
     check_partitions(cluster, &partitions).await?;
     if let Some(offset) = parsed.number::<i64>("to-offset")? {
         return clamp_to_log_range(
@@ -128,17 +131,25 @@ async fn plan(cluster: &Cluster, parsed: &ParsedArgs, id: &str) -> Result<Plan, 
         };
         return clamp_to_log_range(cluster, partitions.into_iter().map(shifted).collect::<Result<_, _>>()?).await;
     }
-    if parsed.has("to-current") {
-        let committed = fetch_committed(cluster, id, None).await?;
-        let uncommitted: Vec<TopicPartition> =
-            partitions.iter().filter(|topic_partition| !committed.contains_key(*topic_partition)).cloned().collect();
-        let mut plan = list_offsets(cluster, &uncommitted, StartOffset::Latest).await?;
-        let committed_offsets = partitions
-            .into_iter()
-            .filter_map(|topic_partition| committed.get(&topic_partition).map(|found| (topic_partition, found.offset)));
-        plan.extend(committed_offsets.collect::<Vec<_>>());
-        return Ok(plan);
-    }
+    // The remaining scenario is `--to-current`.
+    let committed = fetch_committed(cluster, id, None).await?;
+    let uncommitted: Vec<TopicPartition> =
+        partitions.iter().filter(|topic_partition| !committed.contains_key(*topic_partition)).cloned().collect();
+    let mut plan = list_offsets(cluster, &uncommitted, StartOffset::Latest).await?;
+    let committed_offsets = partitions
+        .into_iter()
+        .filter_map(|topic_partition| committed.get(&topic_partition).map(|found| (topic_partition, found.offset)));
+    plan.extend(committed_offsets.collect::<Vec<_>>());
+    Ok(plan)
+}
+
+/// Plans a reset to the earliest offset, the latest offset or a time.
+pub(in crate::kafka_tools) async fn plan_absolute_reset(
+    cluster: &Cluster,
+    parsed: &ParsedArgs,
+    partitions: Vec<TopicPartition>,
+) -> Result<Plan, Failure> {
+    check_partitions(cluster, &partitions).await?;
     let timestamp_ms = match (parsed.value("to-datetime")?, parsed.value("by-duration")?) {
         (Some(text), _) => iso8601::timestamp_ms(text)?,
         (_, Some(text)) => iso8601::ago_ms(text)?,

@@ -9,13 +9,12 @@ use super::super::flags::ParsedArgs;
 use crate::error::Failure;
 
 /// The unsupported decoder options, each with the reason.
-const UNSUPPORTED: [(&str, &str); 3] = [
+const UNSUPPORTED: [(&str, &str); 2] = [
     (
         "cluster-metadata-decoder",
         "Ottla stores its metadata log in its own format (openraft); use kafka-topics and kafka-configs to view \
          the metadata, or Apache Kafka's tool to read a Kafka metadata log",
     ),
-    ("share-group-state-decoder", "Ottla has no share groups; use Apache Kafka's tool to read their log"),
     ("remote-log-metadata-decoder", "Ottla has no remote storage; use Apache Kafka's tool to read its metadata"),
 ];
 
@@ -44,6 +43,9 @@ impl Decoder {
         }
         if parsed.has("transaction-log-decoder") {
             return Ok(Decoder::Coordinator(Coordinator::Transaction));
+        }
+        if parsed.has("share-group-state-decoder") {
+            return Ok(Decoder::Coordinator(Coordinator::Share));
         }
         let class =
             |flag| parsed.value(flag).and_then(|class| class.map_or(Ok(DecoderClass::Text), DecoderClass::from_name));

@@ -26,7 +26,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch("offsets-decoder", "Decode records as __consumer_offsets entries"),
     switch("transaction-log-decoder", "Decode records as __transaction_state entries"),
     switch("cluster-metadata-decoder", "Not supported: Ottla's metadata log is not in Kafka's format"),
-    switch("share-group-state-decoder", "Not supported: Ottla has no share groups"),
+    switch("share-group-state-decoder", "Decode records as __share_group_state entries"),
     switch("remote-log-metadata-decoder", "Not supported: Ottla has no remote storage"),
     value("key-decoder-class", "class", "Decoder for keys: StringDecoder (default), IntegerDecoder or LongDecoder")
         .optional(),

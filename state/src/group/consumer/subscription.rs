@@ -72,17 +72,7 @@ impl<'a> MembershipView<'a> {
     pub(super) fn metadata_hash(&self, topics: &Topics, patterns: &BTreeMap<String, ResolvedPattern>) -> i64 {
         let by_name = self.iter().flat_map(|(_, metadata, _)| &metadata.subscribed_topic_names);
         let by_pattern = patterns.values().flat_map(|pattern| &pattern.topics);
-        let names: BTreeSet<&String> = by_name.chain(by_pattern).collect();
-        let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-        let mut has_topics = false;
-        for (name, (id, partitions)) in names.into_iter().filter_map(|name| Some((name, topics.get(name)?))) {
-            has_topics = true;
-            for byte in name.bytes().chain(id.0).chain((partitions as u64).to_be_bytes()) {
-                hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-            }
-        }
-        // As in Kafka, the hash is 0 if none of the subscribed topics exists.
-        if has_topics { hash.cast_signed() } else { 0 }
+        topics.hash(&by_name.chain(by_pattern).collect())
     }
 
     /// Computes every member's target assignment, in member ID order.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use protocol::internal::{self, GroupMetadataKey, GroupMetadataValue, OffsetCommitKey, OffsetCommitValue};
 
 use super::consumer::ConsumerRecord;
+use super::share::{SHARE_KEYS, ShareRecord};
 use super::{GroupMetadata, GroupRecord, MemberMetadata, OffsetKey, OffsetValue};
 
 const OFFSET_KEY_VERSION: i16 = 1;
@@ -31,6 +32,7 @@ impl GroupRecord {
                 Some((internal::encode(&key, GROUP_KEY_VERSION), value.as_ref().map(group_value)))
             }
             GroupRecord::Consumer { group_id, record } => Some(record.encode(group_id)),
+            GroupRecord::Share { group_id, record } => Some(record.encode(group_id)),
             GroupRecord::TxnEnd { .. } => None,
         }
     }
@@ -38,7 +40,7 @@ impl GroupRecord {
     /// Decodes a record. `producer` is the batch's producer ID and epoch, if the batch is transactional.
     ///
     /// # Errors
-    /// [`UnknownRecord`] for unsupported record types (share groups and streams groups) and malformed bytes.
+    /// [`UnknownRecord`] for unsupported record types (streams groups) and malformed bytes.
     pub fn decode(
         key: &[u8],
         value: Option<&[u8]>,
@@ -60,6 +62,10 @@ impl GroupRecord {
                 let key: GroupMetadataKey = read(key)?;
                 let value = value.map(read).transpose()?.map(read_group);
                 Ok(GroupRecord::GroupMetadata { group_id: key.group, value })
+            }
+            Some(version) if SHARE_KEYS.contains(&version) => {
+                let (group_id, record) = ShareRecord::decode(key, value)?;
+                Ok(GroupRecord::Share { group_id, record })
             }
             _ => {
                 let (group_id, record) = ConsumerRecord::decode(key, value)?;
@@ -230,7 +236,7 @@ mod tests {
 
     #[test]
     fn unsupported_and_malformed_records_are_unknown() {
-        assert_eq!(GroupRecord::decode(b"\0\x0b\0\x01g", None, None), Err(UnknownRecord), "a share group");
+        assert_eq!(GroupRecord::decode(b"\0\x11\0\x01g", None, None), Err(UnknownRecord), "a streams group");
         assert_eq!(GroupRecord::decode(b"\0", None, None), Err(UnknownRecord));
         assert_eq!(GroupRecord::decode(b"\0\x01\0\x01g", None, None), Err(UnknownRecord), "a truncated key");
     }

@@ -1,17 +1,19 @@
 //! The group coordinator's log records, stored in `__consumer_offsets` in Kafka's format.
 //!
 //! This file defines the records of offsets and classic groups, and `consumer.rs` those of consumer protocol groups.
-//! `format.rs` and `consumer_format.rs` encode and decode them.
+//! `format.rs` and `consumer_format.rs` encode and decode them. `share.rs` has the records of share groups.
 
 mod consumer;
 mod consumer_format;
 mod format;
+mod share;
 
 use bytes::Bytes;
 use protocol::Uuid;
 
 pub use consumer::*;
 pub use format::UnknownRecord;
+pub use share::{ShareAssignment, ShareMemberMetadata, ShareRecord, SharedTopics};
 
 /// One record of `__consumer_offsets`.
 ///
@@ -58,6 +60,13 @@ pub enum GroupRecord {
         group_id: String,
         /// The record's content.
         record: ConsumerRecord,
+    },
+    /// A record of a share group (KIP-932).
+    Share {
+        /// The group ID.
+        group_id: String,
+        /// The record's content.
+        record: ShareRecord,
     },
 }
 
@@ -142,6 +151,7 @@ impl GroupRecord {
             }
             GroupRecord::TxnEnd { .. } => 0,
             GroupRecord::Consumer { group_id, record } => group_id.len() + record.size_bytes(),
+            GroupRecord::Share { group_id, record } => group_id.len() + record.size_bytes(),
             GroupRecord::GroupMetadata { group_id, value } => {
                 group_id.len() + value.as_ref().map_or(0, GroupMetadata::size_bytes)
             }
@@ -157,7 +167,8 @@ impl GroupRecord {
             GroupRecord::OffsetCommit { .. }
             | GroupRecord::TxnEnd { .. }
             | GroupRecord::GroupMetadata { .. }
-            | GroupRecord::Consumer { .. } => None,
+            | GroupRecord::Consumer { .. }
+            | GroupRecord::Share { .. } => None,
         }
     }
 }

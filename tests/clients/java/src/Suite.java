@@ -22,8 +22,8 @@ public final class Suite {
     public @interface Test {
     }
 
-    /** The test classes. The Newer* classes need client 2.8, and ConsumerProtocol needs 4.0. */
-    private static final String[] CLASSES = {"Produce", "Consume", "Groups", "Admin", "NewerAdmin", "NewerGroups", "ConsumerProtocol"};
+    /** The test classes. The Newer* classes need client 2.8, ConsumerProtocol needs 4.0, and ShareGroups 4.2. */
+    private static final String[] CLASSES = {"Produce", "Consume", "Groups", "Admin", "NewerAdmin", "NewerGroups", "ConsumerProtocol", "ShareGroups"};
 
     public static void main(String[] args) throws Exception {
         Broker.address = args[0];

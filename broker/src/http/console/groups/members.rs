@@ -1,4 +1,4 @@
-//! Describes a group and its members, for both the classic and the consumer protocol.
+//! Describes a group and its members, for the classic, consumer and share protocols.
 
 use std::collections::BTreeMap;
 
@@ -6,21 +6,23 @@ use protocol::ErrorCode;
 use protocol::internal::{self, ConsumerProtocolAssignment};
 use protocol::messages::consumer_group_describe::Member as ConsumerMember;
 use protocol::messages::describe_groups::DescribedGroupMember;
-use protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest};
+use protocol::messages::{ConsumerGroupDescribeRequest, DescribeGroupsRequest, ShareGroupDescribeRequest};
 use serde::Serialize;
 
 use super::super::ApiError;
 use super::super::kafka_client::ConsoleSession;
 use super::group_error;
+use super::share::SHARE;
+use crate::features::SHARE_GROUPS_VERSION;
 
 /// The protocol type of consumers, in both group protocols.
 const CONSUMER_PROTOCOL_TYPE: &str = "consumer";
 
-/// A group of either protocol.
+/// A group of any protocol.
 pub(super) struct Group {
     pub(super) id: String,
     pub(super) state: String,
-    /// "classic" or "consumer" (KIP-848).
+    /// "classic", "consumer" (KIP-848) or "share" (KIP-932).
     pub(super) protocol: &'static str,
     pub(super) protocol_type: String,
     /// The partition assignment strategy.
@@ -51,10 +53,52 @@ pub(super) async fn describe(session: &ConsoleSession, coordinator: i32, id: &st
             assignor: found.assignor_name,
             members: found.members.into_iter().map(consumer_member).collect(),
         }),
-        // The group uses the classic protocol or does not exist.
-        ErrorCode::GROUP_ID_NOT_FOUND => describe_classic(session, coordinator, id).await,
+        // The group uses another protocol or does not exist.
+        ErrorCode::GROUP_ID_NOT_FOUND => match describe_classic(session, coordinator, id).await {
+            Err(error) if error.is(ErrorCode::GROUP_ID_NOT_FOUND) => {
+                describe_share_group(session, coordinator, id).await
+            }
+            found => found,
+        },
         code => Err(ApiError::from_code(code, found.error_message)),
     }
+}
+
+/// Fails with `GROUP_ID_NOT_FOUND` unless the group is a share group.
+pub(super) async fn describe_share_group(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+) -> Result<Group, ApiError> {
+    // A broker of the previous release does not know the request.
+    if session.image().metadata_version() < SHARE_GROUPS_VERSION {
+        return Err(group_error(id, ErrorCode::GROUP_ID_NOT_FOUND));
+    }
+    let request = ShareGroupDescribeRequest { group_ids: vec![id.to_owned()], include_authorized_operations: false };
+    let found = session.send_to(coordinator, &request).await?.groups.into_iter().next().unwrap_or_default();
+    if found.error_code != ErrorCode::NONE {
+        return Err(group_error(id, found.error_code));
+    }
+    let members = found.members.into_iter().map(|member| Member {
+        id: member.member_id,
+        instance_id: None,
+        client_id: member.client_id,
+        host: member.client_host,
+        assigned: member
+            .assignment
+            .topic_partitions
+            .into_iter()
+            .map(|topic| (topic.topic_name, topic.partitions))
+            .collect(),
+    });
+    Ok(Group {
+        id: found.group_id,
+        state: found.group_state,
+        protocol: SHARE,
+        protocol_type: SHARE.to_owned(),
+        assignor: found.assignor_name,
+        members: members.collect(),
+    })
 }
 
 async fn describe_classic(session: &ConsoleSession, coordinator: i32, id: &str) -> Result<Group, ApiError> {

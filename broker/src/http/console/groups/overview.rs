@@ -15,6 +15,7 @@ use super::super::kafka_client::ConsoleSession;
 use super::super::params::Query;
 use super::lag::Lag;
 use super::positions::EndOffsetCache;
+use super::share::{self, SHARE};
 
 /// How much of the cluster a list of groups covers.
 #[derive(Serialize)]
@@ -52,8 +53,16 @@ pub(super) async fn scan(
             }
             Err(api_error) => return Err(api_error),
         };
-        let ids: Vec<&str> = response.groups.iter().filter(|_| with_lag).map(|group| group.group_id.as_str()).collect();
-        let (mut lags, has_all_lags) = ends.lags(session, coordinator, &ids).await?;
+        let (shared, others): (Vec<_>, Vec<_>) =
+            response.groups.iter().filter(|_| with_lag).partition(|group| group.group_type == SHARE);
+        let ids: Vec<&str> = others.into_iter().map(|group| group.group_id.as_str()).collect();
+        let (mut lags, mut has_all_lags) = ends.lags(session, coordinator, &ids).await?;
+        for ListedGroup { group_id, .. } in shared {
+            // After one failure, skip the others, which would each wait for the same timeout.
+            let found = if has_all_lags { share_lags(session, coordinator, group_id).await } else { None };
+            has_all_lags = found.is_some();
+            lags.extend(found.map(|found| (group_id.clone(), found)));
+        }
         // Count a broker's list as complete only without an error. A broker that is still loading one offsets partition
         // returns an error along with the groups of its other partitions.
         if response.error_code == ErrorCode::NONE && has_all_lags {
@@ -74,6 +83,16 @@ pub(super) async fn scan(
         unreachable_brokers,
         unavailable_coordinators,
     })
+}
+
+/// A share group's lag by topic ID, or `None` if a coordinator is unavailable.
+async fn share_lags(session: &ConsoleSession, coordinator: i32, id: &str) -> Option<BTreeMap<Uuid, Lag>> {
+    let topics = share::offsets(session, coordinator, id).await.ok()?.into_iter();
+    Some(
+        topics
+            .map(|(topic_id, offsets)| (topic_id, offsets.values().map(|offset| Lag::from(offset.lag)).sum()))
+            .collect(),
+    )
 }
 
 /// The leader of each partition of `__consumer_offsets`.

@@ -17,6 +17,7 @@ use super::super::ApiError;
 use super::super::kafka_client::{ConsoleSession, EARLIEST, LATEST, Offsets};
 use super::lag::Lag;
 use super::members::Group;
+use super::share::{self, SHARE};
 use crate::clock::wall_ms;
 
 /// The maximum number of groups per OffsetFetch request. A group can have thousands of offsets.
@@ -35,12 +36,13 @@ pub(super) type CommittedOffsets = BTreeMap<Uuid, Offsets>;
 pub(super) struct Position {
     pub(super) topic: Arc<str>,
     pub(super) partition: i32,
+    /// For a share group, the start offset.
     pub(super) committed: Option<i64>,
     /// Whether the partition's leader returned its end offset.
     available: bool,
     next_offset: Option<i64>,
     pub(super) lag: Option<i64>,
-    /// The id of the member that the partition is assigned to.
+    /// The id of the member that the partition is assigned to. `None` in a share group.
     member: Option<String>,
     /// The age of the next unread record, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -62,7 +64,11 @@ pub(super) async fn for_group(
 ) -> Result<Vec<Position>, ApiError> {
     let image = session.image();
     let mut partials: BTreeMap<TopicPartition, PartialPosition<'_>> = BTreeMap::new();
-    for (topic_id, offsets) in committed(session, coordinator, &group.id).await? {
+    let is_share_group = group.protocol == SHARE;
+    let shared = if is_share_group { share::offsets(session, coordinator, &group.id).await? } else { BTreeMap::new() };
+    let committed =
+        if is_share_group { start_offsets(&shared) } else { committed(session, coordinator, &group.id).await? };
+    for (topic_id, offsets) in committed {
         let Some(topic) = image.topic_by_id(topic_id) else { continue };
         for (index, offset) in offsets {
             partials.entry(TopicPartition::new(Arc::clone(&topic.name), index)).or_default().committed = Some(offset);
@@ -76,7 +82,7 @@ pub(super) async fn for_group(
             let Some(topic) = topic else { continue };
             for index in partitions {
                 partials.entry(TopicPartition::new(Arc::clone(&topic.name), *index)).or_default().member =
-                    Some(&member.id);
+                    Some(member.id.as_str()).filter(|_| !is_share_group);
             }
         }
     }
@@ -89,8 +95,13 @@ pub(super) async fn for_group(
         PartialPosition<'_>,
     )| {
         let next_offset = ends.get(&topic).and_then(|ends| ends.get(&partition)).copied();
+        let lag = match is_share_group {
+            // Records after a share group's start offset may be finished too.
+            true => image.topic(&topic).and_then(|topic| shared.get(&topic.id)?.get(&partition)?.lag),
+            false => committed.zip(next_offset).map(|(committed, end)| (end - committed).max(0)),
+        };
         Position {
-            lag: committed.zip(next_offset).map(|(committed, end)| (end - committed).max(0)),
+            lag,
             topic,
             partition,
             committed,
@@ -101,6 +112,14 @@ pub(super) async fn for_group(
         }
     };
     Ok(partials.into_iter().map(position).collect())
+}
+
+/// Converts a share group's progress to the form of committed offsets.
+pub(super) fn start_offsets(shared: &BTreeMap<Uuid, BTreeMap<i32, share::ShareOffset>>) -> CommittedOffsets {
+    let starts = |partitions: &BTreeMap<i32, share::ShareOffset>| {
+        partitions.iter().map(|(index, offset)| (*index, offset.start_offset)).collect()
+    };
+    shared.iter().map(|(topic_id, partitions)| (*topic_id, starts(partitions))).collect()
 }
 
 /// Fetches a group's committed offsets.

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use protocol::ErrorCode;
 use protocol::messages::OffsetCommitRequest;
+use protocol::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
 use protocol::messages::offset_commit::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -12,7 +15,8 @@ use state::cluster::Topic;
 
 use super::super::ApiError;
 use super::super::kafka_client::{ConsoleSession, EARLIEST, LATEST, Offsets, unavailable};
-use super::{coordinator, group_error, members, positions};
+use super::positions::CommittedOffsets;
+use super::{coordinator, group_error, members, positions, share};
 
 /// The hint for a malformed request body.
 const TARGET_HINT: &str =
@@ -67,23 +71,29 @@ pub(in super::super) async fn reset_offsets(
         return Err(ApiError::invalid("partition requires topic"));
     }
     let coordinator = coordinator(session, id).await?;
-    let members = match members::describe(session, coordinator, id).await {
-        Ok(group) => group.members.len(),
+    let (members, is_share_group) = match members::describe(session, coordinator, id).await {
+        Ok(group) => (group.members.len(), group.protocol == share::SHARE),
         // With an explicit topic, offsets can be set for a group that does not exist yet.
-        Err(api_error) if api_error.is(ErrorCode::GROUP_ID_NOT_FOUND) && reset.topic.is_some() => 0,
+        Err(api_error) if api_error.is(ErrorCode::GROUP_ID_NOT_FOUND) && reset.topic.is_some() => (0, false),
         Err(api_error) => return Err(api_error),
     };
     if members > 0 && !reset.dry_run {
         return Err(group_error(id, ErrorCode::NON_EMPTY_GROUP));
     }
-    let changes = plan(session, coordinator, id, &reset).await?;
+    let committed = match is_share_group {
+        true => positions::start_offsets(&share::offsets(session, coordinator, id).await?),
+        false => positions::committed(session, coordinator, id).await?,
+    };
+    let changes = plan(session, committed, &reset).await?;
     if changes.is_empty() {
         return Err(ApiError::invalid(format!(
             "group {id} has no committed offsets to reset on the selected partitions"
         )));
     }
-    if !reset.dry_run {
-        commit(session, coordinator, id, &changes).await?;
+    match reset.dry_run {
+        true => {}
+        false if is_share_group => share::reset_offsets(session, coordinator, id, share_topics(&changes)).await?,
+        false => commit(session, coordinator, id, &changes).await?,
     }
     let sum = |count: fn(&OffsetChange) -> Option<i64>| changes.iter().filter_map(count).sum::<i64>();
     Ok(json!({
@@ -98,12 +108,10 @@ pub(in super::super) async fn reset_offsets(
 
 async fn plan(
     session: &ConsoleSession,
-    coordinator: i32,
-    id: &str,
+    mut committed: CommittedOffsets,
     reset: &ResetRequest,
 ) -> Result<Vec<OffsetChange>, ApiError> {
     let image = session.image();
-    let mut committed = positions::committed(session, coordinator, id).await?;
     let topics: Vec<Arc<Topic>> = match &reset.topic {
         Some(name) => vec![session.topic(name)?],
         None => committed.keys().filter_map(|topic_id| image.topic_by_id(*topic_id)).map(Arc::clone).collect(),
@@ -153,6 +161,18 @@ impl OffsetChange {
         let (again, skipped) = (forward.map(|count| (-count).max(0)), forward.map(|count| count.max(0)));
         OffsetChange { topic: Arc::clone(topic), partition, from, to, again, skipped }
     }
+}
+
+fn share_topics(changes: &[OffsetChange]) -> Vec<AlterShareGroupOffsetsRequestTopic> {
+    let partition = |change: &OffsetChange| AlterShareGroupOffsetsRequestPartition {
+        partition_index: change.partition,
+        start_offset: change.to,
+    };
+    let topic = |changes: &[OffsetChange]| AlterShareGroupOffsetsRequestTopic {
+        topic_name: changes[0].topic.to_string(),
+        partitions: changes.iter().map(partition).collect(),
+    };
+    changes.chunk_by(|a, b| a.topic == b.topic).map(topic).collect()
 }
 
 async fn commit(

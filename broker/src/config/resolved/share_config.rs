@@ -1,0 +1,58 @@
+//! The broker's settings for share groups.
+
+use std::time::Duration;
+
+use super::subsystems::StateTopicConfig;
+use super::typed_reader::TypedReader;
+
+/// The default of a setting that groups can override, and the bounds of their values.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GroupDefault {
+    pub(in crate::config) default: i32,
+    pub(in crate::config) min: i32,
+    pub(in crate::config) max: i32,
+}
+
+/// The `group.share.*` and `share.coordinator.*` settings.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ShareConfig {
+    pub(in crate::config) delivery_count_limit: GroupDefault,
+    pub(in crate::config) heartbeat_interval_ms: GroupDefault,
+    pub(in crate::config) record_locks: GroupDefault,
+    pub(in crate::config) lock_duration_ms: GroupDefault,
+    pub(in crate::config) session_timeout_ms: GroupDefault,
+    pub(crate) max_group_size: usize,
+    pub(crate) max_sessions: usize,
+    pub(crate) write_timeout: Duration,
+    pub(crate) state_topic: StateTopicConfig,
+}
+
+impl TypedReader<'_> {
+    pub(super) fn share(&self) -> ShareConfig {
+        macro_rules! group_default {
+            ($name:literal) => {
+                GroupDefault {
+                    default: self.int(concat!("group.share.", $name)),
+                    min: self.int(concat!("group.share.min.", $name)),
+                    max: self.int(concat!("group.share.max.", $name)),
+                }
+            };
+        }
+        ShareConfig {
+            delivery_count_limit: group_default!("delivery.count.limit"),
+            heartbeat_interval_ms: group_default!("heartbeat.interval.ms"),
+            record_locks: group_default!("partition.max.record.locks"),
+            lock_duration_ms: group_default!("record.lock.duration.ms"),
+            session_timeout_ms: group_default!("session.timeout.ms"),
+            max_group_size: self.size("group.share.max.size"),
+            max_sessions: self.size("group.share.max.share.sessions"),
+            write_timeout: Duration::from_millis(self.unsigned("share.coordinator.write.timeout.ms")),
+            state_topic: StateTopicConfig {
+                partitions: self.int("share.coordinator.state.topic.num.partitions"),
+                replication_factor: self.short("share.coordinator.state.topic.replication.factor"),
+                segment_bytes: self.segment_bytes("share.coordinator.state.topic.segment.bytes"),
+                min_isr: self.int("share.coordinator.state.topic.min.isr"),
+            },
+        }
+    }
+}

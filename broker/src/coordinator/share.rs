@@ -1,0 +1,247 @@
+//! The entry point to the share coordinators, which run on the partitions of `__share_group_state`.
+//!
+//! Only brokers talk to share coordinators, so this module also sends each operation to the right broker.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use protocol::ErrorCode;
+use protocol::messages::share_state::{ShareStateRequest, ShareStateResponse};
+use state::cluster::{Image, SHARE_STATE_TOPIC};
+use state::share::{
+    DeliveryState, ShareCoordinator, ShareOperation, SharePartitionKey, ShareRequest, ShareResponse, ShareStateRecord,
+    StoredState,
+};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::coordinators::{Coordinators, expect_response, leader_for_id};
+use super::handle::CoordinatorResponseFuture;
+use super::loading::RecordCodec;
+use super::runtime::{self, PartitionLeadership};
+use crate::clock::Clock;
+use crate::cluster::{Cluster, LatencyClass};
+use crate::memory::StateKind;
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// How many operations of one administrative request run at a time.
+const CONCURRENT_OPERATIONS: usize = 32;
+
+/// The values of `ShareStateRequest::operation`.
+const LOAD: i8 = 0;
+const WRITE: i8 = 1;
+const RESET: i8 = 2;
+const DESCRIBE: i8 = 3;
+const DELETE: i8 = 4;
+
+struct ShareRecordCodec;
+
+impl RecordCodec<ShareStateRecord> for ShareRecordCodec {
+    fn encode(&self, record: &ShareStateRecord) -> Option<(Bytes, Option<Bytes>)> {
+        Some(record.encode())
+    }
+
+    fn decode(&self, key: &[u8], value: Option<&[u8]>, _producer: Option<(i64, i16)>) -> Option<ShareStateRecord> {
+        ShareStateRecord::decode(key, value)
+    }
+}
+
+/// This broker's share coordinators, and its way to reach those of other brokers.
+pub(crate) struct ShareCoordinators {
+    cluster: Arc<Cluster>,
+    coordinators: Coordinators<ShareCoordinator>,
+}
+
+impl ShareCoordinators {
+    pub(crate) fn new(cluster: Arc<Cluster>, clock: Clock) -> Arc<ShareCoordinators> {
+        let start = move |cluster: &Cluster, leadership: PartitionLeadership| {
+            let leadership = leadership.charged_to(cluster.memory().state.account(StateKind::Groups));
+            runtime::spawn(leadership, clock, ShareRecordCodec, ShareCoordinator::default, |_, _, _| {}, |_, _, _| {})
+        };
+        let coordinators = Coordinators::new(Arc::clone(&cluster), SHARE_STATE_TOPIC, start);
+        Arc::new(ShareCoordinators { cluster, coordinators })
+    }
+
+    /// Runs an operation at the share partition's coordinator, and returns once its effect is durable. Retries until
+    /// `share.coordinator.write.timeout.ms`; every operation is safe to repeat.
+    ///
+    /// # Errors
+    /// The coordinator's refusal, or `COORDINATOR_NOT_AVAILABLE` if the outcome is unknown.
+    pub(crate) async fn execute(
+        &self,
+        key: &SharePartitionKey,
+        operation: ShareOperation,
+    ) -> Result<StoredState, ErrorCode> {
+        let deadline = Instant::now() + self.cluster.config().share.write_timeout;
+        let attempts = async {
+            loop {
+                match self.attempt(key, operation.clone()).await {
+                    Err(ErrorCode::NOT_COORDINATOR | ErrorCode::COORDINATOR_NOT_AVAILABLE) => {
+                        sleep(RETRY_BACKOFF).await
+                    }
+                    result => return result,
+                }
+            }
+        };
+        timeout_at(deadline, attempts).await.unwrap_or(Err(ErrorCode::COORDINATOR_NOT_AVAILABLE))
+    }
+
+    /// Runs several operations concurrently, and returns their results in order.
+    pub(crate) async fn execute_all(
+        self: &Arc<Self>,
+        operations: Vec<(SharePartitionKey, ShareOperation)>,
+    ) -> Vec<Result<StoredState, ErrorCode>> {
+        let mut results = vec![Err(ErrorCode::COORDINATOR_NOT_AVAILABLE); operations.len()];
+        let (mut waiting, mut running) = (operations.into_iter().enumerate(), JoinSet::new());
+        loop {
+            for (index, (key, operation)) in waiting.by_ref().take(CONCURRENT_OPERATIONS - running.len()) {
+                let coordinators = Arc::clone(self);
+                running.spawn(async move { (index, coordinators.execute(&key, operation).await) });
+            }
+            match running.join_next().await {
+                Some(Ok((index, result))) => results[index] = result,
+                Some(Err(_)) => {}
+                None => return results,
+            }
+        }
+    }
+
+    async fn attempt(&self, key: &SharePartitionKey, operation: ShareOperation) -> Result<StoredState, ErrorCode> {
+        let only_needs_existing = matches!(operation, ShareOperation::Describe | ShareOperation::Delete);
+        if only_needs_existing && self.coordinators.existing_topic().is_none() {
+            return Ok(StoredState::default());
+        }
+        let (id, unavailable) = (key.coordinator_key(), ErrorCode::COORDINATOR_NOT_AVAILABLE);
+        let broker_id = self.coordinators.coordinator_broker(&id).await.map_err(|_| unavailable)?;
+        if broker_id == self.cluster.node_id() {
+            return expect_response!(self.submit(key.clone(), operation).await?.await, ShareResponse::Partition)?;
+        }
+        let is_coordinator = |image: &Image| {
+            image.topic(SHARE_STATE_TOPIC).and_then(|topic| leader_for_id(topic, &id)) == Some(broker_id)
+        };
+        let request = to_request(key, operation);
+        let response = self.cluster.send_to_peer(broker_id, LatencyClass::AwaitsCommit, &request, is_coordinator).await;
+        match response.map_err(|_| unavailable)? {
+            ShareStateResponse {
+                error_code: ErrorCode::NONE,
+                state_epoch,
+                leader_epoch,
+                start_offset,
+                state_batches,
+            } => Ok(StoredState {
+                state_epoch,
+                leader_epoch,
+                delivery: DeliveryState::from_batches(start_offset, &state_batches),
+            }),
+            // The other broker has not learned of a new topic yet.
+            ShareStateResponse { error_code: ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, .. } if self.exists(key) => {
+                Err(unavailable)
+            }
+            response => Err(response.error_code),
+        }
+    }
+
+    /// Submits another broker's request to the local coordinator. The returned future yields the response.
+    pub(crate) async fn serve(&self, request: ShareStateRequest) -> impl Future<Output = ShareStateResponse> + use<> {
+        let submitted = match from_request(request) {
+            Some((key, operation)) => self.submit(key, operation).await,
+            None => Err(ErrorCode::INVALID_REQUEST),
+        };
+        let result = async { expect_response!(submitted?.await, ShareResponse::Partition)? };
+        async move {
+            match result.await {
+                Ok(StoredState { state_epoch, leader_epoch, delivery }) => ShareStateResponse {
+                    error_code: ErrorCode::NONE,
+                    state_epoch,
+                    leader_epoch,
+                    start_offset: delivery.start_offset(),
+                    state_batches: delivery.batches(),
+                },
+                Err(error_code) => ShareStateResponse { error_code, ..Default::default() },
+            }
+        }
+    }
+
+    async fn submit(
+        &self,
+        key: SharePartitionKey,
+        operation: ShareOperation,
+    ) -> Result<CoordinatorResponseFuture<ShareResponse>, ErrorCode> {
+        let topic = self.coordinators.existing_topic().ok_or(ErrorCode::NOT_COORDINATOR)?;
+        let coordinator = self.coordinators.for_id(&topic, &key.coordinator_key())?;
+        if !self.exists(&key) {
+            return Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        }
+        Ok(coordinator.submit(ShareRequest::Partition(key, operation)).await)
+    }
+
+    fn exists(&self, key: &SharePartitionKey) -> bool {
+        self.cluster.image().topic_by_id(key.topic_id).is_some_and(|topic| topic.partition(key.partition).is_some())
+    }
+
+    /// Deletes the state of all topics that no longer exist, in the background. This also catches up on deletions that
+    /// happened while a coordinator had no leader.
+    pub(crate) fn spawn_cleanup(&self) {
+        for coordinator in self.coordinators.start_existing() {
+            let cluster = Arc::clone(&self.cluster);
+            tokio::spawn(async move {
+                let listed = coordinator.submit(ShareRequest::ListTopics).await.await;
+                let Ok(ShareResponse::Topics(mut topic_ids)) = listed else { return };
+                // Read the metadata after the list, so that a topic created in between does not look deleted.
+                let image = cluster.image();
+                topic_ids.retain(|topic_id| image.topic_by_id(*topic_id).is_none());
+                drop(coordinator.submit(ShareRequest::DeleteTopics(topic_ids)).await);
+            });
+        }
+    }
+
+    /// As [`super::GroupCoordinators::apply_image`].
+    pub(super) fn apply_image(&self, image: &Image) -> bool {
+        self.coordinators.apply_image(image)
+    }
+}
+
+fn to_request(key: &SharePartitionKey, operation: ShareOperation) -> ShareStateRequest {
+    let SharePartitionKey { group_id, topic_id, partition } = key.clone();
+    let base = ShareStateRequest { group_id, topic_id, partition, ..Default::default() };
+    match operation {
+        ShareOperation::Load { leader_epoch, start_offset, log_end_offset } => {
+            ShareStateRequest { operation: LOAD, leader_epoch, start_offset, log_end_offset, ..base }
+        }
+        ShareOperation::Write(StoredState { state_epoch, leader_epoch, delivery }) => {
+            let (start_offset, state_batches) = (delivery.start_offset(), delivery.batches());
+            ShareStateRequest { operation: WRITE, state_epoch, leader_epoch, start_offset, state_batches, ..base }
+        }
+        ShareOperation::Reset { state_epoch, start_offset } => {
+            ShareStateRequest { operation: RESET, state_epoch, start_offset, ..base }
+        }
+        ShareOperation::Describe => ShareStateRequest { operation: DESCRIBE, ..base },
+        ShareOperation::Delete => ShareStateRequest { operation: DELETE, ..base },
+    }
+}
+
+/// Returns `None` for a request that no broker would send.
+fn from_request(request: ShareStateRequest) -> Option<(SharePartitionKey, ShareOperation)> {
+    let ShareStateRequest { group_id, topic_id, partition, state_epoch, leader_epoch, start_offset, .. } = request;
+    // Overlapping batches would take quadratic time to merge.
+    let is_ordered = request
+        .state_batches
+        .windows(2)
+        .all(|pair| pair[0].first_offset <= pair[0].last_offset && pair[0].last_offset < pair[1].first_offset);
+    let operation = match request.operation {
+        _ if group_id.is_empty() || group_id.len() > i16::MAX as usize => return None,
+        LOAD if request.log_end_offset >= 0 => {
+            ShareOperation::Load { leader_epoch, start_offset, log_end_offset: request.log_end_offset }
+        }
+        WRITE if is_ordered => {
+            let delivery = DeliveryState::from_batches(start_offset, &request.state_batches);
+            ShareOperation::Write(StoredState { state_epoch, leader_epoch, delivery })
+        }
+        RESET => ShareOperation::Reset { state_epoch, start_offset },
+        DESCRIBE => ShareOperation::Describe,
+        DELETE => ShareOperation::Delete,
+        _ => return None,
+    };
+    Some((SharePartitionKey { group_id, topic_id, partition }, operation))
+}

@@ -1,0 +1,82 @@
+//! The requests for share groups, which have start offsets in place of committed offsets.
+
+use std::collections::BTreeMap;
+
+use protocol::messages::alter_share_group_offsets::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestTopic,
+};
+use protocol::messages::delete_share_group_offsets::{
+    DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
+};
+use protocol::messages::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+};
+use protocol::{ErrorCode, Uuid};
+
+use super::super::ApiError;
+use super::super::kafka_client::ConsoleSession;
+use super::group_error;
+
+/// The group type and protocol type of share groups.
+pub(super) const SHARE: &str = "share";
+
+/// A share group's progress in one partition.
+#[derive(Clone, Copy)]
+pub(super) struct ShareOffset {
+    /// The first offset that is not finished.
+    pub(super) start_offset: i64,
+    /// `None` if the partition is unavailable.
+    pub(super) lag: Option<i64>,
+}
+
+/// Returns the progress in the partitions that the group has read, by topic ID and partition.
+pub(super) async fn offsets(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+) -> Result<BTreeMap<Uuid, BTreeMap<i32, ShareOffset>>, ApiError> {
+    let groups = vec![DescribeShareGroupOffsetsRequestGroup { group_id: id.to_owned(), topics: None }];
+    let response = session.send_to(coordinator, &DescribeShareGroupOffsetsRequest { groups }).await?;
+    let (group, mut found) = (response.groups.into_iter().next().unwrap_or_default(), BTreeMap::new());
+    check(id, group.error_code)?;
+    for topic in group.topics {
+        for partition in topic.partitions {
+            check(id, partition.error_code)?;
+            if partition.start_offset >= 0 {
+                let lag = Some(partition.lag).filter(|lag| *lag >= 0);
+                let partitions: &mut BTreeMap<_, _> = found.entry(topic.topic_id).or_default();
+                partitions.insert(partition.partition_index, ShareOffset { start_offset: partition.start_offset, lag });
+            }
+        }
+    }
+    Ok(found)
+}
+
+pub(super) async fn reset_offsets(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+    topics: Vec<AlterShareGroupOffsetsRequestTopic>,
+) -> Result<(), ApiError> {
+    let response =
+        session.send_to(coordinator, &AlterShareGroupOffsetsRequest { group_id: id.to_owned(), topics }).await?;
+    check(id, response.error_code)?;
+    response.responses.iter().flat_map(|topic| &topic.partitions).try_for_each(|found| check(id, found.error_code))
+}
+
+pub(super) async fn delete_offsets(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+    topic: &str,
+) -> Result<(), ApiError> {
+    let topics = vec![DeleteShareGroupOffsetsRequestTopic { topic_name: topic.to_owned() }];
+    let response =
+        session.send_to(coordinator, &DeleteShareGroupOffsetsRequest { group_id: id.to_owned(), topics }).await?;
+    check(id, response.error_code)?;
+    response.responses.iter().try_for_each(|topic| check(id, topic.error_code))
+}
+
+fn check(id: &str, code: ErrorCode) -> Result<(), ApiError> {
+    if code.is_none() { Ok(()) } else { Err(group_error(id, code)) }
+}

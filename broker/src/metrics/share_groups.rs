@@ -1,0 +1,32 @@
+//! Metrics of share partitions and share sessions. They appear with the broker's first share session.
+
+use super::exposition::Exposition;
+use super::exposition::Label::Text;
+use super::exposition::MetricType::{Counter, Gauge, Untyped};
+use super::scrape_snapshot::ScrapeView;
+use crate::share::ShareTotals;
+
+/// The names of the acknowledgement types, in the order of their wire values.
+const ACKNOWLEDGE_TYPES: [&str; 5] = ["Gap", "Accept", "Release", "Reject", "Renew"];
+
+pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
+    let sessions = view.broker.share_sessions();
+    if !sessions.has_been_used() {
+        return;
+    }
+    let ShareTotals { acquired, partitions, acknowledged, expired_locks } = view.broker.share_partitions().totals();
+    out.single("kafka_server_sharesessioncache_sharesessionscount", Gauge, "Open share sessions.", sessions.count());
+    out.single("ottla_share_partitions", Gauge, "Share partitions that this broker has loaded.", partitions);
+    let help = "Records whose lock expired before their member acknowledged them.";
+    out.single("ottla_share_lock_timeouts_total", Counter, help, expired_locks);
+    let name = "kafka_server_sharegroupmetrics_recordacknowledgementspersec";
+    out.family(name, Untyped, "Records that share consumers have acknowledged with this type.");
+    for (kind, records) in ACKNOWLEDGE_TYPES.into_iter().zip(acknowledged) {
+        out.sample(name, &[("ackType", Text(kind))], records);
+    }
+    let name = "ottla_share_records_in_flight";
+    out.family(name, Gauge, "Records that the group's members hold in this broker's partitions.");
+    for (group_id, records) in acquired.iter().take(view.broker.config().metrics_groups_max) {
+        out.sample(name, &[("group", Text(group_id))], records);
+    }
+}

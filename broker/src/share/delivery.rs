@@ -1,0 +1,221 @@
+//! Reads a share partition's log, and acquires records from it for a member.
+
+use std::collections::HashSet;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use protocol::ErrorCode;
+use protocol::records::{Batch, batches};
+use protocol::wire::Records;
+use state::share::{AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, LogBatch};
+use storage::AbortedTransaction;
+
+use super::leader::ShareLeader;
+use super::session::ShareSession;
+use crate::config::ShareGroupSettings;
+use crate::memory::Memory;
+use crate::mutex::lock;
+use crate::partition::{LogSlice, PartitionRead, TrafficMetric, charge_until_sent};
+
+/// The bounds on the size of one read. A member usually wants far fewer bytes than its request allows.
+const READ_BYTES: Range<usize> = 16 << 10..4 << 20;
+/// Records that hold at most this many bytes are not counted against any memory budget.
+const UNCHARGED_BYTES: usize = 8 * 1024;
+
+/// What a ShareFetch wants from one partition.
+#[derive(Clone, Copy)]
+pub(crate) struct DeliveryRequest<'a> {
+    pub(crate) session: &'a ShareSession,
+    pub(crate) settings: &'a ShareGroupSettings,
+    pub(crate) max_records: i64,
+    pub(crate) max_bytes: usize,
+    pub(crate) is_record_limit: bool,
+    pub(crate) range_records: i64,
+}
+
+/// Whole batches, and the offsets in them that the member has acquired.
+#[derive(Default)]
+pub(crate) struct DeliveredRecords {
+    pub(crate) records: Records,
+    pub(crate) acquired: Vec<AcquiredRange>,
+}
+
+impl DeliveredRecords {
+    pub(crate) fn count(&self) -> i64 {
+        self.acquired.iter().map(|range| range.offsets.end - range.offsets.start).sum()
+    }
+}
+
+/// Where a batch is in the chunks of a read.
+struct BatchPosition {
+    offsets: Range<i64>,
+    chunk: usize,
+    bytes: Range<usize>,
+}
+
+impl ShareLeader {
+    /// Estimates how many bytes a member could acquire now, up to `limit_bytes`.
+    pub(crate) async fn readable_bytes(&self, settings: &ShareGroupSettings, limit_bytes: usize) -> usize {
+        let Some(offset) = self.read_offset(settings) else { return 0 };
+        let read =
+            self.partition.read_batches(offset, limit_bytes.min(READ_BYTES.end), settings.is_read_committed).await;
+        // After an error or a very large read, let the fetch proceed.
+        read.map_or(limit_bytes, |slice| {
+            if slice.readable_bytes >= READ_BYTES.end { limit_bytes } else { slice.readable_bytes }
+        })
+    }
+
+    /// Acquires records without waiting for more. The result is empty if none are available.
+    ///
+    /// # Errors
+    /// The error code of a failed read.
+    pub(crate) async fn deliver(
+        &self,
+        request: DeliveryRequest<'_>,
+        memory: &Memory,
+    ) -> Result<DeliveredRecords, ErrorCode> {
+        if self.read_offset(request.settings).is_none() {
+            return Ok(DeliveredRecords::default());
+        }
+        let _turn = self.read_turn.lock().await;
+        let Some(offset) = self.read_offset(request.settings) else { return Ok(DeliveredRecords::default()) };
+        let wanted_records =
+            usize::try_from(request.max_records.min(request.settings.limits.window_records)).unwrap_or(0);
+        let wanted_bytes = lock(&self.state).record_bytes.saturating_mul(wanted_records + wanted_records / 4);
+        let max_bytes = wanted_bytes.clamp(READ_BYTES.start, READ_BYTES.end).min(request.max_bytes);
+        let slice = match self.partition.read_batches(offset, max_bytes, request.settings.is_read_committed).await {
+            Err(ErrorCode::OFFSET_OUT_OF_RANGE) if offset < self.partition.log_start_offset() => LogSlice::default(),
+            read => read?,
+        };
+        let (acquired, positions) = self.acquire(&request, offset, &slice);
+        if acquired.is_empty() {
+            // The read may have only skipped offsets, for example those of an aborted transaction.
+            if self.read_offset(request.settings).is_some_and(|next| next > offset) {
+                self.waiters.wake_all();
+            }
+            return Ok(DeliveredRecords::default());
+        }
+        let (chunks, record_bytes) = acquired_batches(slice.records.chunks(), &positions, &acquired);
+        lock(&self.state).record_bytes = record_bytes;
+        let Some(records) = self.charge(chunks, slice.held_bytes, memory) else {
+            let release =
+                |range: AcquiredRange| Acknowledgement { offsets: range.offsets, kind: AcknowledgeType::Release };
+            let releases: Vec<_> = acquired.into_iter().map(release).collect();
+            // This fails only if the locks are already gone.
+            let _ = self.acknowledge(request.session.member_id(), &releases, request.settings);
+            return Err(ErrorCode::KAFKA_STORAGE_ERROR);
+        };
+        self.partition.traffic().count(TrafficMetric::BytesOut, records.len() as u64);
+        Ok(DeliveredRecords { records, acquired })
+    }
+
+    /// The offset of the first available record, if the log has committed records there.
+    fn read_offset(&self, settings: &ShareGroupSettings) -> Option<i64> {
+        if lock(&self.state).is_save_failing {
+            return None;
+        }
+        let high_watermark = self.partition.high_watermark();
+        let end_offset = match settings.is_read_committed {
+            true => self.partition.log().last_stable_offset(high_watermark),
+            false => high_watermark,
+        };
+        let log_start_offset = self.partition.log_start_offset();
+        let next_offset = self.update(|machine| {
+            machine.set_limits(settings.limits);
+            machine.skip_to(log_start_offset);
+            machine.next_offset()
+        });
+        next_offset.flatten().filter(|offset| *offset < end_offset)
+    }
+
+    /// Acquires records from `slice`. Also returns the positions of the batches that were considered.
+    fn acquire(
+        &self,
+        request: &DeliveryRequest<'_>,
+        offset: i64,
+        slice: &LogSlice,
+    ) -> (Vec<AcquiredRange>, Vec<BatchPosition>) {
+        let (mut positions, mut aborts) = (Vec::new(), AbortFilter::new(&slice.aborted));
+        let chunks = slice.records.chunks().iter().enumerate();
+        let parsed = chunks.flat_map(|(chunk, bytes)| {
+            batches(bytes).scan(0, move |end, batch| {
+                let start = *end;
+                *end += batch.as_ref().map_or(0, Batch::size_bytes);
+                Some(batch.map(|batch| (batch, chunk, start..*end)))
+            })
+        });
+        // Stop at a malformed batch. Skipping it would look like a gap, whose records are archived.
+        let log_batches = parsed.map_while(Result::ok).map(|(batch, chunk, bytes)| {
+            let offsets = batch.base_offset()..batch.next_offset();
+            positions.push(BatchPosition { offsets: offsets.clone(), chunk, bytes });
+            let is_aborted = aborts.is_aborted(&batch);
+            LogBatch { offsets, is_deliverable: !is_aborted && !batch.is_control() && batch.record_count() > 0 }
+        });
+        let DeliveryRequest { session, max_records, is_record_limit, range_records, .. } = *request;
+        let request = AcquireRequest { member_id: session.member_id(), max_records, is_record_limit, range_records };
+        let acquired = self.update(|machine| {
+            // Check under the lock. A closing session releases its records once, and must not get new ones afterwards.
+            let is_open = !session.is_closed();
+            is_open.then(|| machine.acquire(self.clock.monotonic_ms(), &request, offset, log_batches))
+        });
+        (acquired.flatten().unwrap_or_default(), positions)
+    }
+
+    /// Charges the records to a memory budget until they are sent. `None` if they fit neither in memory nor on disk.
+    fn charge(&self, chunks: Vec<Bytes>, held_bytes: usize, memory: &Memory) -> Option<Records> {
+        let mut read = [PartitionRead::from_lookup(Ok(Arc::clone(&self.partition)))];
+        (read[0].slice.records, read[0].slice.held_bytes) = (Records::from_chunks(chunks), held_bytes);
+        let is_charged = held_bytes <= UNCHARGED_BYTES || charge_until_sent(&mut read, &memory.fetches);
+        let [PartitionRead { slice: LogSlice { records, .. }, .. }] = read;
+        if is_charged {
+            return Some(records);
+        }
+        memory.charge_or_spill(records.chunks().to_vec(), held_bytes).ok().map(Records::from_chunks)
+    }
+}
+
+/// Returns the batches that contain acquired records, and their average record size.
+fn acquired_batches(chunks: &[Bytes], positions: &[BatchPosition], acquired: &[AcquiredRange]) -> (Vec<Bytes>, usize) {
+    let (mut runs, mut records) = (Vec::<(usize, Range<usize>)>::new(), 0);
+    for BatchPosition { offsets, chunk, bytes } in positions {
+        let next_range = acquired.get(acquired.partition_point(|range| range.offsets.end <= offsets.start));
+        if next_range.is_none_or(|range| range.offsets.start >= offsets.end) {
+            continue;
+        }
+        records += offsets.end - offsets.start;
+        match runs.last_mut() {
+            Some((last_chunk, last)) if last_chunk == chunk && last.end == bytes.start => last.end = bytes.end,
+            _ => runs.push((*chunk, bytes.clone())),
+        }
+    }
+    let total_bytes: usize = runs.iter().map(|(_, bytes)| bytes.len()).sum();
+    let record_bytes = total_bytes.div_ceil(usize::try_from(records).unwrap_or(0).max(1));
+    (runs.into_iter().map(|(chunk, bytes)| chunks[chunk].slice(bytes)).collect(), record_bytes)
+}
+
+/// Recognizes the batches of aborted transactions, which share consumers cannot filter themselves.
+struct AbortFilter {
+    /// The transactions that have not started yet, the earliest last.
+    upcoming: Vec<AbortedTransaction>,
+    aborted_producers: HashSet<i64>,
+}
+
+impl AbortFilter {
+    fn new(aborted: &[AbortedTransaction]) -> AbortFilter {
+        let mut upcoming = aborted.to_vec();
+        upcoming.sort_unstable_by_key(|transaction| std::cmp::Reverse(transaction.first_offset));
+        AbortFilter { upcoming, aborted_producers: HashSet::new() }
+    }
+
+    /// Must be called for every batch, in order.
+    fn is_aborted(&mut self, batch: &Batch<'_>) -> bool {
+        while let Some(started) = self.upcoming.pop_if(|transaction| transaction.first_offset <= batch.last_offset()) {
+            self.aborted_producers.insert(started.producer_id);
+        }
+        if batch.is_control() {
+            self.aborted_producers.remove(&batch.producer_id());
+        }
+        batch.is_transactional() && self.aborted_producers.contains(&batch.producer_id())
+    }
+}

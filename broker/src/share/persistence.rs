@@ -1,0 +1,114 @@
+//! The task of a share partition: loads its state, expires locks, saves changes, and unloads it when it is unused.
+//!
+//! One write is in flight at a time. It includes all changes so far, so concurrent acknowledgements share a write.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use protocol::ErrorCode;
+use state::share::{ShareOperation, SharePartition, StoredState};
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::leader::ShareLeader;
+use super::registry::SharePartitions;
+use crate::clock::{sleep_until_some, wall_ms};
+use crate::config::{OffsetReset, ShareGroupSettings};
+use crate::mutex::lock;
+
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
+
+/// Runs until the share partition is unused, or this broker may no longer change it.
+pub(super) async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>) {
+    if let Some(state_epoch) = load(&registry, &leader).await {
+        maintain(&registry, &leader, state_epoch).await;
+    }
+    registry.remove(&leader);
+}
+
+/// Loads the state machine, and returns the state epoch.
+async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
+    let (group, partition) = (&leader.key.group_id, &leader.partition);
+    while registry.is_current(leader) && !registry.remove_if_unused(leader) {
+        let settings = registry.settings(group);
+        let loaded = async {
+            let start_offset = initial_offset(leader, &settings).await?;
+            let (leader_epoch, log_end_offset) = (leader.leader_epoch, partition.log_end_offset());
+            registry
+                .coordinators
+                .execute(&leader.key, ShareOperation::Load { leader_epoch, start_offset, log_end_offset })
+                .await
+        };
+        match loaded.await {
+            Ok(StoredState { state_epoch, delivery, .. }) => {
+                lock(&leader.state).machine = Some(SharePartition::new(delivery, settings.limits));
+                leader.waiters.wake_all();
+                return Some(state_epoch);
+            }
+            Err(error) => {
+                warn!(group, %partition, %error, "failed to load a share partition; retrying; check the leaders and ISR of __share_group_state");
+                sleep(RETRY_BACKOFF).await;
+            }
+        }
+    }
+    None
+}
+
+/// Where the group starts if it has no start offset yet.
+async fn initial_offset(leader: &ShareLeader, settings: &ShareGroupSettings) -> Result<i64, ErrorCode> {
+    let (partition, high_watermark) = (&leader.partition, leader.partition.high_watermark());
+    Ok(match settings.offset_reset {
+        OffsetReset::Earliest => partition.log_start_offset(),
+        OffsetReset::Latest => high_watermark,
+        OffsetReset::ByDuration { age_ms } => {
+            let found = Arc::clone(partition).find_by_timestamp(Some(wall_ms().saturating_sub(age_ms).max(0))).await;
+            let found = found.map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)?;
+            found.map_or(high_watermark, |(offset, _)| offset.min(high_watermark))
+        }
+    })
+}
+
+async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {
+    let (group, partition, leader_epoch) = (&leader.key.group_id, &leader.partition, leader.leader_epoch);
+    let mut saved_version = 0;
+    while registry.is_current(leader) {
+        let step = leader.update(|machine| {
+            registry.count_expired_locks(machine.expire(leader.clock.monotonic_ms()));
+            let unsaved = (machine.version() > saved_version).then(|| (machine.version(), machine.state()));
+            (unsaved, machine.next_deadline_ms())
+        });
+        let Some((unsaved, deadline_ms)) = step else { return };
+        let Some((version, delivery)) = unsaved else {
+            if registry.remove_if_unused(leader) {
+                return;
+            }
+            tokio::select! {
+                () = leader.changed.notified() => {}
+                () = sleep_until_some(deadline_ms.map(|deadline_ms| leader.clock.instant_at(deadline_ms))) => {}
+            }
+            continue;
+        };
+        let write = ShareOperation::Write(StoredState { state_epoch, leader_epoch, delivery });
+        let result = registry.coordinators.execute(&leader.key, write).await;
+        let was_failing = std::mem::replace(&mut lock(&leader.state).is_save_failing, result.is_err());
+        match result {
+            Ok(_) => {
+                saved_version = version;
+                leader.saved.send_modify(|saved| saved.version = version);
+                if was_failing {
+                    info!(group, %partition, "share partition saved; deliveries resume");
+                    leader.waiters.wake_all();
+                }
+            }
+            Err(
+                ErrorCode::FENCED_LEADER_EPOCH | ErrorCode::FENCED_STATE_EPOCH | ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
+            ) => return,
+            Err(error) => {
+                if !was_failing {
+                    warn!(group, %partition, %error, "failed to save a share partition; deliveries pause until it succeeds; check the leaders and ISR of __share_group_state");
+                }
+                sleep(RETRY_BACKOFF).await;
+            }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! The share partitions that this broker has loaded.
+//!
+//! A share partition stays loaded while a session has a lease on it, a member holds records, or a change is unsaved. A
+//! group without members is therefore unloaded, and its next member sees any reset of its offsets.
+//!
+//! Lock order: the registry's map, then a share partition's state.
+
+use std::collections::HashMap;
+use std::ops::Deref;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+use protocol::ErrorCode;
+use state::cluster::ApiError;
+use state::share::{AcknowledgeType, Acknowledgement, SharePartitionKey};
+
+use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader};
+use super::persistence;
+use crate::cluster::Cluster;
+use crate::config::ShareGroupSettings;
+use crate::coordinator::ShareCoordinators;
+use crate::memory::StateKind;
+use crate::mutex::lock;
+
+/// All loaded share partitions.
+pub(crate) struct SharePartitions {
+    pub(super) cluster: Arc<Cluster>,
+    pub(super) coordinators: Arc<ShareCoordinators>,
+    loaded: Mutex<HashMap<SharePartitionKey, Arc<ShareLeader>>>,
+    acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
+    expired_locks: AtomicU64,
+}
+
+/// The figures that the metrics report.
+pub(crate) struct ShareTotals {
+    /// The records that members hold now, by group.
+    pub(crate) acquired: Vec<(String, i64)>,
+    pub(crate) partitions: usize,
+    /// The records acknowledged since startup, in the order of [`AcknowledgeType::ALL`].
+    pub(crate) acknowledged: [u64; AcknowledgeType::ALL.len()],
+    pub(crate) expired_locks: u64,
+}
+
+/// Keeps a share partition loaded.
+pub(crate) struct SharePartitionLease(Arc<ShareLeader>);
+
+impl SharePartitionLease {
+    fn new(leader: &Arc<ShareLeader>) -> SharePartitionLease {
+        lock(&leader.state).leases += 1;
+        SharePartitionLease(Arc::clone(leader))
+    }
+}
+
+impl Deref for SharePartitionLease {
+    type Target = ShareLeader;
+
+    fn deref(&self) -> &ShareLeader {
+        &self.0
+    }
+}
+
+impl Drop for SharePartitionLease {
+    fn drop(&mut self) {
+        lock(&self.0.state).leases -= 1;
+        self.0.changed.notify_one();
+    }
+}
+
+impl SharePartitions {
+    pub(crate) fn new(cluster: Arc<Cluster>, coordinators: Arc<ShareCoordinators>) -> Arc<SharePartitions> {
+        let (loaded, acknowledged, expired_locks) = Default::default();
+        Arc::new(SharePartitions { cluster, coordinators, loaded, acknowledged, expired_locks })
+    }
+
+    pub(crate) fn coordinators(&self) -> &Arc<ShareCoordinators> {
+        &self.coordinators
+    }
+
+    /// The current settings of a group.
+    pub(crate) fn settings(&self, group_id: &str) -> ShareGroupSettings {
+        ShareGroupSettings::of(&self.cluster.config().share, &self.cluster.image(), group_id)
+    }
+
+    /// Returns a lease on a share partition, and starts to load it if necessary. `None` if there is no memory for it.
+    ///
+    /// # Errors
+    /// The error code for a partition that this broker does not lead.
+    pub(super) fn lease(self: &Arc<Self>, key: SharePartitionKey) -> Result<Option<SharePartitionLease>, ErrorCode> {
+        let partitions = self.cluster.partitions();
+        let partition = partitions.leader_by_id(key.topic_id, key.partition)?;
+        let mut loaded = lock(&self.loaded);
+        if let Some(leader) = loaded.get(&key).filter(|leader| leader.is_current(&partition)) {
+            return Ok(Some(SharePartitionLease::new(leader)));
+        }
+        let account = self.cluster.memory().state.account(StateKind::Groups);
+        if account.headroom().existing_bytes < SHARE_PARTITION_BYTES + 2 * key.group_id.len() {
+            account.log_rejection();
+            return Ok(None);
+        }
+        let leader = Arc::new(ShareLeader::new(key.clone(), partition, *partitions.clock(), account));
+        let lease = SharePartitionLease::new(&leader);
+        if let Some(outdated) = loaded.insert(key, Arc::clone(&leader)) {
+            outdated.close();
+        }
+        tokio::spawn(persistence::run(Arc::clone(self), leader));
+        Ok(Some(lease))
+    }
+
+    /// Applies a member's acknowledgements for one partition, all or none.
+    ///
+    /// # Errors
+    /// If this broker does not lead the partition, or the member does not hold all of the records.
+    pub(crate) fn acknowledge(
+        &self,
+        key: &SharePartitionKey,
+        member_id: &str,
+        acknowledgements: &[Acknowledgement],
+        settings: &ShareGroupSettings,
+    ) -> Result<PendingSave, ApiError> {
+        let error = |code: ErrorCode| ApiError::new(code, code.default_message());
+        let partition = self.cluster.partitions().leader_by_id(key.topic_id, key.partition).map_err(error)?;
+        let leader = self.get(key).ok_or_else(|| error(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))?;
+        if !leader.is_current(&partition) {
+            return Err(error(ErrorCode::NOT_LEADER_OR_FOLLOWER));
+        }
+        let pending = leader.acknowledge(member_id, acknowledgements, settings)?;
+        for Acknowledgement { offsets, kind } in acknowledgements {
+            // An acknowledgement before the start offset may name any number of offsets.
+            let records = (offsets.end - offsets.start).min(i32::MAX.into());
+            self.acknowledged[*kind as usize].fetch_add(records.unsigned_abs(), Ordering::Relaxed);
+        }
+        Ok(pending)
+    }
+
+    pub(crate) fn totals(&self) -> ShareTotals {
+        let leaders: Vec<_> = lock(&self.loaded).values().cloned().collect();
+        let mut acquired = std::collections::BTreeMap::<String, i64>::new();
+        for leader in &leaders {
+            let records = lock(&leader.state).machine.as_ref().map_or(0, |machine| machine.acquired_count());
+            *acquired.entry(leader.key.group_id.clone()).or_default() += records;
+        }
+        ShareTotals {
+            acquired: acquired.into_iter().collect(),
+            partitions: leaders.len(),
+            acknowledged: self.acknowledged.each_ref().map(|count| count.load(Ordering::Relaxed)),
+            expired_locks: self.expired_locks.load(Ordering::Relaxed),
+        }
+    }
+
+    pub(super) fn get(&self, key: &SharePartitionKey) -> Option<Arc<ShareLeader>> {
+        lock(&self.loaded).get(key).cloned()
+    }
+
+    /// Whether this broker still leads the partition in the share partition's epoch. An expired lease on leadership is
+    /// ignored, because it may be renewed, and the share coordinator fences a deposed leader.
+    pub(super) fn is_current(&self, leader: &ShareLeader) -> bool {
+        let partition = self.cluster.partitions().leader_for_read_by_id(leader.key.topic_id, leader.key.partition);
+        partition.is_ok_and(|partition| leader.is_current(&partition))
+    }
+
+    pub(super) fn count_expired_locks(&self, records: i64) {
+        self.expired_locks.fetch_add(records.unsigned_abs(), Ordering::Relaxed);
+    }
+
+    /// Unloads a share partition that has no leases, locks or unsaved changes. Returns whether it did.
+    pub(super) fn remove_if_unused(&self, leader: &ShareLeader) -> bool {
+        let (mut loaded, saved_version) = (lock(&self.loaded), leader.saved.borrow().version);
+        let state = lock(&leader.state);
+        let is_idle = |machine: &state::share::SharePartition| {
+            machine.next_deadline_ms().is_none() && machine.version() == saved_version
+        };
+        let is_unused = state.leases == 0 && state.machine.as_ref().is_none_or(is_idle);
+        if is_unused && loaded.get(&leader.key).is_some_and(|found| std::ptr::eq(&raw const **found, leader)) {
+            loaded.remove(&leader.key);
+        }
+        is_unused
+    }
+
+    /// Unloads a share partition whose task has ended.
+    pub(super) fn remove(&self, leader: &Arc<ShareLeader>) {
+        let mut loaded = lock(&self.loaded);
+        if loaded.get(&leader.key).is_some_and(|found| Arc::ptr_eq(found, leader)) {
+            loaded.remove(&leader.key);
+        }
+        drop(loaded);
+        leader.close();
+    }
+}

@@ -1,0 +1,280 @@
+//! Seeded simulation of one share partition with its coordinator, checked against a model of every offset.
+//!
+//! Members acquire, accept, release, reject and renew records, disconnect, and let locks expire. The log has compaction
+//! gaps, aborted batches and a moving start. Writes to the coordinator are delayed, repeated and lost, and the leader and
+//! the coordinator fail over. No record may be held by two members, no confirmed record may be delivered again, and
+//! every record must end up finished for a reason that the model knows.
+//!
+//! `SHARE_SIM_SEED=n` runs one schedule; `SHARE_SIM_RUNS=n` runs `n` schedules.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+#[path = "simulation/schedules.rs"]
+mod schedules;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use fastrand::Rng;
+use protocol::{ErrorCode, Uuid};
+use state::coordinator_trait::{Machine, Now, ReplyTo};
+use state::share::{
+    AcknowledgeType, Acknowledgement, AcquireRequest, DeliveryLimits, DeliveryState, LogBatch, ShareCoordinator,
+    ShareOperation, SharePartition, SharePartitionKey, ShareRequest, ShareResponse, ShareStateRecord, StoredState,
+};
+use test_support::seeds::Simulation;
+
+use schedules::{event_counts, run_schedules};
+
+const SIMULATION: Simulation = Simulation { env_prefix: "SHARE_SIM", test: "share_simulation", runs: 1_000 };
+const STEPS: usize = 300;
+const MEMBERS: [&str; 3] = ["a", "b", "c"];
+const LIMITS: DeliveryLimits = DeliveryLimits { lock_duration_ms: 1_000, delivery_count: 4, window_records: 30 };
+
+event_counts!(Outcome { deliveries, failovers, fenced_writes, stale_acknowledgements, exhausted });
+
+/// A write on its way to the coordinator, with the records that had been acknowledged when it was taken.
+struct Write(StoredState, BTreeSet<i64>);
+
+struct World {
+    rng: Rng,
+    now_ms: u64,
+    log: Vec<LogBatch>,
+    log_start_offset: i64,
+    log_end_offset: i64,
+    coordinator: ShareCoordinator,
+    coordinator_log: Vec<ShareStateRecord>,
+    writes: Vec<Write>,
+    leader: SharePartition,
+    leader_epoch: i32,
+    /// The holder and the lock deadline of each record.
+    locks: BTreeMap<i64, (&'static str, u64)>,
+    /// The records that members have accepted or rejected at the current leader.
+    acknowledged: BTreeSet<i64>,
+    /// The records whose acknowledgement is durable.
+    confirmed: BTreeSet<i64>,
+    /// The records that may be finished: acknowledged at any leader, or delivered for the last time.
+    finishable: BTreeSet<i64>,
+    outcome: Outcome,
+}
+
+impl World {
+    fn new(seed: u64) -> World {
+        let mut world = World {
+            rng: Rng::with_seed(seed),
+            now_ms: 0,
+            log: Vec::new(),
+            log_start_offset: 0,
+            log_end_offset: 0,
+            coordinator: ShareCoordinator::default(),
+            coordinator_log: Vec::new(),
+            writes: Vec::new(),
+            leader: SharePartition::new(DeliveryState::starting_at(0), LIMITS),
+            leader_epoch: 0,
+            locks: BTreeMap::new(),
+            acknowledged: BTreeSet::new(),
+            confirmed: BTreeSet::new(),
+            finishable: BTreeSet::new(),
+            outcome: Outcome::default(),
+        };
+        world.fail_over();
+        world
+    }
+
+    fn execute(&mut self, operation: ShareOperation) -> Result<StoredState, ErrorCode> {
+        let key = SharePartitionKey { group_id: "a:b".into(), topic_id: Uuid([1; 16]), partition: 0 };
+        let mut output = self.coordinator.handle(Now::default(), ReplyTo(0), ShareRequest::Partition(key, operation));
+        for record in output.records {
+            self.coordinator.apply(&record);
+            let (key, value) = record.encode();
+            self.coordinator_log.push(ShareStateRecord::decode(&key, value.as_deref()).unwrap());
+        }
+        let ShareResponse::Partition(result) = output.replies.remove(0).response else { panic!("another response") };
+        result
+    }
+
+    fn fail_over(&mut self) {
+        self.coordinator = ShareCoordinator::default();
+        // Compaction may have removed any older snapshots.
+        let first = self.rng.usize(..self.coordinator_log.len().max(1));
+        self.coordinator_log.iter().skip(first).for_each(|record| self.coordinator.apply(record));
+        self.leader_epoch += 1;
+        let (leader_epoch, log_end_offset) = (self.leader_epoch, self.log_end_offset);
+        let loaded = self.execute(ShareOperation::Load { leader_epoch, start_offset: 0, log_end_offset }).unwrap();
+        self.leader = SharePartition::new(loaded.delivery, LIMITS);
+        self.locks.clear();
+        self.acknowledged.clear();
+        self.outcome.failovers += 1;
+    }
+
+    fn append(&mut self) {
+        let offsets = self.log_end_offset..self.log_end_offset + self.rng.i64(1..12);
+        self.log_end_offset = offsets.end;
+        self.log.push(LogBatch { offsets, is_deliverable: self.rng.u8(..6) > 0 });
+    }
+
+    fn is_deliverable(&self, offset: i64) -> bool {
+        offset >= self.log_start_offset
+            && self.log.iter().any(|batch| batch.is_deliverable && batch.offsets.contains(&offset))
+    }
+
+    fn acquire(&mut self, member: &'static str) {
+        self.leader.skip_to(self.log_start_offset);
+        let Some(offset) = self.leader.next_offset() else { return };
+        let (member_id, max_records, is_record_limit) = (Arc::from(member), self.rng.i64(1..15), self.rng.bool());
+        let request = AcquireRequest { member_id: &member_id, max_records, is_record_limit, range_records: 5 };
+        let read = self.log.iter().filter(|batch| batch.offsets.end > offset).take(self.rng.usize(1..5)).cloned();
+        let acquired = self.leader.acquire(self.now_ms, &request, offset, read);
+        let count: i64 = acquired.iter().map(|range| range.offsets.end - range.offsets.start).sum();
+        assert!(!is_record_limit || count <= max_records, "{count} records exceed the limit of {max_records}");
+        for range in acquired {
+            assert!(range.delivery_count <= LIMITS.delivery_count, "{range:?}");
+            for offset in range.offsets {
+                assert!(self.is_deliverable(offset), "{offset} has no record to deliver");
+                assert!(
+                    !self.confirmed.contains(&offset) && !self.acknowledged.contains(&offset),
+                    "{offset} is finished"
+                );
+                let holder = self.locks.insert(offset, (member, self.now_ms + LIMITS.lock_duration_ms));
+                assert_eq!(holder, None, "{offset} has two holders");
+                if range.delivery_count == LIMITS.delivery_count {
+                    self.finishable.insert(offset);
+                    self.outcome.exhausted += 1;
+                }
+                self.outcome.deliveries += 1;
+            }
+        }
+    }
+
+    /// Acknowledges some offsets from `first` on, which the member may or may not hold.
+    fn acknowledge(&mut self, member: &'static str, first: i64, kind: AcknowledgeType) {
+        let start_offset = self.leader.state().start_offset();
+        let offsets = first.max(start_offset)..first.max(start_offset) + self.rng.i64(1..4);
+        let holds_all = offsets.clone().all(|offset| self.locks.get(&offset).is_some_and(|lock| lock.0 == member));
+        let result =
+            self.leader.acknowledge(self.now_ms, member, &[Acknowledgement { offsets: offsets.clone(), kind }]);
+        assert_eq!(result.is_ok(), holds_all, "{member} acknowledges {offsets:?}: {result:?}");
+        self.outcome.stale_acknowledgements += u64::from(!holds_all);
+        for offset in offsets.filter(|_| holds_all) {
+            self.locks.remove(&offset);
+            match kind {
+                AcknowledgeType::Renew => {
+                    self.locks.insert(offset, (member, self.now_ms + LIMITS.lock_duration_ms));
+                }
+                AcknowledgeType::Release => {}
+                _ => {
+                    self.acknowledged.insert(offset);
+                    self.finishable.insert(offset);
+                }
+            }
+        }
+    }
+
+    fn advance_time(&mut self, elapsed_ms: u64) {
+        self.now_ms += elapsed_ms;
+        let before = self.locks.len();
+        self.locks.retain(|_, (_, deadline_ms)| *deadline_ms > self.now_ms);
+        assert_eq!(self.leader.expire(self.now_ms), (before - self.locks.len()) as i64);
+    }
+
+    /// Applies one pending write. It stays pending, so it may arrive again.
+    fn deliver_write(&mut self) {
+        let Some(index) = self.rng.choice(0..self.writes.len()) else { return };
+        let Write(state, acknowledged) = &self.writes[index];
+        let (state, acknowledged) = (state.clone(), acknowledged.clone());
+        let is_stale = state.leader_epoch != self.leader_epoch;
+        match self.execute(ShareOperation::Write(state)) {
+            Ok(_) if !is_stale => self.confirmed.extend(acknowledged),
+            Err(ErrorCode::FENCED_LEADER_EPOCH) if is_stale => self.outcome.fenced_writes += 1,
+            other => panic!("stale: {is_stale}, result: {other:?}"),
+        }
+    }
+
+    fn step(&mut self) {
+        let member = self.rng.choice(MEMBERS).unwrap();
+        match self.rng.u8(..100) {
+            0..8 => self.append(),
+            8..35 => self.acquire(member),
+            35..70 => {
+                let locks: Vec<_> = self.locks.iter().map(|(offset, (holder, _))| (*offset, *holder)).collect();
+                let (offset, holder) = self.rng.choice(locks).unwrap_or((self.log_end_offset, member));
+                let (member, kind) =
+                    (if self.rng.u8(..8) == 0 { member } else { holder }, self.rng.choice(AcknowledgeType::ALL));
+                self.acknowledge(member, offset, kind.unwrap());
+            }
+            70..78 => {
+                let state =
+                    StoredState { state_epoch: 0, leader_epoch: self.leader_epoch, delivery: self.leader.state() };
+                self.writes.push(Write(state, self.acknowledged.clone()));
+                self.writes.drain(..self.writes.len().saturating_sub(3));
+            }
+            78..88 => self.deliver_write(),
+            88..93 => self.advance_time(400),
+            93..96 => {
+                self.leader.release_member(member);
+                self.locks.retain(|_, (holder, _)| *holder != member);
+            }
+            96..98 => self.fail_over(),
+            // Compaction removes a batch, but never the last one.
+            98 if self.log.len() > 1 => drop(self.log.remove(self.rng.usize(..self.log.len() - 1))),
+            _ => self.log_start_offset = (self.log_start_offset + self.rng.i64(1..10)).min(self.log_end_offset),
+        }
+        assert_eq!(self.leader.acquired_count(), self.locks.len() as i64);
+    }
+
+    /// Accepts everything that is left, and checks that no record was skipped.
+    fn drain(&mut self) {
+        self.advance_time(LIMITS.lock_duration_ms);
+        for _ in 0..=2 * self.log_end_offset {
+            self.acquire("a");
+            for offset in std::mem::take(&mut self.locks).into_keys() {
+                let accept = Acknowledgement { offsets: offset..offset + 1, kind: AcknowledgeType::Accept };
+                self.leader.acknowledge(self.now_ms, "a", &[accept]).unwrap();
+                self.finishable.insert(offset);
+            }
+        }
+        assert_eq!(self.leader.state(), DeliveryState::starting_at(self.log_end_offset));
+        let is_lost = |offset: &i64| self.is_deliverable(*offset) && !self.finishable.contains(offset);
+        assert_eq!((0..self.log_end_offset).find(is_lost), None, "a record was skipped");
+    }
+}
+
+#[test]
+fn each_record_has_one_holder_and_none_is_lost() {
+    let run = |seed| {
+        let mut world = World::new(seed);
+        (0..STEPS).for_each(|_| world.step());
+        world.drain();
+        world.outcome
+    };
+    if let Some((total, runs)) = run_schedules(&SIMULATION, run) {
+        let counts =
+            [total.deliveries, total.failovers, total.fenced_writes, total.stale_acknowledgements, total.exhausted];
+        assert!(counts.iter().all(|count| *count > runs), "{total:?}");
+    }
+}
+
+#[test]
+fn a_record_that_crashes_its_consumers_is_archived_alone() {
+    const POISON: i64 = 137;
+    let limits = DeliveryLimits { delivery_count: 5, window_records: 2_000, ..LIMITS };
+    let (mut partition, member_id) = (SharePartition::new(DeliveryState::starting_at(0), limits), Arc::from("a"));
+    let request =
+        AcquireRequest { member_id: &member_id, max_records: 500, is_record_limit: false, range_records: 500 };
+    let mut accepted = 0;
+    for _ in 0..1_000 {
+        let Some(offset) = partition.next_offset().filter(|offset| *offset < 500) else { break };
+        let acquired = partition.acquire(0, &request, offset, [LogBatch { offsets: 0..500, is_deliverable: true }]);
+        if acquired.iter().any(|range| range.offsets.contains(&POISON)) {
+            partition.release_member("a");
+            continue;
+        }
+        for range in acquired {
+            accepted += range.offsets.end - range.offsets.start;
+            partition
+                .acknowledge(0, "a", &[Acknowledgement { offsets: range.offsets, kind: AcknowledgeType::Accept }])
+                .unwrap();
+        }
+    }
+    assert_eq!((accepted, partition.state().start_offset()), (499, 500));
+}

@@ -1,0 +1,182 @@
+//! Share groups on one broker: delivery, durability, transactions, the command-line tools, the console and metrics.
+
+use std::time::{Duration, Instant};
+
+use client::{AcknowledgeType, Acks, AcquiredRecord, Cluster, Producer, ShareConsumer};
+use protocol::ErrorCode;
+use protocol::records::Codec;
+use serde_json::{Value, json};
+use test_support::binary_under_test::{ottla, run_to_completion};
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::{get, send};
+use test_support::topics::{create_topic, record};
+use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
+
+const SETTINGS: &[&str] = &[
+    "offsets.topic.num.partitions=2",
+    "transaction.state.log.num.partitions=2",
+    "share.coordinator.state.topic.num.partitions=2",
+    "group.share.min.record.lock.duration.ms=1000",
+    "group.share.min.heartbeat.interval.ms=100",
+    "group.share.heartbeat.interval.ms=100",
+];
+
+/// Runs `ottla` with the words of `line` and the broker's address. Returns standard output, or standard error on failure.
+fn run(broker: &BrokerProcess, line: &str) -> Result<String, String> {
+    let mut command = ottla();
+    command.args(line.split(' ')).args(["--bootstrap-server", &broker.address]);
+    let output = run_to_completion(command, "");
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+/// Starts a broker with the topic `jobs`, whose one batch has `count` records. The group `workers` starts before them.
+async fn start(count: i64) -> (BrokerProcess, Cluster) {
+    let broker = BrokerProcess::start(SETTINGS);
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    create_topic(&cluster, "jobs", 1, &[("retention.ms", "-1")]).await;
+    run(&broker, "group reset workers --share --topic jobs --to earliest").unwrap();
+    let records: Vec<_> = (0..count).map(|number| record(&number.to_string())).collect();
+    Producer::new(&cluster, Acks::All, Codec::None).send("jobs", 0, &records).await.unwrap();
+    (broker, cluster)
+}
+
+fn configure(broker: &BrokerProcess, setting: &str) {
+    run(broker, &format!("kafka-configs --alter --group workers --add-config {setting}")).unwrap();
+}
+
+async fn join(cluster: &Cluster) -> ShareConsumer {
+    ShareConsumer::join(cluster, "workers", &["jobs".to_owned()]).await.unwrap()
+}
+
+async fn take(consumer: &mut ShareConsumer, count: usize) -> Vec<AcquiredRecord> {
+    let (started, mut records) = (Instant::now(), Vec::new());
+    while records.len() < count {
+        assert!(started.elapsed() < DEADLINE, "[timeout] only {:?} arrived", deliveries(&records));
+        records.extend(consumer.poll((count - records.len()) as i32, Duration::from_secs(1)).await.unwrap());
+    }
+    records
+}
+
+/// The offset and the delivery count of each record.
+fn deliveries(records: &[AcquiredRecord]) -> Vec<(i64, i16)> {
+    records.iter().map(|acquired| (acquired.record.offset, acquired.delivery_count)).collect()
+}
+
+/// Calls a route of the console, which must succeed.
+fn api(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Value {
+    let response = send(&broker.http_address(), method, &format!("/api/{path}"), body);
+    assert_eq!(response.status, 200, "{path}: {}", response.body);
+    serde_json::from_str(&response.body).unwrap()
+}
+
+fn describe(broker: &BrokerProcess) -> Value {
+    serde_json::from_str(&run(broker, "group describe workers -o json").unwrap()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn confirmed_acknowledgements_survive_a_crash_and_unfinished_records_return() {
+    let (mut broker, cluster) = start(6).await;
+    let mut consumer = join(&cluster).await;
+    let records = take(&mut consumer, 5).await;
+    consumer.acknowledge(&records[1], AcknowledgeType::Accept);
+    consumer.acknowledge(&records[2], AcknowledgeType::Release);
+    consumer.acknowledge(&records[3], AcknowledgeType::Reject);
+    assert!(consumer.commit().await.is_empty());
+    broker.crash();
+    drop(consumer);
+
+    let broker = broker.restart();
+    assert_eq!(describe(&broker)["positions"][0]["lag"], 4);
+    let mut consumer = join(&Cluster::connect(&broker.address, "test").await.unwrap()).await;
+    assert_eq!(deliveries(&take(&mut consumer, 4).await), [(0, 1), (2, 2), (4, 1), (5, 1)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_move_to_another_member_when_a_lock_expires_or_a_connection_closes() {
+    let (broker, cluster) = start(4).await;
+    let (mut first, mut second, mut third) = (join(&cluster).await, join(&cluster).await, join(&cluster).await);
+    assert_eq!(deliveries(&take(&mut first, 2).await), [(0, 1), (1, 1)]);
+    configure(&broker, "share.record.lock.duration.ms=1000");
+    let expiring = take(&mut second, 2).await;
+    assert_eq!(deliveries(&expiring), [(2, 1), (3, 1)]);
+    configure(&broker, "share.record.lock.duration.ms=60000");
+
+    assert_eq!(deliveries(&take(&mut third, 2).await), [(2, 2), (3, 2)]);
+    second.acknowledge(&expiring[0], AcknowledgeType::Accept);
+    assert_eq!(second.commit().await.into_values().collect::<Vec<_>>(), [ErrorCode::INVALID_RECORD_STATE]);
+    drop(first);
+    assert_eq!(deliveries(&take(&mut third, 2).await), [(0, 2), (1, 2)]);
+
+    let metrics = get(&broker.http_address(), "/metrics").body;
+    for line in [
+        "ottla_share_lock_timeouts_total 2",
+        "ottla_share_records_in_flight{group=\"workers\"} 4",
+        "ottla_share_partitions 1",
+        "kafka_server_sharesessioncache_sharesessionscount 2",
+        "kafka_server_group_coordinator_metrics_share_group_count{state=\"Stable\"} 1",
+    ] {
+        assert!(metrics.lines().any(|found| found == line), "{line} is missing in:\n{metrics}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_committed_skips_aborted_transactions_and_deleted_records() {
+    let (broker, cluster) = start(3).await;
+    configure(&broker, "share.isolation.level=read_committed");
+    let mut producer = RawTransactionalProducer::init(&cluster, "jobs", TransactionProtocol::V2, 60_000).await;
+    for (value, is_committed) in [("aborted", false), ("committed", true), ("aborted", false)] {
+        assert_eq!(producer.send("jobs", 0, &[value]).await, ErrorCode::NONE);
+        assert_eq!(producer.end(is_committed).await, ErrorCode::NONE);
+    }
+    assert_eq!(producer.send("jobs", 0, &["last"]).await, ErrorCode::NONE);
+    assert_eq!(producer.end(true).await, ErrorCode::NONE);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, r#"{"version":1,"partitions":[{"topic":"jobs","partition":0,"offset":2}]}"#).unwrap();
+    run(&broker, &format!("kafka-delete-records --offset-json-file {}", file.path().display())).unwrap();
+
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 3").unwrap(), "2\ncommitted\nlast\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_and_console_manage_a_share_group() {
+    let (broker, cluster) = start(5).await;
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 2").unwrap(), "0\n1\n");
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 1 --release").unwrap(), "2\n");
+    let group = describe(&broker);
+    let position = &group["positions"][0];
+    assert_eq!(
+        json!([group["type"], group["state"], position["committed"], position["lag"]]),
+        json!(["share", "Empty", 2, 3])
+    );
+    let listed = api(&broker, "GET", "groups?lag=true", "");
+    assert_eq!(json!([listed["groups"][0]["protocol"], listed["groups"][0]["lag"]]), json!(["share", 3]), "{listed}");
+    let shown = api(&broker, "GET", "groups/workers?behind=true", "");
+    assert_eq!(json!([shown["lag"], shown["partitions"][0]["committed"]]), json!([3, 2]), "{shown}");
+    let refused = run(&broker, "consume jobs --group workers -n 1").unwrap_err();
+    assert!(refused.contains("INCONSISTENT_GROUP_PROTOCOL"), "{refused}");
+
+    let consumer = join(&cluster).await;
+    for line in ["group reset workers --to earliest", "group delete workers", "group delete-offsets workers jobs"] {
+        let refused = run(&broker, line).unwrap_err();
+        assert!(refused.contains("NON_EMPTY_GROUP"), "{line}: {refused}");
+    }
+    consumer.close().await.unwrap();
+    run(&broker, "group reset workers --to -1").unwrap();
+    let measured =
+        run(&broker, "kafka-share-consumer-perf-test --topic jobs --group workers --num-records 4 --threads 2");
+    assert_eq!(measured.as_ref().unwrap().lines().last().unwrap().split(", ").nth(5), Some("4"), "{measured:?}");
+
+    assert_eq!(api(&broker, "POST", "groups/workers/offsets", r#"{"to":{"offset":3}}"#)["again"], 2);
+    assert_eq!(describe(&broker)["positions"][0]["committed"], 3);
+    api(&broker, "DELETE", "groups/workers/offsets?topic=jobs", "");
+    assert_eq!(describe(&broker)["positions"], json!([]));
+    run(&broker, "group reset workers --topic jobs --to latest").unwrap();
+
+    // A deleted group's progress must not return with its name.
+    run(&broker, "group delete workers").unwrap();
+    configure(&broker, "share.auto.offset.reset=earliest");
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 1").unwrap(), "0\n");
+    run(&broker, "topic delete jobs").unwrap();
+    assert_eq!(describe(&broker)["positions"], json!([]));
+}
