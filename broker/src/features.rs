@@ -42,8 +42,8 @@ pub(crate) fn features(finalized: MetadataVersion) -> Vec<Feature> {
             levels: 1..=MetadataVersion::LATEST.0.cast_signed(),
             level: finalized.0.cast_signed(),
         },
-        // Share groups (KIP-932).
-        Feature { name: SHARE_VERSION, levels: 0..=1, level: i16::from(finalized >= SHARE_GROUPS_VERSION) },
+        // Level 1 is share groups (KIP-932), and level 2 adds their dead-letter queues (KIP-1191).
+        Feature { name: SHARE_VERSION, levels: 0..=2, level: if finalized >= SHARE_GROUPS_VERSION { 2 } else { 0 } },
         // At level 2, the producer epoch is bumped at the end of every transaction (KIP-890).
         Feature { name: "transaction.version", levels: 0..=2, level: 2 },
     ]

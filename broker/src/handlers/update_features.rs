@@ -41,23 +41,19 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
     let (cluster, updates) = (context.broker.cluster(), &request.feature_updates);
     let finalized = cluster.image().metadata_version();
     let features = features(finalized);
-    let release_upgrade =
-        updates.iter().find(|update| is_upgrade(update, KAFKA_METADATA_VERSION, KAFKA_METADATA_LEVEL));
+    let is_release_upgrade = updates.iter().any(is_release_upgrade);
     for update in updates {
         // `--release-version` names every feature of that Kafka release. Those that Ottla lacks stay absent.
         let is_implied = OTHER_RELEASE_FEATURES.iter().any(|name| is_upgrade(update, name, 1));
-        if !(release_upgrade.is_some() && is_implied)
+        if !(is_release_upgrade && is_implied)
             && let Some(reason) = rejection_reason(update, &features, cluster.node_id())
         {
             return Err(reject(context, update, &reason));
         }
     }
-    let explicit = updates.iter().find(|update| update.feature == OTTLA_METADATA_VERSION);
-    let explicit = explicit.map(|update| (update, MetadataVersion(update.max_version_level.cast_unsigned())));
-    let target = explicit.or(release_upgrade.map(|update| (update, MetadataVersion::LATEST)));
-    let share_upgrade = updates.iter().find(|update| is_upgrade(update, SHARE_VERSION, 1));
-    let target = target.or(share_upgrade.map(|update| (update, SHARE_GROUPS_VERSION)));
-    let Some((update, version)) = target.filter(|(_, version)| *version > finalized) else { return Ok(()) };
+    let Some((update, version)) = target_version(updates).filter(|(_, version)| *version > finalized) else {
+        return Ok(());
+    };
     let raised = match request.validate_only {
         true => cluster.quorum().change(QuorumChange::CheckMetadataVersion(version)).await,
         false => cluster.require_metadata_version(version, "a client requested it with UpdateFeatures").await,
@@ -66,6 +62,25 @@ async fn update(context: &Context, request: &UpdateFeaturesRequest) -> Result<()
         ErrorCode::UNSUPPORTED_VERSION => reject(context, update, &error.message),
         _ => error,
     })
+}
+
+/// Returns the metadata version that the updates need, with the update that needs it.
+fn target_version(updates: &[FeatureUpdateKey]) -> Option<(&FeatureUpdateKey, MetadataVersion)> {
+    let explicit = updates.iter().find(|update| update.feature == OTTLA_METADATA_VERSION);
+    let explicit = explicit.map(|update| (update, MetadataVersion(update.max_version_level.cast_unsigned())));
+    let release = updates.iter().find(|update| is_release_upgrade(update));
+    let named = explicit.or(release.map(|update| (update, MetadataVersion::LATEST)));
+    let share = updates.iter().find(|update| is_share_upgrade(update)).map(|update| (update, SHARE_GROUPS_VERSION));
+    share.into_iter().chain(named).max_by_key(|(_, version)| *version)
+}
+
+fn is_release_upgrade(update: &FeatureUpdateKey) -> bool {
+    is_upgrade(update, KAFKA_METADATA_VERSION, KAFKA_METADATA_LEVEL)
+}
+
+/// Both levels are enabled together. An upgrade to level 1 is accepted because scripts for Kafka 4.1 to 4.3 request it.
+fn is_share_upgrade(update: &FeatureUpdateKey) -> bool {
+    (1..=2).any(|level| is_upgrade(update, SHARE_VERSION, level))
 }
 
 fn is_upgrade(update: &FeatureUpdateKey, name: &str, level: i16) -> bool {
@@ -107,7 +122,7 @@ fn rejection_reason(update: &FeatureUpdateKey, features: &[Feature], node_id: i3
         return Some(format!("Local controller {node_id} only supports versions {min}-{max}"));
     }
     if known.name != OTTLA_METADATA_VERSION {
-        let is_accepted = level == known.level || is_upgrade(update, SHARE_VERSION, 1);
+        let is_accepted = level == known.level || is_share_upgrade(update);
         return (!is_accepted).then(|| format!("This release only supports level {}.", known.level));
     }
     if level < known.level {
@@ -148,5 +163,29 @@ mod tests {
         assert!(ottla(1, 3).contains("Level 2 is finalized") && ottla(1, 1) == ottla(1, 3));
         assert_eq!(ottla(3, 2), "Can't downgrade to a newer version.");
         assert_eq!((ottla(2, 2), ottla(3, 1)), Default::default());
+    }
+
+    fn upgrade(feature: &str, max_version_level: i16) -> FeatureUpdateKey {
+        FeatureUpdateKey { feature: feature.into(), max_version_level, upgrade_type: UPGRADE, ..Default::default() }
+    }
+
+    #[test]
+    fn share_version_can_be_raised_to_either_level_but_not_lowered() {
+        let reason = |update, finalized| rejection_reason(&update, &features(finalized), 7).unwrap_or_default();
+        for finalized in [MetadataVersion::V2, MetadataVersion::V3] {
+            let reasons = [1, 2, 3].map(|level| reason(upgrade(SHARE_VERSION, level), finalized));
+            assert_eq!(reasons, ["", "", "Local controller 7 only supports versions 0-2"]);
+        }
+        let downgrade = FeatureUpdateKey { upgrade_type: 2, ..upgrade(SHARE_VERSION, 1) };
+        assert_eq!(reason(downgrade, MetadataVersion::V3), "This release only supports level 2.");
+    }
+
+    #[test]
+    fn enabling_share_groups_outranks_a_lower_metadata_version_in_the_same_request() {
+        let target = |updates: &[FeatureUpdateKey]| target_version(updates).map(|(_, version)| version);
+        let current = upgrade(OTTLA_METADATA_VERSION, 2);
+        assert_eq!(target(std::slice::from_ref(&current)), Some(MetadataVersion::V2));
+        assert_eq!(target(&[current, upgrade(SHARE_VERSION, 2)]), Some(SHARE_GROUPS_VERSION));
+        assert_eq!(target(&[upgrade("group.version", 1)]), None);
     }
 }
