@@ -186,6 +186,18 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         async_immediate::<remove_nodes::RemoveNodesRequest, _, _>(0..=0, handlers::remove_nodes::handle),
         async_immediate::<fence_standalone::FenceStandaloneRequest, _, _>(0..=0, handlers::fence_standalone::handle),
         async_deferred::<share_state::ShareStateRequest, _, _>(0..=0, handlers::share::state_operation::handle),
+        async_deferred::<write_dead_letters::WriteDeadLettersRequest, _, _>(
+            0..=0,
+            handlers::share::dead_letters::write,
+        ),
+        async_immediate::<resume_dead_letters::ResumeDeadLettersRequest, _, _>(
+            0..=0,
+            handlers::share::dead_letters::resume,
+        ),
+        async_immediate::<describe_share_deliveries::DescribeShareDeliveriesRequest, _, _>(
+            0..=0,
+            handlers::share::describe_deliveries::handle,
+        ),
     ];
     routes.sort_by_key(|route| route.key);
     routes

@@ -39,6 +39,7 @@ use crate::partition::{
 };
 use crate::replication;
 use crate::server::{self, BoundListener};
+use crate::share::resume_dead_letters;
 use ports::{bind_all, bind_controllers, reject_connections};
 use registration::{bootstrap_address, register};
 use standalone_or_cluster::StartupMode;
@@ -304,6 +305,7 @@ async fn join_cluster(
     broker.transactions().start_existing();
     let shares = Arc::clone(broker.share_partitions().coordinators());
     shares.spawn_cleanup();
+    tokio::spawn(resume_dead_letters(Arc::clone(broker.share_partitions()), stopped.clone()));
     if let Some(session) = &session {
         cluster.apply_latest_image().await;
         tokio::spawn(run_image_applier(Arc::clone(&cluster), stopped.clone()));

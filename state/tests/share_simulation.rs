@@ -3,7 +3,8 @@
 //! Members acquire, accept, release, reject and renew records, disconnect, and let locks expire. The log has compaction
 //! gaps, aborted batches and a moving start. Writes to the coordinator are delayed, repeated and lost, and the leader and
 //! the coordinator fail over. No record may be held by two members, no confirmed record may be delivered again, and
-//! every record must end up finished for a reason that the model knows.
+//! every record must end up finished for a reason that the model knows. In half of the schedules the group has a
+//! dead-letter queue, whose writes may be partial or unconfirmed, and which must get every record that the group gives up.
 //!
 //! `SHARE_SIM_SEED=n` runs one schedule; `SHARE_SIM_RUNS=n` runs `n` schedules.
 
@@ -19,8 +20,9 @@ use fastrand::Rng;
 use protocol::{ErrorCode, Uuid};
 use state::coordinator_trait::{Machine, Now, ReplyTo};
 use state::share::{
-    AcknowledgeType, Acknowledgement, AcquireRequest, DeliveryLimits, DeliveryState, LogBatch, ShareCoordinator,
-    ShareOperation, SharePartition, SharePartitionKey, ShareRequest, ShareResponse, ShareStateRecord, StoredState,
+    AcknowledgeType, Acknowledgement, AcquireRequest, DeadLetterCause, DeadLetters, DeliveryLimits, DeliveryState,
+    LogBatch, ShareCoordinator, ShareOperation, SharePartition, SharePartitionKey, ShareRequest, ShareResponse,
+    ShareStateRecord, StoredState,
 };
 use test_support::seeds::Simulation;
 
@@ -29,15 +31,26 @@ use schedules::{event_counts, run_schedules};
 const SIMULATION: Simulation = Simulation { env_prefix: "SHARE_SIM", test: "share_simulation", runs: 1_000 };
 const STEPS: usize = 300;
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
-const LIMITS: DeliveryLimits = DeliveryLimits { lock_duration_ms: 1_000, delivery_count: 4, window_records: 30 };
+const LIMITS: DeliveryLimits =
+    DeliveryLimits { lock_duration_ms: 1_000, delivery_count: 4, window_records: 30, has_dead_letter_queue: false };
 
-event_counts!(Outcome { deliveries, failovers, fenced_writes, stale_acknowledgements, exhausted });
+event_counts!(Outcome {
+    deliveries,
+    failovers,
+    fenced_writes,
+    stale_acknowledgements,
+    exhausted,
+    dead_letters,
+    resumed_dead_letters
+});
 
-/// A write on its way to the coordinator, with the records that had been acknowledged when it was taken.
-struct Write(StoredState, BTreeSet<i64>);
+/// A write on its way to the coordinator, with the records that had been acknowledged when it was taken, and the leader's
+/// version then.
+struct Write(StoredState, BTreeSet<i64>, u64);
 
 struct World {
     rng: Rng,
+    limits: DeliveryLimits,
     now_ms: u64,
     log: Vec<LogBatch>,
     log_start_offset: i64,
@@ -55,6 +68,16 @@ struct World {
     confirmed: BTreeSet<i64>,
     /// The records that may be finished: acknowledged at any leader, or delivered for the last time.
     finishable: BTreeSet<i64>,
+    /// The last version of the current leader that is durable.
+    saved_version: u64,
+    /// The records that the leader is about to write to the dead-letter queue, and the version that must be saved first.
+    pending_dead_letters: (Vec<DeadLetters>, u64),
+    /// The records in the dead-letter queue.
+    dead_letters: BTreeSet<i64>,
+    /// The records that were accepted or reported as gaps at any leader.
+    processed: BTreeSet<i64>,
+    /// The records that were rejected at any leader.
+    rejected: BTreeSet<i64>,
     outcome: Outcome,
 }
 
@@ -62,6 +85,7 @@ impl World {
     fn new(seed: u64) -> World {
         let mut world = World {
             rng: Rng::with_seed(seed),
+            limits: DeliveryLimits { has_dead_letter_queue: seed.is_multiple_of(2), ..LIMITS },
             now_ms: 0,
             log: Vec::new(),
             log_start_offset: 0,
@@ -75,6 +99,11 @@ impl World {
             acknowledged: BTreeSet::new(),
             confirmed: BTreeSet::new(),
             finishable: BTreeSet::new(),
+            saved_version: 0,
+            pending_dead_letters: (Vec::new(), 0),
+            dead_letters: BTreeSet::new(),
+            processed: BTreeSet::new(),
+            rejected: BTreeSet::new(),
             outcome: Outcome::default(),
         };
         world.fail_over();
@@ -101,7 +130,9 @@ impl World {
         self.leader_epoch += 1;
         let (leader_epoch, log_end_offset) = (self.leader_epoch, self.log_end_offset);
         let loaded = self.execute(ShareOperation::Load { leader_epoch, start_offset: 0, log_end_offset }).unwrap();
-        self.leader = SharePartition::new(loaded.delivery, LIMITS);
+        self.leader = SharePartition::new(loaded.delivery, self.limits);
+        (self.saved_version, self.pending_dead_letters) = (0, (Vec::new(), 0));
+        self.outcome.resumed_dead_letters += self.leader.summary().dead_lettering.unsigned_abs();
         self.locks.clear();
         self.acknowledged.clear();
         self.outcome.failovers += 1;
@@ -135,6 +166,7 @@ impl World {
                     !self.confirmed.contains(&offset) && !self.acknowledged.contains(&offset),
                     "{offset} is finished"
                 );
+                assert!(!self.dead_letters.contains(&offset), "{offset} is in the dead-letter queue");
                 let holder = self.locks.insert(offset, (member, self.now_ms + LIMITS.lock_duration_ms));
                 assert_eq!(holder, None, "{offset} has two holders");
                 if range.delivery_count == LIMITS.delivery_count {
@@ -165,6 +197,8 @@ impl World {
                 _ => {
                     self.acknowledged.insert(offset);
                     self.finishable.insert(offset);
+                    if kind == AcknowledgeType::Reject { &mut self.rejected } else { &mut self.processed }
+                        .insert(offset);
                 }
             }
         }
@@ -180,19 +214,63 @@ impl World {
     /// Applies one pending write. It stays pending, so it may arrive again.
     fn deliver_write(&mut self) {
         let Some(index) = self.rng.choice(0..self.writes.len()) else { return };
-        let Write(state, acknowledged) = &self.writes[index];
-        let (state, acknowledged) = (state.clone(), acknowledged.clone());
+        let Write(state, acknowledged, version) = &self.writes[index];
+        let (state, acknowledged, version) = (state.clone(), acknowledged.clone(), *version);
         let is_stale = state.leader_epoch != self.leader_epoch;
         match self.execute(ShareOperation::Write(state)) {
-            Ok(_) if !is_stale => self.confirmed.extend(acknowledged),
+            Ok(_) if !is_stale => {
+                self.confirmed.extend(acknowledged);
+                self.saved_version = self.saved_version.max(version);
+            }
             Err(ErrorCode::FENCED_LEADER_EPOCH) if is_stale => self.outcome.fenced_writes += 1,
             other => panic!("stale: {is_stale}, result: {other:?}"),
         }
     }
 
+    fn start_write(&mut self) {
+        let state = StoredState { state_epoch: 0, leader_epoch: self.leader_epoch, delivery: self.leader.state() };
+        self.writes.push(Write(state, self.acknowledged.clone(), self.leader.version()));
+        self.writes.drain(..self.writes.len().saturating_sub(3));
+    }
+
+    fn save(&mut self) {
+        self.writes.clear();
+        self.start_write();
+        self.deliver_write();
+    }
+
+    /// Does the next step of the leader's dead-letter task. An unconfirmed write is durable, but is repeated.
+    fn write_dead_letters(&mut self, is_confirmed: bool) {
+        let (pending, version) = &mut self.pending_dead_letters;
+        let Some(DeadLetters { offsets, delivery_count, cause }) = pending.first_mut() else {
+            self.pending_dead_letters = (self.leader.dead_letters().collect(), self.leader.version());
+            return;
+        };
+        if self.saved_version < *version {
+            return;
+        }
+        let written = offsets.start..self.rng.i64(offsets.start + 1..=offsets.end);
+        for offset in written.clone() {
+            let is_explained = match cause {
+                DeadLetterCause::Rejected => self.rejected.contains(&offset),
+                DeadLetterCause::DeliveryLimit => *delivery_count == LIMITS.delivery_count,
+            };
+            assert!(
+                is_explained && self.limits.has_dead_letter_queue,
+                "{offset} is a dead letter because of {cause:?}"
+            );
+            self.outcome.dead_letters += u64::from(self.dead_letters.insert(offset));
+        }
+        if is_confirmed {
+            offsets.start = written.end;
+            self.leader.archive(written);
+            pending.retain(|letters| !letters.offsets.is_empty());
+        }
+    }
+
     fn step(&mut self) {
         let member = self.rng.choice(MEMBERS).unwrap();
-        match self.rng.u8(..100) {
+        match self.rng.u8(..115) {
             0..8 => self.append(),
             8..35 => self.acquire(member),
             35..70 => {
@@ -202,12 +280,7 @@ impl World {
                     (if self.rng.u8(..8) == 0 { member } else { holder }, self.rng.choice(AcknowledgeType::ALL));
                 self.acknowledge(member, offset, kind.unwrap());
             }
-            70..78 => {
-                let state =
-                    StoredState { state_epoch: 0, leader_epoch: self.leader_epoch, delivery: self.leader.state() };
-                self.writes.push(Write(state, self.acknowledged.clone()));
-                self.writes.drain(..self.writes.len().saturating_sub(3));
-            }
+            70..78 => self.start_write(),
             78..88 => self.deliver_write(),
             88..93 => self.advance_time(400),
             93..96 => {
@@ -215,27 +288,42 @@ impl World {
                 self.locks.retain(|_, (holder, _)| *holder != member);
             }
             96..98 => self.fail_over(),
+            100..112 => self.write_dead_letters(true),
+            112.. => self.write_dead_letters(false),
             // Compaction removes a batch, but never the last one.
             98 if self.log.len() > 1 => drop(self.log.remove(self.rng.usize(..self.log.len() - 1))),
             _ => self.log_start_offset = (self.log_start_offset + self.rng.i64(1..10)).min(self.log_end_offset),
         }
         assert_eq!(self.leader.acquired_count(), self.locks.len() as i64);
+        assert_eq!(self.leader.summary().in_flight, self.locks.len() as i64);
     }
 
     /// Accepts everything that is left, and checks that no record was skipped.
     fn drain(&mut self) {
         self.advance_time(LIMITS.lock_duration_ms);
-        for _ in 0..=2 * self.log_end_offset {
+        for _ in 0..=4 * self.log_end_offset {
+            if self.leader.summary().dead_lettering > 0 {
+                self.save();
+                self.write_dead_letters(true);
+            }
             self.acquire("a");
             for offset in std::mem::take(&mut self.locks).into_keys() {
                 let accept = Acknowledgement { offsets: offset..offset + 1, kind: AcknowledgeType::Accept };
                 self.leader.acknowledge(self.now_ms, "a", &[accept]).unwrap();
                 self.finishable.insert(offset);
+                self.processed.insert(offset);
             }
         }
         assert_eq!(self.leader.state(), DeliveryState::starting_at(self.log_end_offset));
         let is_lost = |offset: &i64| self.is_deliverable(*offset) && !self.finishable.contains(offset);
         assert_eq!((0..self.log_end_offset).find(is_lost), None, "a record was skipped");
+        if self.limits.has_dead_letter_queue {
+            let is_kept = |offset: &i64| self.processed.contains(offset) || self.dead_letters.contains(offset);
+            // A confirmed rejection must reach the queue even if retention has removed the record since.
+            let mut owed = (0..self.log_end_offset)
+                .filter(|offset| self.is_deliverable(*offset) || self.confirmed.contains(offset));
+            assert_eq!(owed.find(|offset| !is_kept(offset)), None, "a record is missing in the dead-letter queue");
+        }
     }
 }
 
@@ -248,8 +336,15 @@ fn each_record_has_one_holder_and_none_is_lost() {
         world.outcome
     };
     if let Some((total, runs)) = run_schedules(&SIMULATION, run) {
-        let counts =
-            [total.deliveries, total.failovers, total.fenced_writes, total.stale_acknowledgements, total.exhausted];
+        let counts = [
+            total.deliveries,
+            total.failovers,
+            total.fenced_writes,
+            total.stale_acknowledgements,
+            total.exhausted,
+            total.dead_letters,
+            total.resumed_dead_letters,
+        ];
         assert!(counts.iter().all(|count| *count > runs), "{total:?}");
     }
 }
@@ -277,4 +372,42 @@ fn a_record_that_crashes_its_consumers_is_archived_alone() {
         }
     }
     assert_eq!((accepted, partition.state().start_offset()), (499, 500));
+}
+
+#[test]
+fn one_unfinished_record_bounds_the_state_even_within_a_huge_batch() {
+    let limits = DeliveryLimits { delivery_count: 25, window_records: 2_000, ..LIMITS };
+    let (mut partition, member_id) = (SharePartition::new(DeliveryState::starting_at(0), limits), Arc::from("a"));
+    let request =
+        AcquireRequest { member_id: &member_id, max_records: 500, is_record_limit: false, range_records: 500 };
+    let log = [LogBatch { offsets: 0..1_000_000, is_deliverable: true }];
+    let mut end_offset = 0;
+    for _ in 0..10 {
+        let acquired = partition.acquire(0, &request, 0, log.clone());
+        end_offset = end_offset.max(acquired.last().unwrap().offsets.end);
+        let accepted = acquired.into_iter().map(|range| range.offsets.start.max(1)..range.offsets.end);
+        let accepted: Vec<_> =
+            accepted.map(|offsets| Acknowledgement { offsets, kind: AcknowledgeType::Accept }).collect();
+        partition.acknowledge(0, "a", &accepted).unwrap();
+        partition.release_member("a");
+    }
+    assert_eq!(end_offset, 12_000);
+}
+
+#[test]
+fn a_rejection_at_the_last_delivery_is_reported_as_a_rejection() {
+    let limits = DeliveryLimits { delivery_count: 2, has_dead_letter_queue: true, ..LIMITS };
+    let (mut partition, member_id) = (SharePartition::new(DeliveryState::starting_at(0), limits), Arc::from("a"));
+    let request = AcquireRequest { member_id: &member_id, max_records: 2, is_record_limit: true, range_records: 2 };
+    let log = [LogBatch { offsets: 0..2, is_deliverable: true }];
+    partition.acquire(0, &request, 0, log.clone());
+    partition.release_member("a");
+    partition.acquire(0, &request, 0, log);
+    partition.acknowledge(0, "a", &[Acknowledgement { offsets: 0..1, kind: AcknowledgeType::Reject }]).unwrap();
+    partition.expire(LIMITS.lock_duration_ms);
+    let causes: Vec<_> = partition.dead_letters().map(|letters| letters.cause).collect();
+    assert_eq!(causes, [DeadLetterCause::Rejected, DeadLetterCause::DeliveryLimit]);
+    let stored: Vec<_> =
+        partition.state().batches().iter().map(|batch| (batch.last_offset, batch.delivery_state)).collect();
+    assert_eq!(stored, [(1, 3)], "Kafka's state for archiving records");
 }

@@ -32,6 +32,7 @@ mod retention;
 mod schema_limits;
 mod schema_registry;
 mod security;
+mod share_dead_letters;
 mod share_groups;
 mod total_retention;
 mod transactions;

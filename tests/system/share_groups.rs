@@ -1,15 +1,16 @@
 //! Share groups on one broker: delivery, durability, transactions, the command-line tools, the console and metrics.
 
+use std::fmt::Debug;
 use std::time::{Duration, Instant};
 
-use client::{AcknowledgeType, Acks, AcquiredRecord, Cluster, Producer, ShareConsumer};
+use client::{AcknowledgeType, Acks, AcquiredRecord, Cluster, OutgoingRecord, Producer, ShareConsumer};
 use protocol::ErrorCode;
 use protocol::records::Codec;
 use serde_json::{Value, json};
 use test_support::binary_under_test::{ottla, run_to_completion};
 use test_support::broker_process::{BrokerProcess, DEADLINE};
 use test_support::http_client::{get, send};
-use test_support::topics::{create_topic, record};
+use test_support::topics::{create_topic, now_ms, record};
 use test_support::transactional_producer::{RawTransactionalProducer, TransactionProtocol};
 
 const SETTINGS: &[&str] = &[
@@ -22,7 +23,7 @@ const SETTINGS: &[&str] = &[
 ];
 
 /// Runs `ottla` with the words of `line` and the broker's address. Returns standard output, or standard error on failure.
-fn run(broker: &BrokerProcess, line: &str) -> Result<String, String> {
+pub(crate) fn run(broker: &BrokerProcess, line: &str) -> Result<String, String> {
     let mut command = ottla();
     command.args(line.split(' ')).args(["--bootstrap-server", &broker.address]);
     let output = run_to_completion(command, "");
@@ -31,8 +32,12 @@ fn run(broker: &BrokerProcess, line: &str) -> Result<String, String> {
 }
 
 /// Starts a broker with the topic `jobs`, whose one batch has `count` records. The group `workers` starts before them.
-async fn start(count: i64) -> (BrokerProcess, Cluster) {
-    let broker = BrokerProcess::start(SETTINGS);
+pub(crate) async fn start(count: i64) -> (BrokerProcess, Cluster) {
+    start_with(count, &[]).await
+}
+
+pub(crate) async fn start_with(count: i64, settings: &[&str]) -> (BrokerProcess, Cluster) {
+    let broker = BrokerProcess::start(&[SETTINGS, settings].concat());
     let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
     create_topic(&cluster, "jobs", 1, &[("retention.ms", "-1")]).await;
     run(&broker, "group reset workers --share --topic jobs --to earliest").unwrap();
@@ -41,15 +46,15 @@ async fn start(count: i64) -> (BrokerProcess, Cluster) {
     (broker, cluster)
 }
 
-fn configure(broker: &BrokerProcess, setting: &str) {
+pub(crate) fn configure(broker: &BrokerProcess, setting: &str) {
     run(broker, &format!("kafka-configs --alter --group workers --add-config {setting}")).unwrap();
 }
 
-async fn join(cluster: &Cluster) -> ShareConsumer {
+pub(crate) async fn join(cluster: &Cluster) -> ShareConsumer {
     ShareConsumer::join(cluster, "workers", &["jobs".to_owned()]).await.unwrap()
 }
 
-async fn take(consumer: &mut ShareConsumer, count: usize) -> Vec<AcquiredRecord> {
+pub(crate) async fn take(consumer: &mut ShareConsumer, count: usize) -> Vec<AcquiredRecord> {
     let (started, mut records) = (Instant::now(), Vec::new());
     while records.len() < count {
         assert!(started.elapsed() < DEADLINE, "[timeout] only {:?} arrived", deliveries(&records));
@@ -59,7 +64,7 @@ async fn take(consumer: &mut ShareConsumer, count: usize) -> Vec<AcquiredRecord>
 }
 
 /// The offset and the delivery count of each record.
-fn deliveries(records: &[AcquiredRecord]) -> Vec<(i64, i16)> {
+pub(crate) fn deliveries(records: &[AcquiredRecord]) -> Vec<(i64, i16)> {
     records.iter().map(|acquired| (acquired.record.offset, acquired.delivery_count)).collect()
 }
 
@@ -70,8 +75,21 @@ fn api(broker: &BrokerProcess, method: &str, path: &str, body: &str) -> Value {
     serde_json::from_str(&response.body).unwrap()
 }
 
-fn describe(broker: &BrokerProcess) -> Value {
+pub(crate) fn describe(broker: &BrokerProcess) -> Value {
     serde_json::from_str(&run(broker, "group describe workers -o json").unwrap()).unwrap()
+}
+
+/// Polls until `probe` returns `expected`.
+pub(crate) async fn until_equal<T: PartialEq + Debug>(expected: T, mut probe: impl AsyncFnMut() -> T) {
+    let started = Instant::now();
+    loop {
+        let found = probe().await;
+        if found == expected {
+            return;
+        }
+        assert!(started.elapsed() < DEADLINE, "[timeout] expected {expected:?}, found {found:?}");
+        tokio::time::sleep(Duration::from_millis(20)).await; // poll interval
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,7 +104,15 @@ async fn confirmed_acknowledgements_survive_a_crash_and_unfinished_records_retur
     broker.crash();
     drop(consumer);
 
+    let partitions = (0..2).map(|index| format!("__share_group_state-{index}/00000000000000000000.log"));
+    let files = partitions.map(|name| broker.data_dir().join(name)).filter(|file| file.exists());
+    let files: Vec<_> = files.map(|file| file.display().to_string()).collect();
     let broker = broker.restart();
+    let mut dump = ottla();
+    dump.args(["kafka-dump-log", "--share-group-state-decoder", "--files", &files.join(",")]);
+    let dumped = String::from_utf8(run_to_completion(dump, "").stdout).unwrap();
+    let rejected = r#"{"firstOffset":3,"lastOffset":3,"deliveryState":4,"deliveryCount":1}"#;
+    assert!(dumped.contains(r#""groupId":"workers""#) && dumped.contains(rejected), "{dumped}");
     assert_eq!(describe(&broker)["positions"][0]["lag"], 4);
     let mut consumer = join(&Cluster::connect(&broker.address, "test").await.unwrap()).await;
     assert_eq!(deliveries(&take(&mut consumer, 4).await), [(0, 1), (2, 2), (4, 1), (5, 1)]);
@@ -107,6 +133,15 @@ async fn records_move_to_another_member_when_a_lock_expires_or_a_connection_clos
     assert_eq!(second.commit().await.into_values().collect::<Vec<_>>(), [ErrorCode::INVALID_RECORD_STATE]);
     drop(first);
     assert_eq!(deliveries(&take(&mut third, 2).await), [(0, 2), (1, 2)]);
+
+    let counts = json!({ "in_flight": 4, "retrying": 4, "dead_lettering": 0, "max_delivery_count": 2 });
+    assert_eq!(describe(&broker)["positions"][0]["deliveries"], counts);
+    assert_eq!(api(&broker, "GET", "groups/workers", "")["partitions"][0]["deliveries"], counts);
+    let table = run(&broker, "group describe workers").unwrap();
+    assert_eq!(
+        table.lines().nth(2).unwrap().split_whitespace().collect::<Vec<_>>(),
+        "jobs 0 0 4 4 4 4 0 2".split(' ').collect::<Vec<_>>()
+    );
 
     let metrics = get(&broker.http_address(), "/metrics").body;
     for line in [
@@ -149,6 +184,8 @@ async fn commands_and_console_manage_a_share_group() {
         json!([group["type"], group["state"], position["committed"], position["lag"]]),
         json!(["share", "Empty", 2, 3])
     );
+    let counts = json!({ "in_flight": 0, "retrying": 1, "dead_lettering": 0, "max_delivery_count": 1 });
+    assert_eq!(position["deliveries"], counts);
     let listed = api(&broker, "GET", "groups?lag=true", "");
     assert_eq!(json!([listed["groups"][0]["protocol"], listed["groups"][0]["lag"]]), json!(["share", 3]), "{listed}");
     let shown = api(&broker, "GET", "groups/workers?behind=true", "");
@@ -179,4 +216,35 @@ async fn commands_and_console_manage_a_share_group() {
     assert_eq!(run(&broker, "consume jobs --share --group workers -n 1").unwrap(), "0\n");
     run(&broker, "topic delete jobs").unwrap();
     assert_eq!(describe(&broker)["positions"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn by_duration_starts_at_the_first_record_that_is_recent_enough() {
+    let (broker, cluster) = start(1).await;
+    create_topic(&cluster, "events", 1, &[("retention.ms", "-1")]).await;
+    let aged =
+        |value, age_minutes: i64| OutgoingRecord { timestamp_ms: now_ms() - age_minutes * 60_000, ..record(value) };
+    let records = [aged("old", 90), aged("recent", 30), aged("new", 0)];
+    Producer::new(&cluster, Acks::All, Codec::None).send("events", 0, &records).await.unwrap();
+    configure(&broker, "share.auto.offset.reset=by_duration:PT1H");
+
+    let consume = "kafka-console-share-consumer --topic events --group workers --max-messages 2 --property print.delivery=true \
+                   --formatter org.apache.kafka.tools.consumer.LoggingMessageFormatter";
+    assert_eq!(run(&broker, consume).unwrap(), "Delivery:1\trecent\nDelivery:1\tnew\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_offsets_reports_a_failed_group_lookup() {
+    let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let (broker, _) = start_with(1, &[authorizer, "allow.everyone.if.no.acl.found=true"]).await;
+    // With this ACL, the client may find the coordinator, but ShareGroupDescribe refuses to reveal the assignment.
+    let consumer = join(&Cluster::connect(&broker.address, "test").await.unwrap()).await;
+    run(&broker, "kafka-acls --add --allow-principal User:other --operation Read --topic jobs").unwrap();
+    create_topic(&Cluster::connect(&broker.address, "test").await.unwrap(), "other", 1, &[]).await;
+
+    let refused = run(&broker, "group delete-offsets workers other").unwrap_err();
+    assert!(refused.contains("TOPIC_AUTHORIZATION_FAILED"), "{refused}");
+    let response = send(&broker.http_address(), "DELETE", "/api/groups/workers/offsets?topic=other", "");
+    assert!(response.body.contains("TOPIC_AUTHORIZATION_FAILED"), "{}", response.body);
+    drop(consumer);
 }

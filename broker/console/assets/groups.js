@@ -104,6 +104,7 @@ function summary(group) {
     ["State", state(group.state)],
     ["Total lag", lagText(group)],
     ["Time lag", age(group.behind_ms)],
+    ...(group.protocol === "share" ? inFlight(group.partitions) : []),
     ["Members", count(group.members.length)],
     ["Coordinator", `Broker ${group.coordinator}`],
     ["Protocol", [group.protocol, group.assignor && el("small", null, ` ${group.assignor}`)]],
@@ -111,20 +112,35 @@ function summary(group) {
 }
 
 /**
+ * @param {any[]} partitions
+ * @returns {[string, string][]}
+ */
+function inFlight(partitions) {
+  const isKnown = partitions.every((one) => one.deliveries);
+  return [["In flight", isKnown ? count(partitions.reduce((sum, one) => sum + one.deliveries.in_flight, 0)) : "–"]];
+}
+
+/**
  * The offset and member tables.
  * @param {any} group
  */
 function groupTables({ members, partitions, protocol }) {
-  const offsetTitle = protocol === "share" ? "#Start offset~" : "#Committed offset~";
+  const isShare = protocol === "share";
+  const offsetTitle = isShare ? "#Start offset~" : "#Committed offset~";
   // If not all partitions fit, show those with the highest lag.
   const shown = partitions.length > MAX_ROWS ? partitions.toSorted((/** @type {any} */ a, /** @type {any} */ b) => (b.lag ?? -1) - (a.lag ?? -1)).slice(0, MAX_ROWS) : partitions;
   const membersById = new Map(members.map((/** @type {any} */ one) => [one.id, one]));
+  // A share group's partitions have no single consumer, so their deliveries take that column's place.
+  const lastTitles = isShare ? ["#In flight", "#Retrying~", "#Dead-lettering~", "#Max. deliveries~"] : ["Consumer~"];
+  const lastCells = (/** @type {any} */ { deliveries, member }) => (isShare
+    ? ["in_flight", "retrying", "dead_lettering", "max_delivery_count"].map((name) => count(deliveries?.[name]))
+    : [member === null ? "–" : membersById.get(member)?.client_id]);
   return [
     el("h2", null, "Offsets"),
     partitions.length
-      ? table(["Topic", "#Partition", offsetTitle, "#End offset~", "#Lag", "#Time lag", "Consumer~"], shown.map((/** @type {any} */ one) => [
+      ? table(["Topic", "#Partition", offsetTitle, "#End offset~", "#Lag", "#Time lag", ...lastTitles], shown.map((/** @type {any} */ one) => [
         el("a", { href: `#/topics/${encode(one.topic)}` }, one.topic), one.partition, count(one.committed), count(one.next_offset), one.available === false ? lagText(one) : count(one.lag), age(one.behind_ms),
-        one.member === null ? "–" : membersById.get(one.member)?.client_id,
+        ...lastCells(one),
       ]))
       : el("p", { class: "empty" }, "The group has no committed offsets."),
     partitions.length > MAX_ROWS && el("p", { class: "quiet" }, `${count(partitions.length - MAX_ROWS)} more partitions with lower lag are not shown.`),

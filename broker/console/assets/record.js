@@ -57,7 +57,7 @@ export function row(record, topic, as) {
   return [
     ...position,
     record.key ? preview(record.key, async () => (await load(as)).key) : placeholder("null"),
-    el("div", null, transaction(record),
+    el("div", null, transaction(record), deadLetter(record),
       record.value ? preview(record.value, async () => (await load(as)).value) : nullValue(record),
       length > 0 && el("details", null, el("summary", null, title), headers(record, () => load(as)))),
     el("div", { class: "actions small" },
@@ -76,6 +76,22 @@ const nullValue = (record) => placeholder(record.key ? "null (tombstone)" : "nul
 function transaction(record) {
   if (record.transaction === "aborted") return el("div", { class: "state bad" }, "Aborted transaction");
   return record.transaction === "pending" && el("div", { class: "state warn" }, "Uncommitted");
+}
+
+/**
+ * Explains a share group's dead-letter record (KIP-1191) from its headers, and links to the original.
+ * @param {any} record
+ */
+function deadLetter(record) {
+  const [topic, partition, offset, group, deliveries, message] = ["topic", "partition", "offset", "group", "delivery.count", "message"].map((name) => {
+    const value = record.headers.find((/** @type {any} */ header) => header.name === `__dlq.errors.${name}`)?.value;
+    return value ? content(value) : "";
+  });
+  if (!topic || !group || !/^\d+$/.test(partition) || !/^\d+$/.test(offset)) return false;
+  return el("p", null, el("span", { class: "state warn" }, "Dead letter"), ` ${message} `,
+    "Group ", el("a", { href: `#/groups/${encode(group)}` }, group), " gave up on ",
+    el("a", { href: `#/topics/${encode(topic)}/records/${partition}/${offset}` }, `${topic}, partition ${partition}, offset ${offset}`),
+    deliveries && ` after ${deliveries} ${deliveries === "1" ? "delivery" : "deliveries"}`, ".");
 }
 
 /**
@@ -103,7 +119,7 @@ export async function recordPage(topic, position, signal) {
   const fullView = (/** @type {"key" | "value"} */ name) =>
     (record[name].bytes ? viewer(record[name], async () => (await load())[name]) : placeholder("empty"));
   return [
-    summary,
+    el("div", null, summary, deadLetter(record)),
     el("div", { class: "actions" }, resendButton("Edit and resend", topic, load), copyButton("Copy link", () => location.href),
       copyButton("Copy record as JSON", async () => JSON.stringify(await load())),
       el("span", null, el("a", { href: `api/${recordPath(topic, record, { format: "jsonl" })}`, download: "" }, "Download")), transaction(record)),

@@ -37,6 +37,8 @@ pub(crate) enum LatencyClass {
     Immediate,
     /// Requests that wait for a commit, which may stall on unavailable replicas.
     AwaitsCommit,
+    /// Writes to dead-letter topics. One that stalls must not delay the coordinators' commits.
+    DeadLetters,
     /// Forwarded client requests of any kind.
     Forwarded,
 }

@@ -84,6 +84,15 @@ impl Cluster {
         self.image().topic(name).map(Arc::clone).ok_or(ErrorCode::COORDINATOR_NOT_AVAILABLE)
     }
 
+    /// Creates a share group's dead-letter topic, with the settings that Kafka gives it.
+    ///
+    /// # Errors
+    /// As [`Cluster::create_topic`].
+    pub(crate) async fn create_dead_letter_topic(self: &Arc<Self>, name: &str) -> Result<(), ApiError> {
+        let configs = [("errors.deadletterqueue.group.enable", "true"), ("message.timestamp.type", "CreateTime")];
+        self.create_topic(name, &DEFAULT_LAYOUT, configs.map(|(key, value)| (key.into(), value.into())).into()).await
+    }
+
     /// Creates a topic. Succeeds if the topic already exists.
     ///
     /// # Errors

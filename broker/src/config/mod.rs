@@ -25,7 +25,7 @@ pub(crate) use dynamic::describe::{
     DescribedConfig, describe_broker, describe_default_broker, describe_new_topic, describe_topic,
 };
 pub(crate) use dynamic::group::{describe_group, group_intervals, validate_group_configs};
-pub(crate) use dynamic::share_group::{OffsetReset, ShareGroupSettings};
+pub(crate) use dynamic::share_group::{DeadLetterQueue, OffsetReset, ShareGroupSettings};
 pub(crate) use dynamic::validate::{
     BrokerConfigChange, is_list, list_default, no_effect_changes, validate_topic_configs,
 };

@@ -196,6 +196,22 @@ impl ShareCoordinators {
         }
     }
 
+    /// Lists the share partitions of this broker's coordinators that have unwritten dead-letter records.
+    pub(crate) async fn list_archiving(&self) -> Vec<SharePartitionKey> {
+        let (mut responses, mut keys) = (Vec::new(), Vec::new());
+        // A coordinator that cannot commit does not respond, and must not hide the others.
+        let deadline = Instant::now() + self.cluster.config().share.write_timeout;
+        for coordinator in self.coordinators.start_existing() {
+            responses.extend(timeout_at(deadline, coordinator.submit(ShareRequest::ListArchiving)).await);
+        }
+        for response in responses {
+            if let Ok(Ok(ShareResponse::Archiving(found))) = timeout_at(deadline, response).await {
+                keys.extend(found);
+            }
+        }
+        keys
+    }
+
     /// As [`super::GroupCoordinators::apply_image`].
     pub(super) fn apply_image(&self, image: &Image) -> bool {
         self.coordinators.apply_image(image)

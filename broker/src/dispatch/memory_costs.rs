@@ -122,6 +122,7 @@ impl MemoryProfile {
                 paged(&["resources"], &["responses"], StateUsage::Negligible)
             }
             DescribeAclsRequest::KEY
+            | describe_share_deliveries::DescribeShareDeliveriesRequest::KEY
             | DeleteAclsRequest::KEY
             | DescribeClientQuotasRequest::KEY
             | DescribeDelegationTokenRequest::KEY

@@ -1,20 +1,42 @@
-//! Metrics of share partitions and share sessions. They appear with the broker's first share session.
+//! Metrics of share partitions and share sessions. They appear with the broker's first share session or dead-letter write.
 
 use super::exposition::Exposition;
 use super::exposition::Label::Text;
 use super::exposition::MetricType::{Counter, Gauge, Untyped};
 use super::scrape_snapshot::ScrapeView;
-use crate::share::ShareTotals;
+use crate::share::{DeadLetterCounts, ShareTotals};
 
 /// The names of the acknowledgement types, in the order of their wire values.
 const ACKNOWLEDGE_TYPES: [&str; 5] = ["Gap", "Accept", "Release", "Reject", "Renew"];
 
+/// A metric's name, help text and value.
+type DeadLetterMetric = (&'static str, &'static str, fn(&DeadLetterCounts) -> u64);
+
+const DEAD_LETTER_METRICS: [DeadLetterMetric; 3] = [
+    (
+        "kafka_server_sharegroupmetrics_deadletterqueuerecordcount",
+        "Records that this broker has written to the group's dead-letter queue.",
+        |counts| counts.records,
+    ),
+    (
+        "kafka_server_sharegroupmetrics_deadletterqueuetotalproducerequestspersec",
+        "Attempts to write to the group's dead-letter queue.",
+        |counts| counts.writes,
+    ),
+    (
+        "kafka_server_sharegroupmetrics_deadletterqueuefailedproducerequestspersec",
+        "Failed attempts to write to the group's dead-letter queue.",
+        |counts| counts.failed_writes,
+    ),
+];
+
 pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     let sessions = view.broker.share_sessions();
-    if !sessions.has_been_used() {
+    if !sessions.has_been_used() && !view.broker.share_partitions().has_dead_letter_counts() {
         return;
     }
-    let ShareTotals { acquired, partitions, acknowledged, expired_locks } = view.broker.share_partitions().totals();
+    let ShareTotals { acquired, partitions, acknowledged, expired_locks, dead_letters } =
+        view.broker.share_partitions().totals();
     out.single("kafka_server_sharesessioncache_sharesessionscount", Gauge, "Open share sessions.", sessions.count());
     out.single("ottla_share_partitions", Gauge, "Share partitions that this broker has loaded.", partitions);
     let help = "Records whose lock expired before their member acknowledged them.";
@@ -28,5 +50,11 @@ pub(super) fn write(view: &ScrapeView<'_>, out: &mut Exposition<'_>) {
     out.family(name, Gauge, "Records that the group's members hold in this broker's partitions.");
     for (group_id, records) in acquired.iter().take(view.broker.config().metrics_groups_max) {
         out.sample(name, &[("group", Text(group_id))], records);
+    }
+    for (name, help, count) in DEAD_LETTER_METRICS {
+        out.family(name, Untyped, help);
+        for (group_id, counts) in dead_letters.iter().take(view.broker.config().metrics_groups_max) {
+            out.sample(name, &[("group", Text(group_id))], count(counts));
+        }
     }
 }

@@ -61,6 +61,8 @@ pub(crate) struct AppendJob {
     pub(crate) is_in_place: bool,
     /// The verification that allows the batch to start a transaction in the partition.
     pub(crate) check: TransactionCheck,
+    /// Whether the batch is flushed before it is acknowledged, regardless of the topic's durability setting.
+    pub(crate) needs_flush: bool,
     pub(crate) response_index: ResponseIndex,
     /// `None` until the append has been attempted.
     pub(crate) result: Option<AppendResult>,
@@ -73,6 +75,7 @@ impl AppendJob {
             batch,
             is_in_place: false,
             check: TransactionCheck::Ongoing,
+            needs_flush: false,
             response_index,
             result: None,
         }
@@ -119,7 +122,8 @@ fn append_all(jobs: &mut [AppendJob], origin: AppendOrigin, acks_all: bool) -> b
     for job in jobs.iter_mut().filter(|job| job.result.is_none()) {
         let original = std::mem::take(&mut job.batch);
         let batch = if job.is_in_place { original } else { Bytes::copy_from_slice(&original) };
-        match append_from_client(&job.partition, batch, origin, job.check, acks_all) {
+        let condition = AckCondition { acks_all, needs_flush: job.needs_flush };
+        match append_from_client(&job.partition, batch, origin, job.check, condition) {
             Err(AppendRejection::Log(AppendError::NeedsBlockingThread(batch))) => {
                 // Keep the batch for a retry on a blocking thread. Any copy that it needed was made above, so set
                 // `is_in_place` to avoid a second one.
@@ -137,12 +141,12 @@ fn append_from_client(
     batch: Bytes,
     origin: AppendOrigin,
     check: TransactionCheck,
-    acks_all: bool,
+    condition: AckCondition,
 ) -> AppendResult {
     let size_bytes = batch.len();
     let appended = if partition.dir().space.admit(size_bytes) {
         let leader_epoch = partition.leader_epoch();
-        append(partition, size_bytes, leader_epoch, AckCondition { acks_all, needs_flush: false }, |log| {
+        append(partition, size_bytes, leader_epoch, condition, |log| {
             log.append(batch, leader_epoch, origin, check, wall_ms())
         })
     } else {

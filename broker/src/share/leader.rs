@@ -18,9 +18,14 @@ use crate::mutex::lock;
 use crate::partition::{FetchWaiter, FetchWaiters, Partition};
 
 /// The estimated memory of a share partition and its task, without its ranges.
-pub(super) const SHARE_PARTITION_BYTES: usize = 6 * 1024;
+const SHARE_PARTITION_BYTES: usize = 6 * 1024;
 /// The assumed size of a record until the first read.
 const INITIAL_RECORD_BYTES: usize = 1024;
+
+/// The estimated memory of a share partition without its ranges. It and the registry each have a copy of the key.
+pub(super) fn base_bytes(key: &SharePartitionKey) -> usize {
+    SHARE_PARTITION_BYTES + 2 * key.group_id.len()
+}
 
 /// The state of one group in one partition.
 pub(crate) struct ShareLeader {
@@ -46,6 +51,8 @@ pub(super) struct LeaderState {
     pub(super) leases: usize,
     /// While saving fails, no records are delivered, because their acknowledgements would fail too.
     pub(super) is_save_failing: bool,
+    /// Whether the last write to the dead-letter queue failed.
+    pub(super) is_dead_lettering_failing: bool,
     /// The average size of recently delivered records, which sizes the next read.
     pub(super) record_bytes: usize,
 }
@@ -92,9 +99,14 @@ impl ShareLeader {
         clock: Clock,
         account: StateAccount,
     ) -> ShareLeader {
-        account.set_bytes(SHARE_PARTITION_BYTES + 2 * key.group_id.len());
-        let state =
-            LeaderState { machine: None, leases: 0, is_save_failing: false, record_bytes: INITIAL_RECORD_BYTES };
+        account.set_bytes(base_bytes(&key));
+        let state = LeaderState {
+            machine: None,
+            leases: 0,
+            is_save_failing: false,
+            is_dead_lettering_failing: false,
+            record_bytes: INITIAL_RECORD_BYTES,
+        };
         ShareLeader {
             key,
             leader_epoch: partition.leader_epoch(),
@@ -142,8 +154,9 @@ impl ShareLeader {
     }
 
     /// Releases all records that a member holds.
-    pub(super) fn release_member(&self, member_id: &str) -> Option<PendingSave> {
+    pub(super) fn release_member(&self, member_id: &str, settings: &ShareGroupSettings) -> Option<PendingSave> {
         let version = self.update(|machine| {
+            machine.set_limits(settings.limits);
             machine.release_member(member_id);
             machine.version()
         });
@@ -159,7 +172,7 @@ impl ShareLeader {
         let result = change(machine);
         let needs_task = machine.version() != version || machine.next_deadline_ms() != deadline_ms;
         let has_more_records = machine.next_offset().is_some_and(|next| next_offset.is_none_or(|before| next < before));
-        self.account.set_bytes(SHARE_PARTITION_BYTES + 2 * self.key.group_id.len() + machine.heap_bytes());
+        self.account.set_bytes(base_bytes(&self.key) + machine.heap_bytes());
         drop(state);
         if needs_task {
             self.changed.notify_one();

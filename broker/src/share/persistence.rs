@@ -10,6 +10,7 @@ use state::share::{ShareOperation, SharePartition, StoredState};
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::dead_letters;
 use super::leader::ShareLeader;
 use super::registry::SharePartitions;
 use crate::clock::{sleep_until_some, wall_ms};
@@ -21,7 +22,10 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// Runs until the share partition is unused, or this broker may no longer change it.
 pub(super) async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>) {
     if let Some(state_epoch) = load(&registry, &leader).await {
-        maintain(&registry, &leader, state_epoch).await;
+        tokio::select! {
+            () = maintain(&registry, &leader, state_epoch) => {}
+            () = dead_letters::run(&registry, &leader) => {}
+        }
     }
     registry.remove(&leader);
 }
@@ -29,10 +33,12 @@ pub(super) async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>
 /// Loads the state machine, and returns the state epoch.
 async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
     let (group, partition) = (&leader.key.group_id, &leader.partition);
-    while registry.is_current(leader) && !registry.remove_if_unused(leader) {
+    while registry.is_current(leader) {
         let settings = registry.settings(group);
         let loaded = async {
-            let start_offset = initial_offset(leader, &settings).await?;
+            // A load that only resumes dead-letter writes must not recreate the state of a group that was just deleted.
+            let has_members = lock(&leader.state).leases > 0;
+            let start_offset = if has_members { initial_offset(leader, &settings).await? } else { -1 };
             let (leader_epoch, log_end_offset) = (leader.leader_epoch, partition.log_end_offset());
             registry
                 .coordinators
@@ -45,6 +51,8 @@ async fn load(registry: &SharePartitions, leader: &ShareLeader) -> Option<i32> {
                 leader.waiters.wake_all();
                 return Some(state_epoch);
             }
+            Err(_) if registry.remove_if_unused(leader) => return None,
+            Err(ErrorCode::FENCED_STATE_EPOCH) => {}
             Err(error) => {
                 warn!(group, %partition, %error, "failed to load a share partition; retrying; check the leaders and ISR of __share_group_state");
                 sleep(RETRY_BACKOFF).await;
@@ -72,7 +80,10 @@ async fn maintain(registry: &SharePartitions, leader: &ShareLeader, state_epoch:
     let (group, partition, leader_epoch) = (&leader.key.group_id, &leader.partition, leader.leader_epoch);
     let mut saved_version = 0;
     while registry.is_current(leader) {
+        // The group may have got a dead-letter queue since the records were acquired.
+        let limits = registry.settings(group).limits;
         let step = leader.update(|machine| {
+            machine.set_limits(limits);
             registry.count_expired_locks(machine.expire(leader.clock.monotonic_ms()));
             let unsaved = (machine.version() > saved_version).then(|| (machine.version(), machine.state()));
             (unsaved, machine.next_deadline_ms())

@@ -1,7 +1,8 @@
 //! The share partitions that this broker has loaded.
 //!
-//! A share partition stays loaded while a session has a lease on it, a member holds records, or a change is unsaved. A
-//! group without members is therefore unloaded, and its next member sees any reset of its offsets.
+//! A share partition stays loaded while a session has a lease on it, a member holds records, a change is unsaved, or
+//! dead-letter records are being written. A group without members is therefore unloaded, and its next member sees any
+//! reset of its offsets.
 //!
 //! Lock order: the registry's map, then a share partition's state.
 
@@ -12,20 +13,23 @@ use std::sync::{Arc, Mutex};
 
 use protocol::ErrorCode;
 use state::cluster::ApiError;
-use state::share::{AcknowledgeType, Acknowledgement, SharePartitionKey};
+use state::share::{AcknowledgeType, Acknowledgement, DeliverySummary, SharePartition, SharePartitionKey};
 
-use super::leader::{PendingSave, SHARE_PARTITION_BYTES, ShareLeader};
+use super::dead_letters::{DeadLetterCounts, DeadLetterQueues};
+use super::leader::{PendingSave, ShareLeader, base_bytes};
 use super::persistence;
 use crate::cluster::Cluster;
 use crate::config::ShareGroupSettings;
 use crate::coordinator::ShareCoordinators;
 use crate::memory::StateKind;
 use crate::mutex::lock;
+use crate::partition::PartitionKey;
 
 /// All loaded share partitions.
 pub(crate) struct SharePartitions {
     pub(super) cluster: Arc<Cluster>,
     pub(super) coordinators: Arc<ShareCoordinators>,
+    pub(super) dead_letters: DeadLetterQueues,
     loaded: Mutex<HashMap<SharePartitionKey, Arc<ShareLeader>>>,
     acknowledged: [AtomicU64; AcknowledgeType::ALL.len()],
     expired_locks: AtomicU64,
@@ -39,6 +43,8 @@ pub(crate) struct ShareTotals {
     /// The records acknowledged since startup, in the order of [`AcknowledgeType::ALL`].
     pub(crate) acknowledged: [u64; AcknowledgeType::ALL.len()],
     pub(crate) expired_locks: u64,
+    /// The writes to dead-letter queues, by group.
+    pub(crate) dead_letters: Vec<(String, DeadLetterCounts)>,
 }
 
 /// Keeps a share partition loaded.
@@ -68,8 +74,8 @@ impl Drop for SharePartitionLease {
 
 impl SharePartitions {
     pub(crate) fn new(cluster: Arc<Cluster>, coordinators: Arc<ShareCoordinators>) -> Arc<SharePartitions> {
-        let (loaded, acknowledged, expired_locks) = Default::default();
-        Arc::new(SharePartitions { cluster, coordinators, loaded, acknowledged, expired_locks })
+        let (dead_letters, loaded, acknowledged, expired_locks) = Default::default();
+        Arc::new(SharePartitions { cluster, coordinators, dead_letters, loaded, acknowledged, expired_locks })
     }
 
     pub(crate) fn coordinators(&self) -> &Arc<ShareCoordinators> {
@@ -93,7 +99,7 @@ impl SharePartitions {
             return Ok(Some(SharePartitionLease::new(leader)));
         }
         let account = self.cluster.memory().state.account(StateKind::Groups);
-        if account.headroom().existing_bytes < SHARE_PARTITION_BYTES + 2 * key.group_id.len() {
+        if account.headroom().existing_bytes < base_bytes(&key) {
             account.log_rejection();
             return Ok(None);
         }
@@ -104,6 +110,14 @@ impl SharePartitions {
         }
         tokio::spawn(persistence::run(Arc::clone(self), leader));
         Ok(Some(lease))
+    }
+
+    /// Loads a share partition for as long as it has dead-letter records to write.
+    ///
+    /// # Errors
+    /// The error code for a partition that this broker does not lead.
+    pub(crate) fn resume(self: &Arc<Self>, key: SharePartitionKey) -> Result<(), ErrorCode> {
+        self.lease(key).map(drop)
     }
 
     /// Applies a member's acknowledgements for one partition, all or none.
@@ -144,7 +158,20 @@ impl SharePartitions {
             partitions: leaders.len(),
             acknowledged: self.acknowledged.each_ref().map(|count| count.load(Ordering::Relaxed)),
             expired_locks: self.expired_locks.load(Ordering::Relaxed),
+            dead_letters: self.dead_letters.counts(),
         }
+    }
+
+    /// Counts the unfinished deliveries in each loaded share partition of a group.
+    pub(crate) fn summaries(&self, group_id: &str) -> Vec<(PartitionKey, DeliverySummary)> {
+        let summary =
+            |leader: &Arc<ShareLeader>| Some((leader.partition.key(), lock(&leader.state).machine.as_ref()?.summary()));
+        lock(&self.loaded).values().filter(|leader| leader.key.group_id == group_id).filter_map(summary).collect()
+    }
+
+    /// Whether this broker has tried to write to a dead-letter queue.
+    pub(crate) fn has_dead_letter_counts(&self) -> bool {
+        !self.dead_letters.is_empty()
     }
 
     pub(super) fn get(&self, key: &SharePartitionKey) -> Option<Arc<ShareLeader>> {
@@ -162,12 +189,15 @@ impl SharePartitions {
         self.expired_locks.fetch_add(records.unsigned_abs(), Ordering::Relaxed);
     }
 
-    /// Unloads a share partition that has no leases, locks or unsaved changes. Returns whether it did.
+    /// Unloads a share partition that has no leases, locks, unsaved changes or dead-letter records that it can write.
+    /// Returns whether it did.
     pub(super) fn remove_if_unused(&self, leader: &ShareLeader) -> bool {
         let (mut loaded, saved_version) = (lock(&self.loaded), leader.saved.borrow().version);
         let state = lock(&leader.state);
-        let is_idle = |machine: &state::share::SharePartition| {
-            machine.next_deadline_ms().is_none() && machine.version() == saved_version
+        let is_idle = |machine: &SharePartition| {
+            // After a failed write, the share coordinator has the share partition loaded again for each retry.
+            let is_writing = !state.is_dead_lettering_failing && machine.dead_letters().next().is_some();
+            machine.next_deadline_ms().is_none() && machine.version() == saved_version && !is_writing
         };
         let is_unused = state.leases == 0 && state.machine.as_ref().is_none_or(is_idle);
         if is_unused && loaded.get(&leader.key).is_some_and(|found| std::ptr::eq(&raw const **found, leader)) {

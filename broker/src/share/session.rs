@@ -219,9 +219,9 @@ impl ShareSession {
 
     /// Ends the session, and makes the member's records available to other members.
     pub(crate) fn release_records(&self) -> Vec<PendingSave> {
-        let partitions = self.stop();
+        let (partitions, settings) = (self.stop(), self.registry.settings(&self.group_id));
         let leaders = partitions.keys().filter_map(|key| self.registry.get(&self.key(*key)));
-        leaders.filter_map(|leader| leader.release_member(&self.member_id)).collect()
+        leaders.filter_map(|leader| leader.release_member(&self.member_id, &settings)).collect()
     }
 
     fn stop(&self) -> BTreeMap<PartitionKey, SessionPartition> {

@@ -20,5 +20,18 @@ pub(crate) mod tokens;
 pub(crate) mod topics;
 pub(crate) mod transactions;
 
+use client::{ClientError, Connection};
+use protocol::messages::ApiVersionsRequest;
+
 /// The broker-side timeout of admin requests, in milliseconds.
 const TIMEOUT_MS: i32 = 20_000;
+
+/// Whether the broker is Ottla. Apache Kafka closes the connection on a request for one of Ottla's own APIs.
+pub(crate) async fn is_ottla(connection: &Connection) -> Result<bool, ClientError> {
+    let request = ApiVersionsRequest {
+        client_software_name: "ottla".into(),
+        client_software_version: env!("CARGO_PKG_VERSION").into(),
+    };
+    let features = connection.send(&request).await?.supported_features;
+    Ok(features.iter().any(|feature| feature.name == client::health::METADATA_VERSION_FEATURE))
+}

@@ -3,19 +3,22 @@
 use std::collections::BTreeMap;
 
 use client::{ClientError, Cluster, Connection, TopicPartition};
-use protocol::ErrorCode;
 use protocol::messages::alter_share_group_offsets::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
+use protocol::messages::describe_share_deliveries::{DescribeShareDeliveriesRequest, PartitionDeliveries};
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use protocol::messages::share_group_describe::{self, ShareGroupDescribeRequest};
+use protocol::{ErrorCode, Uuid};
+use serde::Serialize;
 
 use super::groups::{self, Assignment, Epochs, Group, Member, TargetAssignment, is_unsupported, with_coordinator};
+use super::is_ottla;
 
 /// The group type and protocol type of share groups.
 pub(crate) const SHARE: &str = "share";
@@ -23,11 +26,21 @@ pub(crate) const SHARE: &str = "share";
 /// A share group's progress in one partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ShareOffset {
+    pub(crate) topic_id: Uuid,
     /// The first offset that is not finished. `None` if the group has not read the partition yet.
     pub(crate) start_offset: Option<i64>,
     pub(crate) leader_epoch: Option<i32>,
     /// The number of records that are not finished. `None` if it is unknown.
     pub(crate) lag: Option<i64>,
+}
+
+/// The records of one partition that have been delivered but are not finished, as in [`PartitionDeliveries`].
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Deliveries {
+    pub(crate) in_flight: i64,
+    pub(crate) retrying: i64,
+    pub(crate) dead_lettering: i64,
+    pub(crate) max_delivery_count: i16,
 }
 
 /// Describes a share group.
@@ -59,14 +72,18 @@ pub(crate) async fn describe(cluster: &Cluster, id: &str) -> Result<Group, Clien
 /// # Errors
 /// `GROUP_ID_NOT_FOUND` if the group does not exist.
 pub(crate) async fn describe_any(cluster: &Cluster, id: &str) -> Result<Group, ClientError> {
-    let is_not_found = |error: &ClientError| error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND);
-    let not_found = match groups::describe(cluster, id).await {
-        Err(error) if is_not_found(&error) => error,
-        found => return found,
-    };
-    describe(cluster, id)
-        .await
-        .map_err(|error| if is_not_found(&error) || is_unsupported(&error) { not_found } else { error })
+    match groups::describe(cluster, id).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => find(cluster, id).await?.ok_or(error),
+        found => found,
+    }
+}
+
+/// Describes a share group. Returns `None` if the group does not exist or has another type.
+pub(crate) async fn find(cluster: &Cluster, id: &str) -> Result<Option<Group>, ClientError> {
+    match describe(cluster, id).await {
+        Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) || is_unsupported(&error) => Ok(None),
+        found => found.map(Some),
+    }
 }
 
 fn member(member: share_group_describe::Member) -> Member {
@@ -100,11 +117,36 @@ pub(crate) async fn offsets(cluster: &Cluster, id: &str) -> Result<BTreeMap<Topi
                 let leader_epoch = start_offset.map(|_| partition.leader_epoch).filter(|epoch| *epoch >= 0);
                 found.insert(
                     key,
-                    ShareOffset { start_offset, leader_epoch, lag: Some(partition.lag).filter(|lag| *lag >= 0) },
+                    ShareOffset {
+                        topic_id: topic.topic_id,
+                        start_offset,
+                        leader_epoch,
+                        lag: Some(partition.lag).filter(|lag| *lag >= 0),
+                    },
                 );
             }
         }
         Ok(found)
+    };
+    with_coordinator(cluster, id, describe).await
+}
+
+/// Counts the group's unfinished deliveries, by topic ID and partition. The result is empty for Apache Kafka, which
+/// does not report them.
+pub(crate) async fn deliveries(cluster: &Cluster, id: &str) -> Result<BTreeMap<(Uuid, i32), Deliveries>, ClientError> {
+    let request = DescribeShareDeliveriesRequest { group_id: id.into(), is_local: false };
+    let describe = async |coordinator: &Connection| {
+        if !is_ottla(coordinator).await? {
+            return Ok(BTreeMap::new());
+        }
+        let response = coordinator.send_version(&request, 0).await?;
+        ClientError::check(format!("the deliveries of group {id}"), response.error_code, None)?;
+        let entry = |found: PartitionDeliveries| {
+            let PartitionDeliveries { topic_id, partition, in_flight, retrying, dead_lettering, max_delivery_count } =
+                found;
+            ((topic_id, partition), Deliveries { in_flight, retrying, dead_lettering, max_delivery_count })
+        };
+        Ok(response.partitions.into_iter().map(entry).collect())
     };
     with_coordinator(cluster, id, describe).await
 }

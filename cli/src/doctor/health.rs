@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use client::health::Topology;
 use client::{ClientError, Cluster, Connection, StartOffset, TopicPartition, fetch_committed, health};
-use protocol::messages::ApiVersionsRequest;
 use protocol::messages::list_groups::ListedGroup;
 use protocol::messages::metadata::MetadataResponse;
 use protocol::messages::remove_nodes::{RemoveNodesRequest, RemoveNodesResponse};
@@ -69,12 +68,7 @@ pub(super) async fn fault_tolerance(
 
 /// Lists the nodes with Ottla's own API. Returns `None` for a broker without it, which would close the connection.
 async fn describe_nodes(connection: &Connection) -> Option<RemoveNodesResponse> {
-    let request = ApiVersionsRequest {
-        client_software_name: "ottla".into(),
-        client_software_version: env!("CARGO_PKG_VERSION").into(),
-    };
-    let features = connection.send(&request).await.ok()?.supported_features;
-    features.iter().find(|feature| feature.name == health::METADATA_VERSION_FEATURE)?;
+    crate::admin::is_ottla(connection).await.ok().filter(|is_ottla| *is_ottla)?;
     connection.send_version(&RemoveNodesRequest::default(), 0).await.ok()
 }
 

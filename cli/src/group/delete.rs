@@ -19,7 +19,7 @@ pub(super) async fn groups(cluster: &Cluster, args: &GroupDeleteArgs) -> Outcome
 }
 
 pub(super) async fn offsets(cluster: &Cluster, args: &GroupDeleteOffsetsArgs) -> Outcome {
-    if share_groups::describe(cluster, &args.group).await.is_ok() {
+    if share_groups::find(cluster, &args.group).await?.is_some() {
         return share_offsets(cluster, args).await;
     }
     let partitions = partition_args::resolve(cluster, args.topics.iter().map(String::as_str)).await?;

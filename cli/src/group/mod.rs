@@ -122,6 +122,9 @@ struct Position {
     time_lag_ms: Option<i64>,
     member_id: Option<String>,
     available: bool,
+    /// Only for a share group on Ottla.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deliveries: Option<share_groups::Deliveries>,
 }
 
 async fn describe(cluster: &Cluster, args: &GroupDescribeArgs) -> Outcome {
@@ -212,6 +215,7 @@ async fn positions(cluster: &Cluster, group: &str, members: &[Member]) -> Result
             },
             member_id: owner.map(str::to_owned),
             available: !unavailable.contains(topic_partition),
+            deliveries: None,
         }
     };
     Ok(owners.iter().map(position).collect())
@@ -222,6 +226,7 @@ async fn share_positions(cluster: &Cluster, group: &str) -> Result<Vec<Position>
     let offsets = share_groups::offsets(cluster, group).await?;
     let topic_partitions: Vec<TopicPartition> = offsets.keys().cloned().collect();
     let ends = partial_queries::offsets(cluster, &topic_partitions, StartOffset::Latest).await?;
+    let deliveries = share_groups::deliveries(cluster, group).await?;
     let position = |(key, offset): (TopicPartition, share_groups::ShareOffset)| Position {
         topic: key.topic.to_string(),
         partition: key.partition,
@@ -231,6 +236,7 @@ async fn share_positions(cluster: &Cluster, group: &str) -> Result<Vec<Position>
         time_lag_ms: None,
         member_id: None,
         available: !ends.unavailable.contains(&key) && offset.lag.is_some() == offset.start_offset.is_some(),
+        deliveries: deliveries.get(&(offset.topic_id, key.partition)).copied(),
     };
     Ok(offsets.into_iter().map(position).collect())
 }
@@ -302,8 +308,18 @@ fn format_description(group: &GroupDescription) -> String {
 
 /// Lists the partitions and the members separately, because several members may share a partition.
 fn format_share_tables(group: &GroupDescription) -> String {
-    let mut partitions = Table::new(&["TOPIC", "PARTITION", "START", "END", "LAG"]);
-    for Position { topic, partition, committed, end, lag, available, .. } in &group.positions {
+    let mut partitions = Table::new(&[
+        "TOPIC",
+        "PARTITION",
+        "START",
+        "END",
+        "LAG",
+        "IN-FLIGHT",
+        "RETRYING",
+        "DEAD-LETTERING",
+        "MAX-DELIVERIES",
+    ]);
+    for Position { topic, partition, committed, end, lag, available, deliveries, .. } in &group.positions {
         let or_unknown = |value| if *available { or_empty(value) } else { "unknown".to_owned() };
         partitions.row([
             topic.clone(),
@@ -311,6 +327,10 @@ fn format_share_tables(group: &GroupDescription) -> String {
             or_empty(*committed),
             or_unknown(*end),
             or_unknown(*lag),
+            or_empty(deliveries.map(|counts| counts.in_flight)),
+            or_empty(deliveries.map(|counts| counts.retrying)),
+            or_empty(deliveries.map(|counts| counts.dead_lettering)),
+            or_empty(deliveries.map(|counts| counts.max_delivery_count)),
         ]);
     }
     if group.members.is_empty() {

@@ -104,6 +104,11 @@ impl Formatter {
     pub(crate) fn write_acquired(&self, out: &mut dyn Write, acquired: &AcquiredRecord) -> io::Result<()> {
         match self {
             Formatter::Default(format) => format.write_delivery(out, &acquired.record, Some(acquired.delivery_count)),
+            Formatter::Logging(format) => {
+                format.write_delivery(out, &acquired.record, Some(acquired.delivery_count))?;
+                log(&acquired.record);
+                Ok(())
+            }
             other => other.write(out, &acquired.record),
         }
     }

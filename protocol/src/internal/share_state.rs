@@ -58,7 +58,7 @@ wire_struct! {
     StateBatch {
         first_offset: i64,
         last_offset: i64,
-        /// 0 available, 2 acknowledged, 4 archived.
+        /// 0 available, 2 acknowledged, 3 archiving (KIP-1191), 4 archived.
         delivery_state: i8,
         delivery_count: i16,
     }

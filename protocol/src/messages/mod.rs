@@ -1,7 +1,7 @@
 //! One module per API, declaring its request and response in every released version up to Kafka 4.3.
 //!
-//! Versions that Kafka marks as unstable are omitted, because their layout may still change. `prepare_join`,
-//! `remove_nodes`, `fence_standalone` and `share_state` are Ottla's own APIs, and are not part of [`ALL`].
+//! Versions that Kafka marks as unstable are omitted, because their layout may still change. The APIs with keys from
+//! 10,000, such as `prepare_join`, are Ottla's own, and are not part of [`ALL`].
 
 pub mod add_offsets_to_txn;
 pub mod add_partitions_to_txn;
@@ -33,6 +33,7 @@ pub mod describe_groups;
 pub mod describe_log_dirs;
 pub mod describe_producers;
 pub mod describe_quorum;
+pub mod describe_share_deliveries;
 pub mod describe_share_group_offsets;
 pub mod describe_topic_partitions;
 pub mod describe_transactions;
@@ -66,6 +67,7 @@ pub mod push_telemetry;
 pub mod remove_nodes;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
+pub mod resume_dead_letters;
 pub mod sasl_authenticate;
 pub mod sasl_handshake;
 pub mod share_acknowledge;
@@ -79,6 +81,7 @@ pub mod sync_group;
 pub mod txn_offset_commit;
 pub mod unregister_broker;
 pub mod update_features;
+pub mod write_dead_letters;
 pub mod write_txn_markers;
 
 mod name;

@@ -54,7 +54,7 @@ pub enum ShareOperation {
     Load {
         /// The leader's epoch.
         leader_epoch: i32,
-        /// The start offset to use if the group has none yet.
+        /// The start offset to use if the group has none yet. If it is negative, the load fails instead.
         start_offset: i64,
         /// The end of the leader's log. State beyond it describes records that were lost, and would hide the records
         /// that take their offsets.
@@ -82,6 +82,8 @@ pub enum ShareRequest {
     Partition(SharePartitionKey, ShareOperation),
     /// Lists the topics that have state.
     ListTopics,
+    /// Lists the share partitions with records that are waiting to be written to a dead-letter queue.
+    ListArchiving,
     /// Deletes all state of these topics.
     DeleteTopics(BTreeSet<Uuid>),
 }
@@ -93,6 +95,8 @@ pub enum ShareResponse {
     Partition(Result<StoredState, ErrorCode>),
     /// The topics that have state, or whose state was deleted.
     Topics(BTreeSet<Uuid>),
+    /// The response to `ListArchiving`.
+    Archiving(Vec<SharePartitionKey>),
 }
 
 /// All share partitions of one partition of `__share_group_state`.
@@ -128,6 +132,9 @@ impl ShareCoordinator {
                 }
                 if !state.delivery.is_started() {
                     state.delivery = DeliveryState::starting_at(start_offset);
+                }
+                if !state.delivery.is_started() {
+                    return Err(ErrorCode::FENCED_STATE_EPOCH);
                 }
                 state.delivery.0.truncate(log_end_offset);
                 StoredState { leader_epoch, ..state }
@@ -183,6 +190,11 @@ impl Machine for ShareCoordinator {
                 ShareResponse::Partition(self.operate(now, key, operation, &mut out.records))
             }
             ShareRequest::ListTopics => ShareResponse::Topics(self.partitions.keys().map(|key| key.topic_id).collect()),
+            ShareRequest::ListArchiving => {
+                let is_archiving = |snapshot: &Snapshot| snapshot.state.delivery.summary().dead_lettering > 0;
+                let found = self.partitions.iter().filter(|(_, snapshot)| is_archiving(snapshot));
+                ShareResponse::Archiving(found.map(|(key, _)| key.clone()).collect())
+            }
             ShareRequest::DeleteTopics(topic_ids) => {
                 let keys = self.partitions.keys().filter(|key| topic_ids.contains(&key.topic_id));
                 out.records.extend(keys.map(|key| ShareStateRecord::Snapshot(key.clone(), None)));

@@ -1,15 +1,16 @@
-//! The durable part of a share partition: its start offset, finished records and delivery counts, but no locks.
+//! The durable part of a share partition: its start offset and each record's state and delivery count, but no locks.
 //!
 //! Merging two states keeps the further progress of each offset. The order of writes therefore does not matter, and a
 //! delayed or repeated write cannot undo an acknowledgement.
 
 use protocol::internal::StateBatch;
 
-use super::ranges::{Delivery, RANGE_BYTES, Ranges, Status};
+use super::ranges::{Delivery, DeliverySummary, RANGE_BYTES, Ranges, Status};
 
 /// Kafka's numbers for the states that are stored.
 const AVAILABLE: i8 = 0;
 const ACKNOWLEDGED: i8 = 2;
+const ARCHIVING: i8 = 3;
 const ARCHIVED: i8 = 4;
 
 /// The start offset of a share partition that its group has not read yet.
@@ -54,6 +55,11 @@ impl DeliveryState {
         finished.fold(0, |count, (offsets, _)| count.saturating_add(offsets.end - offsets.start))
     }
 
+    /// Counts the records that have been delivered but are not finished.
+    pub fn summary(&self) -> DeliverySummary {
+        self.0.summary()
+    }
+
     /// The state in Kafka's representation.
     pub fn batches(&self) -> Vec<StateBatch> {
         let batches = self.0.iter().map(|(offsets, delivery)| StateBatch {
@@ -61,6 +67,7 @@ impl DeliveryState {
             last_offset: offsets.end - 1,
             delivery_state: match delivery.status {
                 Status::Available | Status::Acquired { .. } => AVAILABLE,
+                Status::Archiving(_) => ARCHIVING,
                 Status::Acknowledged => ACKNOWLEDGED,
                 Status::Archived => ARCHIVED,
             },
@@ -78,12 +85,14 @@ impl DeliveryState {
         for batch in batches {
             let status = match batch.delivery_state {
                 ACKNOWLEDGED => Status::Acknowledged,
+                ARCHIVING => Status::Archiving(None),
                 ARCHIVED => Status::Archived,
                 _ => Status::Available,
             };
             let new = Delivery { status, count: batch.delivery_count.max(0) };
-            let progress =
-                |delivery: &Delivery| (delivery.is_finished(), delivery.count, delivery.status == Status::Archived);
+            let progress = |delivery: &Delivery| {
+                (delivery.is_finished(), delivery.is_archiving(), delivery.count, delivery.status == Status::Archived)
+            };
             let offsets = batch.first_offset.max(0)..batch.last_offset.saturating_add(1);
             self.0.update(offsets, |old| (progress(&new) > progress(old)).then(|| new.clone()));
         }

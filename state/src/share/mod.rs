@@ -12,6 +12,8 @@ mod record;
 pub use coordinator::{ShareCoordinator, ShareOperation, SharePartitionKey, ShareRequest, ShareResponse, StoredState};
 pub use delivery_state::DeliveryState;
 pub use partition::{
-    AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, DeliveryLimits, LogBatch, SharePartition,
+    AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, DeadLetters, DeliveryLimits, LogBatch,
+    SharePartition,
 };
+pub use ranges::{DeadLetterCause, DeliverySummary};
 pub use record::ShareStateRecord;

@@ -1,7 +1,8 @@
 //! One share partition at its leader: hands out records under time-limited locks and applies acknowledgements.
 //!
 //! Invariants: at most one member holds a record, a finished record stays finished, and a record is archived only if a
-//! member rejects it, it reaches the delivery limit, or the log has nothing to deliver at its offset.
+//! member rejects it, it reaches the delivery limit, or the log has nothing to deliver at its offset. In a group with a
+//! dead-letter queue, the first two make it *archiving*, and only [`SharePartition::archive`] finishes it.
 //!
 //! A change takes effect at once and raises [`SharePartition::version`]. The caller confirms an acknowledgement only
 //! after it has saved that version. Locks are not saved: after a failover, acquired records are available again.
@@ -12,10 +13,11 @@ use std::sync::Arc;
 use protocol::ErrorCode;
 
 use super::delivery_state::DeliveryState;
-use super::ranges::{Delivery, RANGE_BYTES, Ranges, Status};
+use super::ranges::{DeadLetterCause, Delivery, DeliverySummary, RANGE_BYTES, Ranges, Status};
 use crate::cluster::ApiError;
 
-/// How many records an acquisition may add to finish a batch. This bounds the state that one huge batch can cause.
+/// How far past the window records are acquired to finish a batch. A share partition therefore has at most one range for
+/// each offset of the window and of this overshoot, and one for the skipped offsets that follow them.
 const BATCH_OVERSHOOT_MAX: i64 = 10_000;
 
 /// A group's limits on deliveries.
@@ -27,6 +29,19 @@ pub struct DeliveryLimits {
     pub delivery_count: i16,
     /// `share.partition.max.record.locks`: how far past the start offset records are delivered.
     pub window_records: i64,
+    /// Whether `errors.deadletterqueue.topic.name` is set.
+    pub has_dead_letter_queue: bool,
+}
+
+/// Consecutive records that are waiting to be written to the dead-letter queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeadLetters {
+    /// The offsets.
+    pub offsets: Range<i64>,
+    /// The number of deliveries of each record.
+    pub delivery_count: i16,
+    /// Why the records are not delivered again.
+    pub cause: DeadLetterCause,
 }
 
 /// The offsets of a batch that was read from the log.
@@ -116,9 +131,10 @@ impl SharePartition {
     /// The state to save. A delivery in progress is not counted, so that failovers cannot exhaust a record's attempts.
     pub fn state(&self) -> DeliveryState {
         let mut ranges = self.ranges.clone();
-        ranges.update(self.tracked_offsets(), |delivery| {
-            let unlocked = Delivery { status: Status::Available, count: delivery.count - 1 };
-            matches!(delivery.status, Status::Acquired { .. }).then_some(unlocked)
+        ranges.update(self.tracked_offsets(), |delivery| match delivery.status {
+            Status::Acquired { .. } => Some(Delivery { status: Status::Available, count: delivery.count - 1 }),
+            Status::Archiving(Some(_)) => Some(Delivery { status: Status::Archiving(None), count: delivery.count }),
+            _ => None,
         });
         DeliveryState(ranges)
     }
@@ -137,6 +153,28 @@ impl SharePartition {
     /// The number of offsets that members hold.
     pub fn acquired_count(&self) -> i64 {
         self.locks().map(|(offsets, _)| offsets.end - offsets.start).sum()
+    }
+
+    /// Counts the records that have been delivered but are not finished.
+    pub fn summary(&self) -> DeliverySummary {
+        self.ranges.summary()
+    }
+
+    /// The archiving records, in offset order. Write them only once the current version is saved, because a failover
+    /// could otherwise deliver a record that is already in the dead-letter queue.
+    pub fn dead_letters(&self) -> impl Iterator<Item = DeadLetters> {
+        self.ranges.iter().filter_map(|(offsets, delivery)| {
+            let Status::Archiving(cause) = delivery.status else { return None };
+            // Kafka's state format has no cause, so after a failover it follows from the delivery count, as in Kafka.
+            let is_exhausted = delivery.count >= self.limits.delivery_count;
+            let inferred = if is_exhausted { DeadLetterCause::DeliveryLimit } else { DeadLetterCause::Rejected };
+            Some(DeadLetters { offsets, delivery_count: delivery.count, cause: cause.unwrap_or(inferred) })
+        })
+    }
+
+    /// Finishes the archiving records in `offsets`, whose dead-letter records must be durable.
+    pub fn archive(&mut self, offsets: Range<i64>) {
+        self.archive_if(offsets, Delivery::is_archiving);
     }
 
     /// An estimate of the memory that the ranges take.
@@ -183,7 +221,7 @@ impl SharePartition {
                 let is_exact = request.is_record_limit || retry.is_some();
                 let overshoot = if is_exact { 0 } else { BATCH_OVERSHOOT_MAX };
                 let end = offsets.end.min(offsets.start.saturating_add(remaining + overshoot));
-                let offsets = offsets.start..end.min(self.window_end().saturating_add(overshoot));
+                let offsets = offsets.start..end.min(if is_exact { self.window_end() } else { self.overshoot_end() });
                 if remaining <= 0 || offsets.is_empty() || !is_same_kind {
                     return acquired;
                 }
@@ -203,14 +241,15 @@ impl SharePartition {
     /// not hold.
     pub fn acknowledge(&mut self, now_ms: u64, member_id: &str, all: &[Acknowledgement]) -> Result<(), ApiError> {
         all.iter().try_for_each(|acknowledgement| self.check_held(member_id, acknowledgement.offsets.clone()))?;
-        let (limit, deadline_ms) = (self.limits.delivery_count, now_ms + self.limits.lock_duration_ms);
+        let (limits, deadline_ms) = (self.limits, now_ms + self.limits.lock_duration_ms);
         for Acknowledgement { offsets, kind } in all {
             let has_changed = self.ranges.update(offsets.clone(), |delivery| {
                 let Status::Acquired { member_id, .. } = &delivery.status else { return None };
                 let status = match kind {
                     AcknowledgeType::Accept => Status::Acknowledged,
-                    AcknowledgeType::Gap | AcknowledgeType::Reject => Status::Archived,
-                    AcknowledgeType::Release => return Some(released(delivery, limit)),
+                    AcknowledgeType::Gap => Status::Archived,
+                    AcknowledgeType::Reject => undeliverable(DeadLetterCause::Rejected, limits),
+                    AcknowledgeType::Release => return Some(released(delivery, limits)),
                     AcknowledgeType::Renew => Status::Acquired { member_id: Arc::clone(member_id), deadline_ms },
                 };
                 Some(Delivery { status, count: delivery.count })
@@ -240,7 +279,12 @@ impl SharePartition {
 
     /// The end of the offsets that may be acquired. It includes the rest of a batch that was acquired whole.
     fn window_end(&self) -> i64 {
-        self.ranges.start_offset().saturating_add(self.limits.window_records).max(self.ranges.end_offset())
+        let end_offset = self.ranges.start_offset().saturating_add(self.limits.window_records);
+        end_offset.max(self.ranges.end_offset()).min(self.overshoot_end())
+    }
+
+    fn overshoot_end(&self) -> i64 {
+        self.ranges.start_offset().saturating_add(self.limits.window_records + BATCH_OVERSHOOT_MAX)
     }
 
     fn locks(&self) -> impl Iterator<Item = (Range<i64>, u64)> {
@@ -297,16 +341,19 @@ impl SharePartition {
     }
 
     fn release_if(&mut self, is_released: impl Fn(&Delivery) -> bool) {
-        let limit = self.limits.delivery_count;
-        let release = |delivery: &Delivery| is_released(delivery).then(|| released(delivery, limit));
+        let limits = self.limits;
+        let release = |delivery: &Delivery| is_released(delivery).then(|| released(delivery, limits));
         let has_changed = self.ranges.update(self.tracked_offsets(), release);
         self.record_change(has_changed);
     }
 
     fn archive_available(&mut self, offsets: Range<i64>) {
+        self.archive_if(offsets, |delivery| delivery.status == Status::Available);
+    }
+
+    fn archive_if(&mut self, offsets: Range<i64>, is_archived: impl Fn(&Delivery) -> bool) {
         let has_changed = self.ranges.update(offsets, |delivery| {
-            (delivery.status == Status::Available)
-                .then_some(Delivery { status: Status::Archived, count: delivery.count })
+            is_archived(delivery).then_some(Delivery { status: Status::Archived, count: delivery.count })
         });
         self.record_change(has_changed);
     }
@@ -319,9 +366,14 @@ impl SharePartition {
     }
 }
 
-fn released(delivery: &Delivery, delivery_limit: i16) -> Delivery {
-    let status = if delivery.count >= delivery_limit { Status::Archived } else { Status::Available };
+fn released(delivery: &Delivery, limits: DeliveryLimits) -> Delivery {
+    let is_exhausted = delivery.count >= limits.delivery_count;
+    let status = if is_exhausted { undeliverable(DeadLetterCause::DeliveryLimit, limits) } else { Status::Available };
     Delivery { status, count: delivery.count }
+}
+
+fn undeliverable(cause: DeadLetterCause, limits: DeliveryLimits) -> Status {
+    if limits.has_dead_letter_queue { Status::Archiving(Some(cause)) } else { Status::Archived }
 }
 
 fn push_range(ranges: &mut Vec<AcquiredRange>, range: AcquiredRange, range_records: i64) {

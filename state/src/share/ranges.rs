@@ -7,6 +7,15 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+/// Why a record goes to its group's dead-letter queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeadLetterCause {
+    /// A member rejected the record.
+    Rejected,
+    /// The record's last allowed delivery failed.
+    DeliveryLimit,
+}
+
 /// What may happen next to a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum Status {
@@ -16,6 +25,8 @@ pub(super) enum Status {
         member_id: Arc<str>,
         deadline_ms: u64,
     },
+    /// Never delivered again, but not finished until its dead-letter record is durable. The cause is not saved.
+    Archiving(Option<DeadLetterCause>),
     Acknowledged,
     /// Never delivered again, although no member accepted it.
     Archived,
@@ -33,9 +44,26 @@ impl Delivery {
         matches!(self.status, Status::Acknowledged | Status::Archived)
     }
 
+    pub(super) fn is_archiving(&self) -> bool {
+        matches!(self.status, Status::Archiving(_))
+    }
+
     pub(super) fn is_held_by(&self, member: &str) -> bool {
         matches!(&self.status, Status::Acquired { member_id, .. } if **member_id == *member)
     }
+}
+
+/// Counts of the records that have been delivered but are not finished.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DeliverySummary {
+    /// The records that members hold.
+    pub in_flight: i64,
+    /// The records with a failed delivery that are waiting for another, or are in flight again.
+    pub retrying: i64,
+    /// The records that are waiting to be written to the dead-letter queue.
+    pub dead_lettering: i64,
+    /// The highest delivery count among these records.
+    pub max_delivery_count: i16,
 }
 
 /// The deliveries of all offsets from a start offset on. All earlier offsets are finished.
@@ -67,6 +95,22 @@ impl Ranges {
     /// Iterates over the stored ranges in offset order.
     pub(super) fn iter(&self) -> impl Iterator<Item = (Range<i64>, &Delivery)> {
         self.ranges.iter().map(|(first, (end, delivery))| (*first..*end, delivery))
+    }
+
+    pub(super) fn summary(&self) -> DeliverySummary {
+        let mut summary = DeliverySummary::default();
+        for (offsets, delivery) in self.iter().filter(|(_, delivery)| !delivery.is_finished()) {
+            let (records, is_acquired) =
+                (offsets.end - offsets.start, matches!(delivery.status, Status::Acquired { .. }));
+            if delivery.is_archiving() {
+                summary.dead_lettering += records;
+            } else if delivery.count > i16::from(is_acquired) {
+                summary.retrying += records;
+            }
+            summary.in_flight += if is_acquired { records } else { 0 };
+            summary.max_delivery_count = summary.max_delivery_count.max(delivery.count);
+        }
+        summary
     }
 
     /// Iterates over all of `offsets` from the start offset on, including those that were never delivered.

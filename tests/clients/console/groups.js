@@ -1,7 +1,7 @@
 // Tests the consumer group pages: lag, offset reset and deletion.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 
 export async function groups({ check, waitForText, ottla, HOSTILE, BROKER }) {
@@ -57,6 +57,27 @@ export async function groups({ check, waitForText, ottla, HOSTILE, BROKER }) {
     await page.getByRole("heading", { name: "Consumer groups" }).waitFor();
     assert.equal(await page.getByRole("link", { name: "..", exact: true }).count(), 0);
   });
+  const kafkaConfigs = (...args) => execFileSync(process.env.OTTLA, ["kafka-configs", "--bootstrap-server", BROKER, "--alter", ...args]);
+  ottla(["topic", "create", "dlq.paid", "--partitions", "1"]);
+  kafkaConfigs("--topic", "dlq.paid", "--add-config", "errors.deadletterqueue.group.enable=true");
+  const workers = `workers ${HOSTILE}`;
+  kafkaConfigs("--group", workers, "--add-config", "errors.deadletterqueue.topic.name=dlq.paid,share.auto.offset.reset=earliest");
+  ottla(["consume", "paid", "--share", "--group", workers, "-n", "1", "--reject"]);
+  ottla(["consume", "paid", "--share", "--group", workers, "-n", "1", "--release"]);
+  ottla(["consume", "dlq.paid", "--from-beginning", "-n", "1"]);
+  await check("a dead-letter record shows its cause and links to the original", "#/topics/dlq.paid/records/0/0", async (page) => {
+    await waitForText(page, /Dead letter Offset rejected by client\. Group workers <img.* gave up on paid, partition \d, offset \d after 1 delivery\./);
+    await page.getByRole("link", { name: /^paid, partition/ }).click();
+    await page.getByRole("heading", { name: "paid", exact: true }).waitFor();
+  }, { width: 390 });
+  await check("a share group shows its deliveries", `#/groups/${encodeURIComponent(workers)}`, async (page) => {
+    assert.equal(await fact(page, "In flight").textContent(), "0");
+    await page.getByRole("columnheader", { name: "Retrying" }).waitFor();
+    const retrying = await page.getByRole("row", { name: /^paid/ }).locator("td:nth-child(8)").allTextContents();
+    assert(retrying.some((text) => Number(text) > 0), `retrying: ${retrying}`);
+  });
+  ottla(["group", "delete", workers]);
+  ottla(["topic", "delete", "dlq.paid"]);
   await check("a failed refresh shows a stale data warning", "#/groups", async (page) => {
     await page.getByRole("link", { name: "billing" }).waitFor();
     await page.route("**/api/groups?*", (route) => route.abort());

@@ -25,7 +25,7 @@ pub(super) const STOPPED: &str = "three-nodes-stopped";
 const KILLED: &str = "three-nodes-killed";
 /// The subnet in which sample clusters are written. A sample stores its nodes' addresses. No other test uses this
 /// subnet, so a node started from a sample cannot reach another test's cluster.
-const SAMPLE_SUBNET: &str = "127.1.0";
+pub(super) const SAMPLE_SUBNET: &str = "127.1.0";
 const SASL_PORT: u16 = 25394;
 const USER: &str = "alice";
 const PASSWORD: &str = "her-secret";

@@ -32,6 +32,18 @@ static KEYS: &[Key] = &[
     no_effect("consumer.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     Key::broker(HEARTBEAT_INTERVAL_MS, Int, "5000", HEARTBEAT_DOC).at_least(1),
     Key::broker(SESSION_TIMEOUT_MS, Int, "45000", SESSION_DOC).at_least(1),
+    Key::broker(
+        share::DEAD_LETTER_COPY,
+        Boolean,
+        "false",
+        "Whether dead-letter records have the original key and value.",
+    ),
+    Key::broker(
+        share::DEAD_LETTER_TOPIC,
+        Text,
+        "",
+        "The share group's dead-letter topic. If it is empty, there is none.",
+    ),
     no_effect("share.assignment.interval.ms", Int, "1000", IMMEDIATE_ASSIGNMENT).at_least(0),
     Key::broker(
         share::AUTO_OFFSET_RESET,
@@ -75,7 +87,13 @@ static KEYS: &[Key] = &[
 ];
 
 /// Keys that have no broker-level default.
-const GROUP_ONLY_KEYS: [&str; 3] = [share::AUTO_OFFSET_RESET, share::ISOLATION_LEVEL, share::RENEW_ENABLE];
+const GROUP_ONLY_KEYS: [&str; 5] = [
+    share::AUTO_OFFSET_RESET,
+    share::DEAD_LETTER_COPY,
+    share::DEAD_LETTER_TOPIC,
+    share::ISOLATION_LEVEL,
+    share::RENEW_ENABLE,
+];
 
 fn check_offset_reset(text: &str) -> Result<(), String> {
     OffsetReset::parse(text).map(drop).ok_or_else(|| "use earliest, latest or by_duration:PnDTnHnMn.nS".to_owned())
@@ -204,6 +222,7 @@ mod tests {
             ("consumer.heartbeat.interval.ms", "45000", "must be less than"),
             ("share.isolation.level", "foo", "String must be one of: read_committed, read_uncommitted"),
             ("share.auto.offset.reset", "foo", "earliest"),
+            ("errors.deadletterqueue.topic.name", "__dlq", "DLQ topic name must not start with '__'"),
             ("share.renew.acknowledge.enable", "maybe", "Expected value to be either true or false"),
         ] {
             let rejection = validate_group_configs(&broker, &configs(&[(name, value)])).unwrap_err();

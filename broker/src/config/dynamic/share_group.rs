@@ -9,6 +9,8 @@ use state::share::DeliveryLimits;
 use crate::config::resolved::share_config::{GroupDefault, ShareConfig};
 
 pub(super) const AUTO_OFFSET_RESET: &str = "share.auto.offset.reset";
+pub(super) const DEAD_LETTER_COPY: &str = "errors.deadletterqueue.copy.record.enable";
+pub(super) const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 pub(super) const DELIVERY_COUNT_LIMIT: &str = "share.delivery.count.limit";
 pub(super) const HEARTBEAT_INTERVAL_MS: &str = "share.heartbeat.interval.ms";
 pub(super) const ISOLATION_LEVEL: &str = "share.isolation.level";
@@ -39,6 +41,29 @@ impl OffsetReset {
             }
         }
     }
+}
+
+/// A share group's dead-letter queue (KIP-1191).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DeadLetterQueue {
+    pub(crate) topic: String,
+    /// Whether dead-letter records have the original key and value.
+    pub(crate) copies_records: bool,
+}
+
+impl DeadLetterQueue {
+    /// Returns `None` if the group has no dead-letter queue.
+    pub(crate) fn of(image: &Image, group_id: &str) -> Option<DeadLetterQueue> {
+        let configs = image.configs(&ConfigResource::Group(group_id.to_owned()))?;
+        Some(DeadLetterQueue {
+            topic: dead_letter_topic(configs)?.to_owned(),
+            copies_records: configs.get(DEAD_LETTER_COPY).is_some_and(|text| text.trim().eq_ignore_ascii_case("true")),
+        })
+    }
+}
+
+fn dead_letter_topic(configs: &BTreeMap<String, String>) -> Option<&str> {
+    configs.get(DEAD_LETTER_TOPIC).map(|text| text.trim()).filter(|topic| !topic.is_empty())
 }
 
 /// The settings of one share group.
@@ -72,6 +97,7 @@ impl ShareGroupSettings {
                 lock_duration_ms: lock_duration_ms.unsigned_abs().into(),
                 delivery_count: i16::try_from(delivery_count).unwrap_or(i16::MAX),
                 window_records: record_locks.into(),
+                has_dead_letter_queue: dead_letter_topic(configs).is_some(),
             },
             offset_reset: text(AUTO_OFFSET_RESET).and_then(OffsetReset::parse).unwrap_or(OffsetReset::Latest),
             is_read_committed: text(ISOLATION_LEVEL) == Some("read_committed"),
@@ -89,6 +115,10 @@ impl ShareGroupSettings {
 
 /// Checks a group's overrides against the broker's bounds. The error names the bound.
 pub(super) fn check_bounds(broker: &ShareConfig, configs: &BTreeMap<String, String>) -> Result<(), String> {
+    // As in Kafka, the other rules for the topic apply at each write, because they can change at any time.
+    if dead_letter_topic(configs).is_some_and(|topic| topic.starts_with("__")) {
+        return Err(format!("{DEAD_LETTER_TOPIC}: DLQ topic name must not start with '__'"));
+    }
     for (name, GroupDefault { min, max, .. }) in bounded_keys(broker) {
         let suffix = name.trim_start_matches("share.");
         match number(configs, name) {

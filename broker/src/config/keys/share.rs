@@ -1,6 +1,6 @@
-//! Config keys for share groups, with Kafka's names. A group can override the first five within their bounds.
+//! Config keys for share groups, with Kafka's names. A group can override five of them within their bounds.
 
-use super::key::ConfigType::{Int, Short};
+use super::key::ConfigType::{Boolean, Int, Short, String};
 use super::key::{Check, ConfigKey as Key};
 
 const fn between(name: &'static str, default: &'static str, min: i64, max: i64, doc: &'static str) -> Key {
@@ -13,6 +13,20 @@ const fn positive(name: &'static str, default: &'static str, doc: &'static str) 
 
 /// Keys for share groups and `__share_group_state`.
 pub(crate) static SHARE_KEYS: &[Key] = &[
+    Key::broker(
+        "errors.deadletterqueue.auto.create.topics.enable",
+        Boolean,
+        "false",
+        "Whether the broker creates a share group's dead-letter topic if it does not exist.",
+    )
+    .cluster_wide(),
+    Key::broker(
+        "errors.deadletterqueue.topic.name.prefix",
+        String,
+        "dlq.",
+        "The prefix that the names of dead-letter topics must have. If it is empty, any name is allowed.",
+    )
+    .cluster_wide(),
     between(
         "group.share.delivery.count.limit",
         "5",

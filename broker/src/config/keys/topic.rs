@@ -119,6 +119,13 @@ pub(crate) static TOPIC_KEYS: &[Key] = &[
     )
     .at_least(0),
     Key::topic(
+        "errors.deadletterqueue.group.enable",
+        Boolean,
+        "false",
+        &[],
+        "Whether share groups may use the topic as their dead-letter queue.",
+    ),
+    Key::topic(
         "file.delete.delay.ms",
         Long,
         "60000",

@@ -13,8 +13,8 @@ pub(crate) struct GroupDefault {
     pub(in crate::config) max: i32,
 }
 
-/// The `group.share.*` and `share.coordinator.*` settings.
-#[derive(Clone, Copy, Debug)]
+/// The `group.share.*`, `share.coordinator.*` and `errors.deadletterqueue.*` settings.
+#[derive(Clone, Debug)]
 pub(crate) struct ShareConfig {
     pub(in crate::config) delivery_count_limit: GroupDefault,
     pub(in crate::config) heartbeat_interval_ms: GroupDefault,
@@ -25,6 +25,8 @@ pub(crate) struct ShareConfig {
     pub(crate) max_sessions: usize,
     pub(crate) write_timeout: Duration,
     pub(crate) state_topic: StateTopicConfig,
+    pub(crate) creates_dead_letter_topics: bool,
+    pub(crate) dead_letter_topic_prefix: String,
 }
 
 impl TypedReader<'_> {
@@ -53,6 +55,8 @@ impl TypedReader<'_> {
                 segment_bytes: self.segment_bytes("share.coordinator.state.topic.segment.bytes"),
                 min_isr: self.int("share.coordinator.state.topic.min.isr"),
             },
+            creates_dead_letter_topics: self.flag("errors.deadletterqueue.auto.create.topics.enable"),
+            dead_letter_topic_prefix: self.text("errors.deadletterqueue.topic.name.prefix").unwrap_or_default(),
         }
     }
 }

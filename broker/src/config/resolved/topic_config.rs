@@ -45,6 +45,8 @@ pub(crate) struct TopicConfig {
     /// Whether `cleanup.policy` includes `delete`.
     pub(crate) delete: bool,
     pub(crate) delete_retention_ms: u64,
+    /// `errors.deadletterqueue.group.enable`.
+    pub(crate) accepts_dead_letters: bool,
     pub(crate) file_delete_delay_ms: u64,
     pub(crate) max_compaction_lag_ms: Option<u64>,
     /// `min.cleanable.dirty.ratio`, in millionths.
@@ -120,6 +122,7 @@ impl TopicConfig {
             compact: values.has("cleanup.policy", "compact"),
             delete: values.has("cleanup.policy", "delete"),
             delete_retention_ms: values.unsigned("delete.retention.ms"),
+            accepts_dead_letters: values.flag("errors.deadletterqueue.group.enable"),
             file_delete_delay_ms: values.unsigned("file.delete.delay.ms"),
             max_compaction_lag_ms: values.limit("max.compaction.lag.ms"),
             min_cleanable_dirty_ppm: values.ppm("min.cleanable.dirty.ratio"),

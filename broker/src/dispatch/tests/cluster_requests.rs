@@ -64,6 +64,8 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(CLUSTER_DENIED, |_| RemoveRaftVoterRequest::default()),
         api_case(CLUSTER_DENIED, |_| fence_standalone::FenceStandaloneRequest::default()),
         api_case(CLUSTER_DENIED, |_| share_state::ShareStateRequest::default()),
+        api_case(CLUSTER_DENIED, |_| write_dead_letters::WriteDeadLettersRequest::default()),
+        api_case(CLUSTER_DENIED, |_| resume_dead_letters::ResumeDeadLettersRequest::default()),
         api_case(CLUSTER_DENIED, |_| prepare_join::PrepareJoinRequest::default()),
         api_case(CLUSTER_DENIED, |_| remove_nodes::RemoveNodesRequest { node_ids: vec![2], ..Default::default() }),
         api_case(CLUSTER_DENIED, |_| DescribeUserScramCredentialsRequest { users: None }),

@@ -21,6 +21,10 @@ pub(super) fn cases() -> Vec<ApiCase> {
         api_case(GROUP_DENIED, describe_share_offsets),
         api_case(GROUP_DENIED, alter_share_offsets),
         api_case(GROUP_DENIED, delete_share_offsets),
+        api_case(GROUP_DENIED, |_| describe_share_deliveries::DescribeShareDeliveriesRequest {
+            group_id: SHARE_GROUP.into(),
+            is_local: false,
+        }),
     ]
 }
 

@@ -43,7 +43,7 @@ async fn describe(
     check_group(context, Operation::Describe, group_id)?;
     let topics = match topics {
         Some(topics) if super::is_valid_group_id(group_id) => topics,
-        _ => all_topics(context, group_id).await?,
+        _ => visible_topics(context, group_id).await?,
     };
     let (image, mut results, mut keys) = (context.broker.image(), Vec::new(), Vec::new());
     for RequestedTopic { topic_name, partitions } in topics {
@@ -70,7 +70,7 @@ async fn describe(
 }
 
 /// The group's topics that the client may describe. As in Kafka, an unknown group has none.
-async fn all_topics(context: &Context, group_id: &str) -> Result<Vec<RequestedTopic>, ApiError> {
+pub(super) async fn visible_topics(context: &Context, group_id: &str) -> Result<Vec<RequestedTopic>, ApiError> {
     let group = match operate(context, group_id, ShareGroupOperation::Describe).await {
         Err(error) if error.error == ErrorCode::GROUP_ID_NOT_FOUND => return Ok(Vec::new()),
         group => group?,

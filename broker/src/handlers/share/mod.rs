@@ -3,8 +3,10 @@
 pub(crate) mod acknowledge;
 mod acknowledgements;
 pub(crate) mod alter_offsets;
+pub(crate) mod dead_letters;
 pub(crate) mod delete_offsets;
 pub(crate) mod describe;
+pub(crate) mod describe_deliveries;
 pub(crate) mod describe_offsets;
 pub(crate) mod fetch;
 pub(crate) mod heartbeat;
@@ -27,7 +29,7 @@ const MEMBER_ID_MAX_CHARS: usize = 36;
 fn check_group(context: &Context, operation: Operation, group_id: &str) -> Result<(), ApiError> {
     if context.broker.image().metadata_version() < SHARE_GROUPS_VERSION {
         let message = "Share groups are enabled once the last upgrade is finalized. Run `kafka-features upgrade \
-                       --feature share.version=1`.";
+                       --feature share.version=2`.";
         return Err(ApiError::new(ErrorCode::UNSUPPORTED_VERSION, message));
     }
     context.check(operation, Resource::group(group_id)).map_err(default_error)

@@ -75,7 +75,11 @@ pub(super) async fn delete_offsets(session: &ConsoleSession, id: &str, query: &Q
         None => (0..session.topic(name)?.partition_count()).collect(),
     };
     let coordinator = coordinator(session, id).await?;
-    if members::describe_share_group(session, coordinator, id).await.is_ok() {
+    let is_share_group = match members::describe_share_group(session, coordinator, id).await {
+        Err(error) if error.is(ErrorCode::GROUP_ID_NOT_FOUND) => false,
+        found => found.map(|_| true)?,
+    };
+    if is_share_group {
         if query.text("partition").is_some() {
             return Err(ApiError::invalid("a share group's offsets can be deleted only for whole topics"));
         }

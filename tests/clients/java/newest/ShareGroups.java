@@ -1,14 +1,21 @@
+import java.nio.charset.StandardCharsets;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.AlterConfigOp;
+import org.apache.kafka.clients.admin.ConfigEntry;
 import org.apache.kafka.clients.admin.ListShareGroupOffsetsSpec;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.KafkaShareConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.StringDeserializer;
 
 /** Tests share groups (KIP-932) with KafkaShareConsumer. */
@@ -72,6 +79,47 @@ public final class ShareGroups {
         }
         Broker.equal("[1, 1, 1]", counts.toString(), "delivery counts");
         Broker.eventually("no lag", () -> lag() == 0);
+    }
+
+    @Suite.Test
+    public void rejectedAndExhaustedRecordsReachTheDeadLetterQueue() {
+        String queue = "dlq." + topic;
+        try (Admin admin = Broker.admin()) {
+            // Apache Kafka has dead-letter queues from 4.4 on.
+            if (Broker.wait(admin.describeFeatures().featureMetadata()).finalizedFeatures().get("share.version").maxVersionLevel() < 2) {
+                return;
+            }
+            NewTopic newTopic = new NewTopic(queue, 1, Broker.NODES).configs(Map.of("errors.deadletterqueue.group.enable", "true"));
+            Broker.wait(admin.createTopics(List.of(newTopic)).all());
+            Broker.wait(admin.incrementalAlterConfigs(Map.of(new ConfigResource(ConfigResource.Type.GROUP, group), List.of(
+                new AlterConfigOp(new ConfigEntry("errors.deadletterqueue.topic.name", queue), AlterConfigOp.OpType.SET),
+                new AlterConfigOp(new ConfigEntry("errors.deadletterqueue.copy.record.enable", "true"), AlterConfigOp.OpType.SET)))).all());
+        }
+        Broker.settle();
+        fill(3);
+        Map<Long, String> values = new HashMap<>();
+        AcknowledgeType[] verdicts = {AcknowledgeType.ACCEPT, AcknowledgeType.REJECT, AcknowledgeType.RELEASE};
+        try (KafkaShareConsumer<String, String> consumer = consumer(EXPLICIT)) {
+            Broker.eventually("no lag", () -> {
+                for (ConsumerRecord<String, String> record : consumer.poll(Broker.POLL_TIMEOUT)) {
+                    values.put(record.offset(), record.value());
+                    consumer.acknowledge(record, verdicts[(int) record.offset()]);
+                }
+                commit(consumer);
+                return lag() == 0;
+            });
+        }
+        List<String> found = new ArrayList<>();
+        try (KafkaConsumer<String, String> consumer = Broker.consumer()) {
+            consumer.assign(List.of(new TopicPartition(queue, 0)));
+            for (ConsumerRecord<String, String> record : Broker.take(consumer, 2)) {
+                record.headers().forEach(header -> found.add(new String(header.value(), StandardCharsets.UTF_8)));
+                found.add(record.value());
+            }
+        }
+        Broker.equal(List.of(
+            topic, "0", "1", group, "1", "Offset rejected by client.", values.get(1L),
+            topic, "0", "2", group, "5", "Offset delivery count exceeded the threshold.", values.get(2L)), found, "headers and values");
     }
 
     private void fill(int count) {

@@ -47,6 +47,9 @@ pub(super) struct Position {
     /// The age of the next unread record, if requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) behind_ms: Option<i64>,
+    /// Only for a share group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deliveries: Option<share::Deliveries>,
 }
 
 /// A partition's committed offset and member, before its end offset is looked up.
@@ -90,6 +93,8 @@ pub(super) async fn for_group(
     names.dedup();
     let topics: Vec<&Topic> = names.into_iter().filter_map(|name| image.topic(name)).map(|topic| &**topic).collect();
     let ends = session.offsets_by_topic(&topics, LATEST).await?;
+    let deliveries =
+        if is_share_group { share::deliveries(session, coordinator, &group.id).await? } else { BTreeMap::new() };
     let position = |(TopicPartition { topic, partition }, PartialPosition { committed, member }): (
         TopicPartition,
         PartialPosition<'_>,
@@ -102,6 +107,7 @@ pub(super) async fn for_group(
         };
         Position {
             lag,
+            deliveries: image.topic(&topic).and_then(|topic| deliveries.get(&(topic.id, partition))).copied(),
             topic,
             partition,
             committed,

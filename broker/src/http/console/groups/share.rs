@@ -8,10 +8,12 @@ use protocol::messages::alter_share_group_offsets::{
 use protocol::messages::delete_share_group_offsets::{
     DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequestTopic,
 };
+use protocol::messages::describe_share_deliveries::{DescribeShareDeliveriesRequest, PartitionDeliveries};
 use protocol::messages::describe_share_group_offsets::{
     DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
 };
 use protocol::{ErrorCode, Uuid};
+use serde::Serialize;
 
 use super::super::ApiError;
 use super::super::kafka_client::ConsoleSession;
@@ -50,6 +52,32 @@ pub(super) async fn offsets(
         }
     }
     Ok(found)
+}
+
+/// The records of one partition that have been delivered but are not finished, as in [`PartitionDeliveries`].
+#[derive(Clone, Copy, Serialize)]
+pub(super) struct Deliveries {
+    in_flight: i64,
+    retrying: i64,
+    dead_lettering: i64,
+    max_delivery_count: i16,
+}
+
+/// Counts the group's unfinished deliveries, by topic ID and partition.
+pub(super) async fn deliveries(
+    session: &ConsoleSession,
+    coordinator: i32,
+    id: &str,
+) -> Result<BTreeMap<(Uuid, i32), Deliveries>, ApiError> {
+    let request = DescribeShareDeliveriesRequest { group_id: id.to_owned(), is_local: false };
+    let response = session.send_to(coordinator, &request).await?;
+    check(id, response.error_code)?;
+    let entry = |found: PartitionDeliveries| {
+        let PartitionDeliveries { topic_id, partition, in_flight, retrying, dead_lettering, max_delivery_count } =
+            found;
+        ((topic_id, partition), Deliveries { in_flight, retrying, dead_lettering, max_delivery_count })
+    };
+    Ok(response.partitions.into_iter().map(entry).collect())
 }
 
 pub(super) async fn reset_offsets(

@@ -1,0 +1,170 @@
+//! Dead-letter queues of share groups on one broker: Kafka's records and rules, and writes that fail or are interrupted.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{
+    AcknowledgeType, Acks, Cluster, Consumer, FetchedRecord, OutgoingRecord, Producer, StartOffset, TopicPartition,
+};
+use protocol::records::Codec;
+use serde_json::json;
+use test_support::broker_process::{BrokerProcess, DEADLINE};
+use test_support::http_client::get;
+use test_support::topics::{create_topic, record};
+
+use crate::share_groups::{configure, deliveries, describe, join, run, start, start_with, take, until_equal};
+
+const QUEUE: &str = "dlq.jobs";
+const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
+const USE_QUEUE: &str = "errors.deadletterqueue.topic.name=dlq.jobs";
+const COPY: &str = "errors.deadletterqueue.copy.record.enable=true";
+const FAILURE: &str = "failed to write to a dead-letter queue";
+
+/// Waits until the group has finished every record, and returns the contents of the queue.
+async fn finished_queue(broker: &BrokerProcess) -> Vec<FetchedRecord> {
+    until_equal(json!(0), async || describe(broker)["positions"][0]["lag"].clone()).await;
+    let cluster = Cluster::connect(&broker.address, "test").await.unwrap();
+    let (mut consumer, mut records) = (Consumer::new(&cluster), Vec::new());
+    consumer.assign(&[TopicPartition::new(QUEUE, 0)], StartOffset::Earliest).await.unwrap();
+    while records.is_empty() || !consumer.is_caught_up() {
+        records.push(consumer.next(DEADLINE).await.unwrap().unwrap());
+    }
+    records
+}
+
+fn text(bytes: &Option<Bytes>) -> &str {
+    bytes.as_ref().map_or("null", |bytes| std::str::from_utf8(bytes).unwrap())
+}
+
+/// The original offset and the value of each dead-letter record.
+fn offsets_and_values(records: &[FetchedRecord]) -> Vec<String> {
+    records.iter().map(|record| format!("{}:{}", text(&record.headers[2].1), text(&record.value))).collect()
+}
+
+fn metric(broker: &BrokerProcess, name: &str) -> u64 {
+    let prefix = format!("kafka_server_sharegroupmetrics_deadletterqueue{name}{{group=\"workers\"}} ");
+    let metrics = get(&broker.http_address(), "/metrics").body;
+    metrics.lines().find_map(|line| line.strip_prefix(&prefix)).map_or(0, |value| value.parse().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rejected_and_exhausted_records_get_kafkas_headers() {
+    let (broker, cluster) = start_with(4, &["errors.deadletterqueue.auto.create.topics.enable=true"]).await;
+    configure(&broker, "share.delivery.count.limit=2");
+    let mut consumer = join(&cluster).await;
+    let records = take(&mut consumer, 4).await;
+    configure(&broker, USE_QUEUE);
+    let verdicts =
+        [AcknowledgeType::Accept, AcknowledgeType::Reject, AcknowledgeType::Release, AcknowledgeType::Release];
+    records.iter().zip(verdicts).for_each(|(record, verdict)| consumer.acknowledge(record, verdict));
+    let retried = take(&mut consumer, 2).await;
+    assert_eq!(deliveries(&retried), [(2, 2), (3, 2)]);
+    consumer.acknowledge(&retried[0], AcknowledgeType::Release);
+    consumer.close().await.unwrap();
+
+    let line = |record: &FetchedRecord| {
+        let headers: Vec<_> = record.headers.iter().map(|(name, value)| format!("{name}:{}", text(value))).collect();
+        format!("{} {} {}", headers.join(","), text(&record.key), text(&record.value))
+    };
+    let expected = |offset, count, message| {
+        format!(
+            "__dlq.errors.topic:jobs,__dlq.errors.partition:0,__dlq.errors.offset:{offset},__dlq.errors.group:workers,\
+             __dlq.errors.delivery.count:{count},__dlq.errors.message:{message} null null"
+        )
+    };
+    let exhausted = "Offset delivery count exceeded the threshold.";
+    assert_eq!(
+        finished_queue(&broker).await.iter().map(line).collect::<Vec<_>>(),
+        [expected(1, 1, "Offset rejected by client."), expected(2, 2, exhausted), expected(3, 2, exhausted)]
+    );
+    assert_eq!([metric(&broker, "recordcount"), metric(&broker, "failedproducerequestspersec")], [3, 0]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_wait_for_a_usable_topic_and_each_problem_is_logged_once() {
+    let (broker, cluster) = start(2).await;
+    configure(&broker, "errors.deadletterqueue.topic.name=unprefixed");
+    let mut consumer = join(&cluster).await;
+    for record in take(&mut consumer, 2).await {
+        consumer.acknowledge(&record, AcknowledgeType::Reject);
+    }
+    assert!(consumer.commit().await.is_empty());
+
+    broker.await_line(&[FAILURE, "does not start with 'dlq.'"]);
+    configure(&broker, USE_QUEUE);
+    broker.await_line(&[FAILURE, "does not exist; create it"]);
+    create_topic(&cluster, QUEUE, 1, &[("cleanup.policy", "compact")]).await;
+    broker.await_line(&[FAILURE, "set errors.deadletterqueue.group.enable=true on it"]);
+    run(&broker, "kafka-configs --alter --topic dlq.jobs --add-config errors.deadletterqueue.group.enable=true")
+        .unwrap();
+    broker.await_line(&[FAILURE, "set its cleanup.policy to delete"]);
+    let failures = metric(&broker, "failedproducerequestspersec");
+    until_equal(true, async || metric(&broker, "failedproducerequestspersec") > failures).await;
+    assert_eq!(broker.log().matches(FAILURE).count(), 4, "{}", broker.log());
+    let position = &describe(&broker)["positions"][0];
+    assert_eq!(json!([position["lag"], position["deliveries"]["dead_lettering"]]), json!([2, 2]));
+    assert!(consumer.poll(2, Duration::from_millis(100)).await.unwrap().is_empty());
+
+    run(&broker, "kafka-configs --alter --topic dlq.jobs --add-config cleanup.policy=delete").unwrap();
+    assert_eq!(offsets_and_values(&finished_queue(&broker).await), ["0:null", "1:null"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_resume_after_a_crash_without_any_member() {
+    let (mut broker, cluster) = start(3).await;
+    configure(&broker, &format!("{USE_QUEUE},{COPY}"));
+    run(&broker, "consume jobs --share --group workers -n 3 --reject").unwrap();
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, r#"{"version":1,"partitions":[{"topic":"jobs","partition":0,"offset":1}]}"#).unwrap();
+    run(&broker, &format!("kafka-delete-records --offset-json-file {}", file.path().display())).unwrap();
+    broker.crash();
+    drop(cluster);
+
+    let broker = broker.restart_with(&["errors.deadletterqueue.auto.create.topics.enable=true"]);
+    assert_eq!(offsets_and_values(&finished_queue(&broker).await), ["0:null", "1:1", "2:2"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removing_the_queue_or_resetting_the_group_releases_waiting_records() {
+    let (broker, _) = start(2).await;
+    configure(&broker, USE_QUEUE);
+    run(&broker, "consume jobs --share --group workers -n 1 --reject").unwrap();
+    broker.await_line(&[FAILURE]);
+    run(&broker, "kafka-configs --alter --group workers --delete-config errors.deadletterqueue.topic.name").unwrap();
+    until_equal(json!(1), async || describe(&broker)["positions"][0]["committed"].clone()).await;
+
+    configure(&broker, USE_QUEUE);
+    run(&broker, "consume jobs --share --group workers -n 1 --reject").unwrap();
+    run(&broker, "group reset workers --to earliest").unwrap();
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 2").unwrap(), "0\n1\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copies_are_split_to_fit_the_topic_and_an_oversized_one_has_only_headers() {
+    const RECORDS: usize = 300;
+    const OVERSIZED: usize = 150;
+    let (broker, cluster) = start(1).await;
+    create_topic(&cluster, QUEUE, 1, &[ENABLED, ("max.message.bytes", "20000")]).await;
+    configure(&broker, &format!("{USE_QUEUE},{COPY}"));
+    let value = |offset: usize| format!("{offset:>width$}", width = if offset == OVERSIZED { 20_000 } else { 3_000 });
+    let keyed = |offset: usize| OutgoingRecord { key: Some(offset.to_string().into()), ..record(&value(offset)) };
+    let records: Vec<_> = (1..=RECORDS).map(keyed).collect();
+    for (batch, codec) in records.chunks(100).zip([Codec::Zstd, Codec::Gzip, Codec::None]) {
+        Producer::new(&cluster, Acks::All, codec).send("jobs", 0, batch).await.unwrap();
+    }
+    let mut consumer = join(&cluster).await;
+    for acquired in take(&mut consumer, RECORDS + 1).await {
+        let is_accepted = acquired.record.offset % 7 == 0;
+        consumer.acknowledge(&acquired, if is_accepted { AcknowledgeType::Accept } else { AcknowledgeType::Reject });
+    }
+    consumer.close().await.unwrap();
+
+    let (queue, rejected) = (finished_queue(&broker).await, (1..=RECORDS).filter(|offset| offset % 7 != 0));
+    assert_eq!(queue.len(), rejected.clone().count());
+    for (found, offset) in queue.iter().zip(rejected) {
+        let expected = if offset == OVERSIZED { OutgoingRecord::default() } else { keyed(offset) };
+        assert_eq!(text(&found.headers[2].1), offset.to_string());
+        assert!(found.key == expected.key && found.value == expected.value, "the copy of {offset} differs");
+    }
+    broker.await_line(&["without its key and value", "offset=150"]);
+}
