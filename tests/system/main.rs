@@ -34,5 +34,6 @@ mod schema_registry;
 mod security;
 mod share_dead_letters;
 mod share_groups;
+mod share_limits;
 mod total_retention;
 mod transactions;
