@@ -23,6 +23,7 @@ mod report;
 mod restart;
 mod round;
 mod scale_benchmarks;
+mod share_groups;
 mod statistics;
 mod streaming_benchmark;
 mod tls;

@@ -16,6 +16,8 @@ pub(crate) enum Metric {
     RecordsPerSecond,
     RequestsPerSecond,
     TransactionsPerSecond,
+    /// A share group's MB/s divided by that of a plain consumer of the same broker.
+    OfPlainConsumer,
     /// New connections per second of broker CPU time.
     ConnectsPerCore,
     ConnectsPerSecond,
@@ -58,6 +60,7 @@ impl Metric {
             Metric::RecordsPerSecond => "records/s",
             Metric::RequestsPerSecond => "requests/s",
             Metric::TransactionsPerSecond => "transactions/s",
+            Metric::OfPlainConsumer => "MB/s ÷ a plain consumer's",
             Metric::ConnectsPerCore => "new connections/s per core",
             Metric::ConnectsPerSecond => "new connections/s",
             Metric::ResumedPercent => "sessions resumed, %",

@@ -17,7 +17,7 @@ use crate::streaming_benchmark::{self, ensure_no_losses};
 use crate::usage::{PeakSampler, is_running, process_age};
 use crate::warm_up::{until_steady, warm_up_workload, with_warm_up_time};
 use crate::workloads::{Benchmark, Kind};
-use crate::{BenchResult, disk_baseline, drivers, scale_benchmarks, tls, transactions};
+use crate::{BenchResult, disk_baseline, drivers, scale_benchmarks, share_groups, tls, transactions};
 
 /// Length of one warm-up interval.
 const WARM_UP_INTERVAL: Duration = Duration::from_secs(2);
@@ -100,6 +100,17 @@ impl Instance {
                 load::delete_topics(&self.target, &read.topics.names).await?;
                 measurements
             }
+            Kind::ShareGroup(bench) => {
+                ensure_no_losses(&load::run(&self.target, &bench.backlog, &mut |_| (), pending()).await?)?;
+                rustix::fs::sync();
+                let measure = || share_groups::measure(bench, &self.target, &self.cluster, self.pid());
+                let measurements = match until_steady(warm_up_max, async || Ok(speed(&measure().await?))).await {
+                    Ok(warm_up) => self.with_peak_memory(warm_up, measure()).await,
+                    Err(error) => Err(error),
+                };
+                load::delete_topics(&self.target, &bench.backlog.topics.names).await?;
+                measurements
+            }
             Kind::Tls(bench) => {
                 let measured = tls::measure(bench, self.contender, self.pid(), &self.target, warm_up_max);
                 self.with_peak_memory(Duration::ZERO, measured).await
@@ -158,6 +169,7 @@ impl Instance {
             Kind::Load(_)
             | Kind::InCgroup(_)
             | Kind::CatchUp { .. }
+            | Kind::ShareGroup(_)
             | Kind::Restart { .. }
             | Kind::Tls(_)
             | Kind::Cluster(_) => Err("the workload is not a single-broker scenario".into()),

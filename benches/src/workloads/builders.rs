@@ -6,6 +6,7 @@ use load::{ConsumerSettings, ProducerSettings, RunLength, StartPosition, Topics,
 
 use super::{Benchmark, Group, Kind};
 use crate::load_builders::{backlog_across, consumers_from, produce_only, timed};
+use crate::share_groups::{self, ShareBench};
 
 /// Backlog sizes for reads from the page cache and from disk.
 const WARM_BYTES: u64 = 1 << 29;
@@ -50,12 +51,21 @@ pub(super) fn catch_up_with_backlog(
     seconds: f64,
 ) -> Benchmark {
     let (backlog, read) = backlog_and_read(backlog_across(bytes, partitions), consumers);
-    let Workload { warmup, length, .. } = timed(partitions, seconds);
+    benchmark(name, Kind::CatchUp { backlog, read: repeated(*read, seconds), cold: false })
+}
+
+/// The members of a share group repeatedly read a cached backlog on one partition for `seconds`.
+pub(super) fn share_group(name: &str, members: usize, max_records: i32, seconds: f64) -> Benchmark {
+    let (backlog, read) = backlog_and_read(backlog_across(share_groups::BACKLOG_BYTES, 1), 1);
+    let plain = repeated(*read, seconds / 2.0);
+    benchmark(name, Kind::ShareGroup(ShareBench { members, max_records, seconds, backlog, plain }))
+}
+
+/// Makes the consumers of `read` start over at the end, for `seconds`.
+fn repeated(read: Workload, seconds: f64) -> Box<Workload> {
+    let Workload { warmup, length, .. } = timed(1, seconds);
     let consume = read.consume.map(|consume| ConsumerSettings { repeats: true, ..consume });
-    benchmark(
-        name,
-        Kind::CatchUp { backlog, read: Box::new(Workload { consume, warmup, length, ..*read }), cold: false },
-    )
+    Box::new(Workload { consume, warmup, length, ..read })
 }
 
 /// Consumers read a backlog once from disk.

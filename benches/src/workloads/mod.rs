@@ -17,8 +17,9 @@ use crate::clusters::ClusterBench;
 use crate::contender::Contender;
 use crate::drivers::{DriverJob, Task, Tool};
 use crate::load_builders::{KIB, consumers_from, producers};
+use crate::share_groups::ShareBench;
 use crate::tls::TlsBench;
-use builders::{benchmark, catch_up, cold_catch_up, core, end_to_end, produce, scenario};
+use builders::{benchmark, catch_up, cold_catch_up, core, end_to_end, produce, scenario, share_group};
 
 pub(crate) use openmessaging::from_file;
 
@@ -37,6 +38,8 @@ pub(crate) const CATCH_UP_WIDE: &str = "catch-up read, 1 consumer, 100 partition
 pub(crate) const CATCH_UP_MANY: &str = "catch-up read, 16 consumers, 1 partition";
 pub(crate) const CATCH_UP_MANY_WIDE: &str = "catch-up read, 16 consumers, 100 partitions";
 pub(crate) const CATCH_UP_COLD: &str = "catch-up read, 1 consumer, 1 partition, from disk";
+pub(crate) const SHARE_GROUP: &str = "share group, 1 member, 500 records per fetch";
+pub(crate) const SHARE_GROUP_MANY: &str = "share group, 16 members, 500 records per fetch";
 pub(crate) const TAIL: &str = "tail read, 1 producer at 50 MB/s, 3 consumer groups";
 pub(crate) const PACED: &str = "end to end, 10,000 records/s of 1 KB, acks=all";
 pub(crate) const MILLION_RECORDS_PER_SECOND: &str = "end to end, 1,000,000 records/s of 100 B, acks=1";
@@ -120,6 +123,8 @@ pub(crate) enum Kind {
         read: Box<Workload>,
         cold: bool,
     },
+    /// Consumes a backlog with a share group.
+    ShareGroup(ShareBench),
     /// A task that is run by a third-party client.
     Driver(DriverJob),
     ThousandPartitions,
@@ -221,6 +226,7 @@ impl Benchmark {
                 RunLength::Records(_) | RunLength::Everything => 4.0,
             },
             Kind::Driver(DriverJob { task: Task::Produce { seconds, .. }, .. }) => 1.5 * seconds + 4.0,
+            Kind::ShareGroup(bench) => 2.0 * bench.seconds + 3.0,
             Kind::Driver(_) => 12.0,
             Kind::Transactions { seconds, .. } => 1.5 * seconds + 1.0,
             Kind::TransactionalIds => 30.0,
@@ -296,6 +302,9 @@ fn streams(seconds: f64) -> Vec<Benchmark> {
         cold_catch_up("catch-up read, 1 consumer, 100 partitions, from disk", 1, 100),
         cold_catch_up("catch-up read, 16 consumers, 1 partition, from disk", 16, 1),
         cold_catch_up("catch-up read, 16 consumers, 100 partitions, from disk", 16, 100),
+        share_group(SHARE_GROUP, 1, 500, seconds),
+        share_group(SHARE_GROUP_MANY, 16, 500, seconds),
+        share_group("share group, 1 member, 2,000 records per fetch", 1, 2000, seconds),
         core(tailing(TAIL, 3)),
         core(end_to_end(PACED, 12, paced, consumers_from(1, StartPosition::Latest), 2.0 * seconds)),
         core(end_to_end(
