@@ -13,6 +13,7 @@ use test_support::http_client::get;
 use test_support::topics::{create_topic, record};
 
 use crate::share_groups::{configure, deliveries, describe, join, run, start, start_with, take, until_equal};
+use crate::share_limits::Member;
 
 const QUEUE: &str = "dlq.jobs";
 const ENABLED: (&str, &str) = ("errors.deadletterqueue.group.enable", "true");
@@ -137,6 +138,20 @@ async fn removing_the_queue_or_resetting_the_group_releases_waiting_records() {
     run(&broker, "consume jobs --share --group workers -n 1 --reject").unwrap();
     run(&broker, "group reset workers --to earliest").unwrap();
     assert_eq!(run(&broker, "consume jobs --share --group workers -n 2").unwrap(), "0\n1\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_blocked_share_partition_that_stays_loaded_notices_a_reset() {
+    let (broker, cluster) = start(1).await;
+    configure(&broker, USE_QUEUE);
+    // This session belongs to no member, so it keeps the share partition loaded without preventing the reset.
+    let mut session = Member::new(&broker, &cluster, "jobs", "session").await;
+    run(&broker, "consume jobs --share --group workers -n 1 --reject").unwrap();
+    session.fetch(0, 0).await;
+    until_equal(true, async || metric(&broker, "failedproducerequestspersec") >= 2).await;
+
+    run(&broker, "group reset workers --to earliest").unwrap();
+    assert_eq!(run(&broker, "consume jobs --share --group workers -n 1").unwrap(), "0\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -12,7 +12,7 @@ use test_support::topics::{create_topic, record, record_of_size};
 use crate::share_groups::{configure, describe, run, start, start_with, until_equal};
 
 /// A member that sends only the requests that a test asks for.
-struct Member {
+pub(crate) struct Member {
     connection: Connection,
     id: String,
     topic_id: Uuid,
@@ -20,7 +20,7 @@ struct Member {
 }
 
 impl Member {
-    async fn new(broker: &BrokerProcess, cluster: &Cluster, topic: &str, id: &str) -> Member {
+    pub(crate) async fn new(broker: &BrokerProcess, cluster: &Cluster, topic: &str, id: &str) -> Member {
         let connection = Connection::connect(&broker.address, id).await.unwrap();
         Member { connection, id: id.into(), topic_id: cluster.topic(topic).await.unwrap().id, session_epoch: 0 }
     }
@@ -36,7 +36,7 @@ impl Member {
         self.connection.send(&request).await.unwrap().error_code
     }
 
-    async fn fetch(&mut self, partition_index: i32, max_wait_ms: i32) -> ShareFetchResponse {
+    pub(crate) async fn fetch(&mut self, partition_index: i32, max_wait_ms: i32) -> ShareFetchResponse {
         let partitions = vec![FetchPartition { partition_index, ..Default::default() }];
         let request = ShareFetchRequest {
             group_id: Some("workers".into()),

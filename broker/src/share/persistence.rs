@@ -24,7 +24,7 @@ pub(super) async fn run(registry: Arc<SharePartitions>, leader: Arc<ShareLeader>
     if let Some(state_epoch) = load(&registry, &leader).await {
         tokio::select! {
             () = maintain(&registry, &leader, state_epoch) => {}
-            () = dead_letters::run(&registry, &leader) => {}
+            () = dead_letters::run(&registry, &leader, state_epoch) => {}
         }
     }
     registry.remove(&leader);

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use security::escape;
 use state::cluster::Image;
-use state::share::DeadLetters;
+use state::share::{DeadLetters, ShareOperation};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -96,7 +96,7 @@ impl DeadLetterQueues {
 }
 
 /// Writes the share partition's dead-letter records until it is closed.
-pub(super) async fn run(registry: &SharePartitions, leader: &ShareLeader) {
+pub(super) async fn run(registry: &SharePartitions, leader: &ShareLeader, state_epoch: i32) {
     let mut saved = leader.saved.subscribe();
     loop {
         let found = lock(&leader.state).machine.as_ref().map(|machine| {
@@ -110,13 +110,18 @@ pub(super) async fn run(registry: &SharePartitions, leader: &ShareLeader) {
         }
         if !pending.is_empty() {
             // Boxed, so that the task of every share partition stays small.
-            Box::pin(write_all(registry, leader, pending)).await;
+            Box::pin(write_all(registry, leader, state_epoch, pending)).await;
         }
     }
 }
 
 /// Writes and archives all of `pending`. The group's settings are read again for each attempt.
-async fn write_all(registry: &SharePartitions, leader: &ShareLeader, mut pending: VecDeque<DeadLetters>) {
+async fn write_all(
+    registry: &SharePartitions,
+    leader: &ShareLeader,
+    state_epoch: i32,
+    mut pending: VecDeque<DeadLetters>,
+) {
     let (group, mut last_progress) = (&leader.key.group_id, Instant::now());
     while let Some(last) = pending.back() {
         let Some(queue) = DeadLetterQueue::of(&registry.cluster.image(), group) else {
@@ -143,6 +148,11 @@ async fn write_all(registry: &SharePartitions, leader: &ShareLeader, mut pending
             }
         }
         sleep(RETRY_BACKOFF).await;
+        // A share partition notices a reset of its offsets when it saves, but a blocked one has nothing to save.
+        let stored = registry.coordinators.execute(&leader.key, ShareOperation::Describe).await;
+        if stored.is_ok_and(|stored| stored.state_epoch != state_epoch || !stored.delivery.is_started()) {
+            return leader.close();
+        }
     }
 }
 
